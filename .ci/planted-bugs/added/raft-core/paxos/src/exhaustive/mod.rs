@@ -1,4 +1,4 @@
-/// The traps or the random walks must notice each bug of registers. The simulation has the others: see `tests/registers`.
+/// The traps or the random walks must notice each bug of registers.
 #[test]
 fn planted_bugs_are_noticed() {
     use quorate_clocks::planted;
@@ -29,5 +29,5 @@ fn planted_bugs_are_noticed() {
             None => missed.push(bug.name),
         }
     }
-    assert_eq!(missed, ["SettlesOneKey"]);
+    assert!(missed.is_empty(), "no test notices {missed:?}");
 }
