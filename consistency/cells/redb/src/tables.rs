@@ -47,7 +47,10 @@ pub(crate) fn open(path: &Path) -> Result<Database, Error> {
         let directory = path
             .parent()
             .filter(|parent| !parent.as_os_str().is_empty());
-        File::open(directory.unwrap_or_else(|| Path::new(".")))?.sync_all()?;
+        // Windows cannot open or sync a directory.
+        if cfg!(unix) {
+            File::open(directory.unwrap_or_else(|| Path::new(".")))?.sync_all()?;
+        }
     }
     // Also accepts an empty file.
     let database = Database::create(path)?;

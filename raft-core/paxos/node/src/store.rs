@@ -169,7 +169,10 @@ fn create(directory: &Path, path: &Path) -> Result<(), Error> {
     }
     drop(Database::create(&unfinished)?);
     fs::rename(&unfinished, path)?;
-    File::open(directory)?.sync_all()?;
+    // Windows cannot open or sync a directory.
+    if cfg!(unix) {
+        File::open(directory)?.sync_all()?;
+    }
     Ok(())
 }
 

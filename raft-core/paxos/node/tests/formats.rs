@@ -1,0 +1,56 @@
+//! Directories of each format keep opening. The names and bytes here never change: a later format gets a test of its own.
+
+use std::path::Path;
+use std::time::Duration;
+
+use quorate_cells::CellStore;
+use quorate_paxos_node::{Changed, Config, Expected, Memory, Node, NodeId, PaxosCells, Read};
+use redb::{Database, TableDefinition};
+
+/// The record of a key whose value node 1 has accepted in round 7 of epoch 1.
+fn held(key: &[u8], value: &[u8]) -> Vec<u8> {
+    let ballot = [1_u64, 7, 1, 1].map(u64::to_le_bytes).concat();
+    let length = u32::try_from(key.len()).unwrap().to_le_bytes();
+    let ballots = ballot.repeat(3);
+    [&[1, 0][..], &length, key, &ballots, &[1], value].concat()
+}
+
+fn write_format_1(directory: &Path) -> Result<(), redb::Error> {
+    let database = Database::create(directory.join("registers.redb"))?;
+    let transaction = database.begin_write()?;
+    let mut about = transaction.open_table(TableDefinition::<&str, u64>::new("about"))?;
+    for name in ["format", "node", "life"] {
+        about.insert(name, 1)?;
+    }
+    let mut records = transaction.open_table(TableDefinition::<&[u8], &[u8]>::new("records"))?;
+    // The format, a write id, and the time to keep the cell: forever.
+    let cell = [&[1][..], &[9; 16], &[0xff; 8], b"bob"].concat();
+    for (key, record) in [
+        (&b"\0owner"[..], held(b"owner", b"ann")),
+        (b"\0cells/lease", held(b"cells/lease", &cell)),
+        // The floor is 100.
+        (b"\x01", vec![1, 2, 100, 0, 0, 0, 0, 0, 0, 0]),
+    ] {
+        let written_at = 5_u64.to_le_bytes();
+        records.insert(key, &[&written_at[..], &record].concat()[..])?;
+    }
+    drop((about, records));
+    Ok(transaction.commit()?)
+}
+
+#[tokio::test]
+async fn a_directory_of_format_1_keeps_everything() {
+    let directory = tempfile::tempdir().unwrap();
+    write_format_1(directory.path()).unwrap();
+    let (id, within) = (NodeId(1), Duration::from_secs(60));
+    let transport = Memory::mesh([id], 64).remove(0);
+    let node = Node::open(directory.path(), Config::new(id, [id]), transport).unwrap();
+
+    let found = node.load("owner", Read::Newest, within).await.unwrap();
+    let found = found.expect("the key is in the file");
+    assert_eq!((found.version.0, &found.value[..]), (7, &b"ann"[..]));
+    let created = node.swap("new", Expected::Missing, "", within).await;
+    assert!(matches!(created, Ok(Changed::Applied(version)) if version.0 > 100));
+    let lease = PaxosCells::new(node).load(b"lease").await.unwrap().entry;
+    assert_eq!(lease.expect("the cell is in the file").value, "bob");
+}
