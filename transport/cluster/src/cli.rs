@@ -93,19 +93,23 @@ pub enum Command {
         node with the same data after 7.")]
     Serve(ServeArgs),
     /// Start a cluster, attack it while clients use it, and check what the clients saw.
-    #[command(
-        after_help = "EXIT CODES: 0 every promise was kept; 1 a promise was broken or not tested; 2 the demo \
-        could not run;\n130 interrupted, with no broken promise until then."
-    )]
+    #[command(after_help = "EXAMPLES:\n  \
+        quorate demo --html run.html                     run for 30 seconds, and draw the run\n  \
+        quorate demo --seconds 60 --nodes 5 --seed 7     attack five nodes, with the choices of seed 7\n\n\
+        EXIT CODES: 0 every promise was kept; 1 a promise was broken or not tested; 2 the demo \
+        could not run;\n130 interrupted, with no broken promise until then.")]
     Demo(DemoArgs),
     /// Hold a lease and write under it. The demo starts this as a process, to freeze it.
     #[command(hide = true)]
     Holder(HolderArgs),
-    /// Check whether recorded histories are linearizable, and show the operations that contradict each other.
+    /// Check recorded histories for linearizability or isolation, and show the operations that contradict each other.
     ///
     /// Reads JSON lines (as `quorate demo --history FILE` writes them), Jepsen logs, and EDN events of Jepsen, Knossos and
     /// Porcupine.
-    #[command(after_help = "Each LINE of a JSON history is one operation:\n  \
+    #[command(after_help = "EXAMPLES:\n  \
+        quorate check --model kv h.jsonl --html h.html   check a key-value store, and draw the result\n  \
+        quorate check transactions.edn                   find out which isolation a database kept\n\n\
+        Each LINE of a JSON history is one operation:\n  \
         {\"process\":6,\"call_ns\":400,\"return_ns\":1845,\"op\":{\"get\":{\"key\":\"a\"}},\
         \"result\":{\"ok\":{\"value\":null}}}\n\
         The docs of the crate quorate-consistency describe the format.\n\n\

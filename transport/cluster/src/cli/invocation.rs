@@ -112,6 +112,17 @@ mod tests {
     }
 
     #[test]
+    fn the_help_of_each_command_has_an_example() {
+        let mut commands = vec![command()];
+        while let Some(command) = commands.pop() {
+            let help = command.get_after_help().map(ToString::to_string);
+            let has_example = help.is_some_and(|help| help.starts_with("EXAMPLE"));
+            assert!(has_example || command.is_hide_set(), "{command}");
+            commands.extend(command.get_subcommands().cloned());
+        }
+    }
+
+    #[test]
     fn no_command_is_the_demo_and_takes_its_options() {
         for (arguments, seconds, seed) in [
             (&["quorate"][..], 30, None),

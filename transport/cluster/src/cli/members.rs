@@ -38,8 +38,12 @@ pub struct MembersArgs {
 #[non_exhaustive]
 pub enum MembersCommand {
     /// List the members. This is the default.
+    #[command(after_help = "EXAMPLE:\n  quorate members list --json")]
     List,
     /// Add a node before it is started. `quorate serve --join` does this itself.
+    #[command(
+        after_help = "EXAMPLE:\n  quorate members add 4 --address 127.0.0.1:7104 --http 127.0.0.1:8104"
+    )]
     Add {
         /// The --id of the new node.
         id: u64,
@@ -51,11 +55,13 @@ pub enum MembersCommand {
         http: Option<String>,
     },
     /// Wait until a new member has caught up and votes.
+    #[command(after_help = "EXAMPLE:\n  quorate members promote 4")]
     Promote {
         /// The --id of the member.
         id: u64,
     },
     /// Remove a member. Its process ends.
+    #[command(after_help = "EXAMPLE:\n  quorate members remove 3")]
     Remove {
         /// The --id of the member.
         id: u64,
@@ -63,6 +69,7 @@ pub enum MembersCommand {
     /// Let a new member vote instead of an old one, in one step.
     ///
     /// First start the new node with `quorate serve --join`.
+    #[command(after_help = "EXAMPLE:\n  quorate members replace 2 4")]
     Replace {
         /// The --id of the member to remove.
         old: u64,
@@ -76,6 +83,9 @@ pub enum MembersCommand {
     ///
     /// The revisions and fencing tokens of lost writes are given to new ones. So watchers must list the keys again, and clients must read
     /// a key again before they send `If-Match`.
+    #[command(
+        after_help = "EXAMPLE:\n  quorate members recover --server 127.0.0.1:8101 --accept-data-loss"
+    )]
     Recover {
         /// Accept that writes are lost which only the lost members had.
         #[arg(long, required = true)]

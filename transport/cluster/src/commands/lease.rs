@@ -102,11 +102,17 @@ pub(super) async fn acquire(
         let options = once();
         let mut holder_leaves_in = None;
         let granted = session.write(async |client| {
-            let outcome = client.acquire(&args.name, &asked, &options).await;
-            if let Outcome::Refused(problem) = &outcome
+            let mut outcome = client.acquire(&args.name, &asked, &options).await;
+            if let Outcome::Refused(problem) = &mut outcome
                 && problem.kind() == Some(ProblemKind::LeaseHeld)
+                && let (Some(holder), Some(millis)) = (&problem.holder, problem.remaining_ms)
             {
-                holder_leaves_in = problem.remaining_ms.map(Duration::from_millis);
+                holder_leaves_in = Some(Duration::from_millis(millis));
+                problem.detail = format!(
+                    "{holder:?} holds the lease {:?} for another {}. Retry later, or wait longer with --wait",
+                    args.name,
+                    seconds(millis)
+                );
             }
             outcome
         });

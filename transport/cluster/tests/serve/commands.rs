@@ -127,7 +127,8 @@ async fn a_lease_is_held_by_one_and_protects_writes() {
     let lease = done(&node, &["lease", "acquire", "disk", "--owner", "ann"]).await;
     let lease = lease.trim();
     let held = fails(&node, &["lease", "acquire", "disk"], 1).await;
-    assert!(held.contains("\"ann\" holds the lease"), "{held}");
+    assert!(held.contains("\"ann\" holds the lease \"disk\""), "{held}");
+    assert!(held.contains("--wait"), "{held}");
     done(&node, &["kv", "put", "a", "1", "--lease", lease]).await;
     done(&node, &["lease", "renew", lease, "--ttl", "600"]).await;
     let shown = done(&node, &["lease", "show", "disk", "--json"]).await;
