@@ -55,6 +55,13 @@ async fn a_cluster_is_watched_and_attacked_from_its_page() {
     assert_eq!(nodes[0].faults().await["cut"], json!([]));
     let focused = browser.run("return document.activeElement.ariaLabel").await;
     assert_eq!(focused, "Cut link to node 2");
+    browser.press("#isolate", driver::ENTER).await;
+    browser.wait_for("no answer from node 2, node 3").await;
+    browser.press("#heal", driver::ENTER).await;
+    browser.wait_for_not("this node has cut the link").await;
+    browser.wait_for_not("no answer from").await;
+    let focused = browser.run("return document.activeElement.id").await;
+    assert_eq!(focused, "heal");
     assert_eq!(browser.errors().await, Vec::<String>::new());
 
     browser.click("#freeze").await;

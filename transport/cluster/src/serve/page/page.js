@@ -57,18 +57,24 @@ function show({ status, members, explanation, leases, faults, requests, version 
   at("log").textContent =
     `The log of node ${status.id} ends at entry ${count(status.last)}: on disk up to ${count(status.durable)}, ` +
     `committed up to ${count(status.commit)}, applied up to ${count(status.applied)}.`;
-  list(at("explanation"), explanation, () => [], (row, line) => { row.textContent = line.replace(/\bn(\d+)/g, "node $1"); });
+  list(at("explanation"), explanation, () => [], (row, line) => { row.textContent = withNodeNames(line); });
 
   at("faults").hidden = !faults;
   at("isolate").disabled = members.members.length < 2;
-  at("heal").disabled = !faults || (cut.size === 0 && Object.keys(faults.delay_ms).length === 0);
+  // With `disabled`, the button would lose the keyboard's focus when it is pressed.
+  at("heal").ariaDisabled = !faults || (cut.size === 0 && Object.keys(faults.delay_ms).length === 0);
 
   list(at("leases"), leases, leaseRow, showLease);
   at("more-leases").textContent =
     status.leases === 0 ? "Nobody holds a lease."
     : status.leases > leases.length ? `and ${count(status.leases - leases.length)} more` : "";
-  at("about").textContent = `quorate ${version}, ${count(status.keys)} keys, ${count(status.counters)} counters`;
+  at("about").textContent = `quorate ${version}, keys: ${count(status.keys)}, counters: ${count(status.counters)}`;
   plots();
+}
+
+/// Turns "n1 n3" into "node 1, node 3".
+function withNodeNames(line) {
+  return line.replace(/\b(n\d+) (?=n\d+\b)/g, "$1, ").replace(/\bn(\d+)/g, "node $1");
 }
 
 function role({ role, term, leader }) {
