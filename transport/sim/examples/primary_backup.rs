@@ -1,7 +1,7 @@
 //! A register with a backup, and a bug that needs a late message. The simulator finds the bug and draws it.
 //!
 //! `cargo run --release -p quorate-sim --example primary_backup` also names the faults that the bug needs, and runs a
-//! thousand seeds without the bug. Add `-- page.html` to write the drawing to a file.
+//! thousand seeds without the bug. Add `-- page.html` or `-- picture.svg` to write the drawing to a file.
 // An example prints, reads its arguments and writes a file.
 #![allow(clippy::disallowed_methods)]
 
@@ -132,18 +132,35 @@ fn run(seed: u64, faults: Faults, has_bug: bool) -> Option<Ladder> {
     None
 }
 
-fn main() -> std::io::Result<()> {
+/// The first seed that finds the bug, the faults that the bug needs, and the drawing.
+fn find_bug() -> (u64, Faults, Ladder) {
     let fails = |seed, faults: &Faults| run(seed, *faults, true).is_some();
     let seed = (1..1_000).find(|seed| fails(*seed, &Faults::swarm(*seed)));
     let seed = seed.expect("a seed finds the bug");
     let faults = shrink(Faults::swarm(seed), |faults| fails(seed, faults));
-    println!("seed {seed} finds the bug, which needs these faults: {faults}\n");
     let ladder = run(seed, faults, true).expect("the same run fails again");
+    (seed, faults, ladder)
+}
+
+fn main() -> std::io::Result<()> {
+    let (seed, faults, ladder) = find_bug();
+    println!("seed {seed} finds the bug, which needs these faults: {faults}\n");
     println!("{ladder}");
-    if let Some(path) = std::env::args().nth(1) {
-        std::fs::write(path, ladder.to_html())?;
+    match std::env::args().nth(1) {
+        Some(path) if path.ends_with(".svg") => std::fs::write(path, ladder.to_svg())?,
+        Some(path) => std::fs::write(path, ladder.to_html())?,
+        None => {}
     }
     assert!((0..1_000).all(|seed| run(seed, Faults::swarm(seed), false).is_none()));
     println!("without the bug, 1,000 seeds pass");
     Ok(())
+}
+
+/// `UPDATE_EXPECT=1` draws the picture again.
+#[test]
+fn the_first_seed_finds_the_bug_that_the_picture_shows() {
+    let (seed, faults, ladder) = find_bug();
+    assert_eq!((seed, &faults.to_string()[..]), (1, "delays"));
+    expect_test::expect_file!["../primary_backup.svg"].assert_eq(&ladder.to_svg());
+    assert!(run(seed, faults, false).is_none());
 }
