@@ -11,11 +11,13 @@ permissions:
 jobs:
   everything:
     runs-on: ubuntu-latest
-    # The packages that `.ci/run` installs are Debian's.
-    container: rust:1-bookworm
+    # The packages that `.ci/run` installs are Debian's. Lints and counts of instructions depend on the version of Rust.
+    container: rust:1.95-bookworm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+      # The checkout belongs to a user outside of the container.
+      - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run
 
   oldest-compiler:
@@ -25,19 +27,29 @@ jobs:
       - run: |
           version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
           rustup toolchain install "$version" --profile minimal
-          RUSTFLAGS="-D warnings" cargo "+$version" check
+          RUSTFLAGS="-D warnings" cargo "+$version" build --locked
 
   other-systems:
-    strategy:
-      matrix:
-        system: [macos-latest, windows-latest]
-    runs-on: ${{ matrix.system }}
+    runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v5
-      # These depend on all other crates, except for the service.
-      - run: >-
-          cargo check --package quorate-tcp --package quorate-raft-sim --package quorate-paxos-node
-          --package quorate-idempotency-http --package quorate-leases-tokio
+      - run: sudo apt-get update && sudo apt-get install -y protobuf-compiler libprotobuf-dev
+      - run: rustup target add x86_64-pc-windows-msvc aarch64-apple-darwin wasm32-unknown-unknown
+      - run: .ci/portable
+
+  service-on-macos:
+    runs-on: macos-latest
+    steps:
+      - uses: actions/checkout@v5
+      - run: cargo build --locked --package quorate
+
+  release:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v5
+      - run: sudo apt-get update && sudo apt-get install -y protobuf-compiler libprotobuf-dev
+      - run: rustup toolchain install nightly --profile minimal
+      - run: .ci/publish
 
   compatible:
     runs-on: ubuntu-latest
