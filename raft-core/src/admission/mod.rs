@@ -34,7 +34,7 @@ use quorate_clocks::{Instant, NodeId};
 
 use self::peers::Peers;
 pub use self::record::{DiskRecord, DiskState};
-use crate::{DiskId, Event, Index, Membership, Raft, Rejection};
+use crate::{DiskId, Event, Index, Membership, Raft, Rejection, Role};
 
 /// What a member tells the others about itself: its disk and its addresses.
 ///
@@ -197,6 +197,20 @@ impl Raft {
     pub(crate) fn conflicts(&self) -> Vec<Conflict> {
         let own = self.acquaintance.as_ref();
         own.map_or_else(Vec::new, |own| own.peers.conflicts())
+    }
+
+    /// Whether this member has nothing to save, answer or record. It may still want to meet a node that is down, but that one introduces
+    /// itself when it returns.
+    pub(crate) fn is_acquainted(&self) -> bool {
+        let Some(own) = &self.acquaintance else {
+            return true;
+        };
+        let has_settled = if self.role == Role::Leader {
+            !own.has_news
+        } else {
+            self.leader.is_some_and(|leader| own.peers.trusts(leader))
+        };
+        has_settled && own.is_admitted() && own.durable == own.newest
     }
 
     /// Whether this member may stand for election, as far as its disk decides that.

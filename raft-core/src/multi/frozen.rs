@@ -79,7 +79,7 @@ impl Raft {
             && (self.role != Role::Leader || self.peers.len() == self.others.len())
             && !members.is_joint()
             && members.contains(self.config.id)
-            && self.acquaintance.is_none()
+            && self.is_acquainted()
     }
 
     /// Resets everything that is not stored: what can be computed again, and what has no meaning after a sleep. Returns the
@@ -188,7 +188,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         reported: _,
         standing_changed: _,
         cause,
-        acquaintance: _,
+        acquaintance,
         counters,
         lent: _,
         next_peer: _,
@@ -238,6 +238,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
     current.map(|(at, index)| (since_now(at), index)).save(out);
     cause.save(out);
     counters.save(out);
+    acquaintance.save(out);
     peers.len().save(out);
     for peer in peers {
         peer.id.save(out);
@@ -316,6 +317,7 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
     raft.marks = Marks::resume(current.map(|(at, index)| (since_now(at), index)));
     raft.cause = Cause::load(from).unwrap_or(Cause::Started);
     raft.counters = Uncompared(take(from));
+    raft.acquaintance = take(from);
     let peers = (0..take(from)).map(|_: u64| {
         let id = take(from);
         let mode = resting_mode(take(from));

@@ -175,14 +175,11 @@ impl Groups {
         place
     }
 
-    pub(super) fn remove(&mut self, group: GroupId) {
-        let Some(place) = self.by_id.remove(&group) else {
-            return;
-        };
-        if let Some(slot) = self.slots.get_mut(place as usize) {
-            slot.state = State::Empty;
-            slot.generation = slot.generation.wrapping_add(1);
-            self.free.push(place);
-        }
+    pub(super) fn remove(&mut self, group: GroupId) -> Option<State> {
+        let place = self.by_id.remove(&group)?;
+        let slot = self.slots.get_mut(place as usize)?;
+        slot.generation = slot.generation.wrapping_add(1);
+        self.free.push(place);
+        Some(core::mem::replace(&mut slot.state, State::Empty))
     }
 }

@@ -13,6 +13,8 @@
 //! | is not used for an election timeout | some 300 bytes of memory on each node. It keeps its leader and its lease, and from the next round trip on shares a single heartbeat with all such groups |
 //! | is not used for [`hibernate_after`](MultiConfig::hibernate_after) | some 100 bytes of memory. It sleeps: it sends nothing and has no timers. Any command wakes it |
 //!
+//! `Host` of `quorate-raft-node` gives it a disk, a network and state machines.
+//!
 //! # The loop
 //!
 //! Drive it like one `Raft`. [`poll_write`](MultiRaft::poll_write) numbers the writes of all groups in one sequence, so that they
@@ -84,6 +86,7 @@ mod group;
 mod handle;
 mod heartbeats;
 mod hibernation;
+mod lend;
 mod node;
 mod parcel;
 mod peers;

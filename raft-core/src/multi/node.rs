@@ -153,6 +153,21 @@ impl MultiRaft {
         now: Instant,
     ) -> Result<(), CreateError> {
         self.advance(now);
+        self.check_room(group)?;
+        let config = Config {
+            founders,
+            ..self.config.groups.clone()
+        };
+        let seed = SplitMix64::new(self.seed ^ SplitMix64::new(group.0).next_u64()).next_u64();
+        let raft = Raft::new(config, recovered, seed, self.now).map_err(|error| {
+            let error = Box::new(error);
+            CreateError::Start { group, error }
+        })?;
+        self.add(group, raft);
+        Ok(())
+    }
+
+    pub(super) fn check_room(&self, group: GroupId) -> Result<(), CreateError> {
         if self.groups.place(group).is_some() {
             return Err(CreateError::Exists { group });
         }
@@ -163,19 +178,13 @@ impl MultiRaft {
         if self.groups.len() >= limit as usize {
             return Err(CreateError::Full { limit });
         }
-        let config = Config {
-            founders,
-            ..self.config.groups.clone()
-        };
-        let seed = SplitMix64::new(self.seed ^ SplitMix64::new(group.0).next_u64()).next_u64();
-        let raft = Raft::new(config, recovered, seed, self.now).map_err(|error| {
-            let error = Box::new(error);
-            CreateError::Start { group, error }
-        })?;
+        Ok(())
+    }
+
+    pub(super) fn add(&mut self, group: GroupId, raft: Raft) {
         let state = State::Awake(Awake::new(raft, self.now));
         let place = self.groups.insert(group, state);
         self.schedule(place);
-        Ok(())
     }
 
     /// Removes a group from this node. Late messages for it are dropped, and it cannot be created again.
@@ -188,8 +197,18 @@ impl MultiRaft {
     /// If the group does not exist here. The group then still counts as removed, so after a restart a driver can remove
     /// the same groups again.
     pub fn remove(&mut self, group: GroupId, now: Instant) -> Result<(), UnknownGroup> {
-        self.advance(now);
         self.remember_removed(group);
+        self.take(group, now).map(drop)
+    }
+
+    /// Like [`remove`](Self::remove), but returns the member with the outputs that were not polled. The group can be created again, for
+    /// example from its disk.
+    ///
+    /// # Errors
+    ///
+    /// If the group does not exist here.
+    pub fn take(&mut self, group: GroupId, now: Instant) -> Result<Raft, UnknownGroup> {
+        self.advance(now);
         let place = self.groups.place(group).ok_or(UnknownGroup { group })?;
         self.wake(place);
         if let Some(awake) = self.groups.awake(place)
@@ -202,8 +221,10 @@ impl MultiRaft {
         }
         self.leave_led(place);
         self.cancel_timer(place);
-        self.groups.remove(group);
-        Ok(())
+        match self.groups.remove(group) {
+            Some(State::Awake(awake)) => Ok(awake.raft),
+            _ => Err(UnknownGroup { group }),
+        }
     }
 
     fn remember_removed(&mut self, group: GroupId) {

@@ -96,7 +96,7 @@ impl MultiRaft {
     }
 
     /// The caller has removed the group from the queue.
-    fn note_dequeued(&mut self, place: Place, queue: u8) {
+    pub(super) fn note_dequeued(&mut self, place: Place, queue: u8) {
         if let Some(slot) = self.groups.slot_mut(place) {
             slot.queued &= !queue;
         }

@@ -120,6 +120,10 @@ pub enum CreateError {
         group: GroupId,
         error: Box<StartError>,
     },
+    #[error(
+        "cannot create {group}: its settings differ from `MultiConfig::groups`; only the founders may"
+    )]
+    OtherSettings { group: GroupId },
 }
 
 /// The group does not exist on this node.

@@ -47,6 +47,7 @@ fn run(seed: u64, faults: Faults, plant: Plant) -> Result<Outcome, Failure> {
         // Long enough for groups to doze and to share heartbeats before they sleep.
         store.hibernate_after = Duration::from_secs(3);
     }
+    store.identifies = seed % 4 >= 2;
     let mut world = World::new(store, seed, faults, (1..=NODES).map(NodeId));
     let check = |world: &World<Store>| {
         if world.stats().steps > MAX_STEPS {
@@ -228,9 +229,17 @@ fn propose(world: &mut World<Store>, group: GroupId, turn: u64) {
 fn propose_on(world: &mut World<Store>, node: NodeId, group: GroupId, turn: u64) {
     let command = Bytes::from(format!("{group} {node} {turn}"));
     let proposed = command.clone();
+    let lends = world.process().identifies;
     let position = world.call(node, |node, now| {
-        node.with(group, now, |group| group.propose(proposed))
-            .unwrap()
+        let position = if lends {
+            node.lend(group, now, |mut raft| {
+                let position = raft.propose(proposed, now);
+                (raft, position)
+            })
+        } else {
+            node.with(group, now, |group| group.propose(proposed))
+        };
+        position.unwrap()
     });
     if let Some(Ok(position)) = position {
         world.process_mut().proposed(node, group, position, command);

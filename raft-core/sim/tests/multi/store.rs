@@ -9,7 +9,8 @@ use quorate_raft_core::multi::{
     Group, GroupId, GroupPersist, MultiConfig, MultiEvent, MultiRaft, Parcel,
 };
 use quorate_raft_core::{
-    Config, Event, Index, Membership, Payload, Position, ReadTicket, Role, Snapshot,
+    Config, DiskId, DiskRecord, Event, Identity, Index, Membership, Payload, Position, Raft,
+    ReadTicket, Recovered, Role, Snapshot,
 };
 use quorate_raft_sim::Disk;
 use quorate_sim::{Life, Process};
@@ -49,6 +50,10 @@ pub(crate) struct Store {
     pub(crate) members: Membership,
     pub(crate) plant: Plant,
     pub(crate) hibernate_after: Duration,
+    /// Whether the members recognise each other's disks, as those of a host do.
+    pub(crate) identifies: bool,
+    /// The records of these disks. They are durable at once.
+    records: BTreeMap<(NodeId, GroupId), DiskRecord>,
     pub(crate) judge: Judge,
     applications: BTreeMap<(NodeId, GroupId), Application>,
     pub(crate) acknowledged: u64,
@@ -66,6 +71,8 @@ impl Store {
             members: Membership::of_voters((1..=nodes).map(NodeId)).unwrap(),
             plant,
             hibernate_after: Duration::from_millis(300),
+            identifies: false,
+            records: BTreeMap::new(),
             judge: Judge::default(),
             applications: BTreeMap::new(),
             acknowledged: 0,
@@ -107,6 +114,22 @@ impl Store {
         }
     }
 
+    fn identified(
+        &self,
+        life: Life,
+        group: GroupId,
+        config: &Config,
+        recovered: Recovered,
+    ) -> Raft {
+        let mut config = config.clone();
+        config.founders = self.members.clone();
+        let mut raft = Raft::new(config, recovered, life.seed ^ group.0, life.now).unwrap();
+        let record = self.records.get(&(life.id, group)).cloned();
+        let record = record.unwrap_or_else(|| DiskRecord::new(DiskId(life.seed.into())));
+        raft.identify(Identity::new(record), life.now);
+        raft
+    }
+
     fn show(&mut self, id: NodeId, group: GroupId) {
         let application = self.of(id, group);
         let shown = application.state.through.index;
@@ -141,8 +164,13 @@ impl Process for Store {
             if self.plant == Plant::ForgetsVotes {
                 recovered.hard_state.vote = None;
             }
-            node.create(group, self.members.clone(), recovered, life.now)
-                .unwrap();
+            if self.identifies {
+                let raft = self.identified(life, group, &node.config().groups, recovered);
+                node.insert(group, raft, life.now).unwrap();
+            } else {
+                node.create(group, self.members.clone(), recovered, life.now)
+                    .unwrap();
+            }
         }
         node
     }
@@ -244,6 +272,19 @@ impl Process for Store {
                     application.ready.push((index, known));
                 }
                 self.show(id, group);
+            }
+            Event::Remember { record, number } => {
+                self.records.insert((id, group), *record);
+                let remembered = |mut raft: Raft| {
+                    raft.remembered(number, now);
+                    (raft, ())
+                };
+                node.lend(group, now, remembered).unwrap();
+            }
+            Event::Rejected(_) | Event::Conflict(_) => {
+                self.judge.wrong = Some(format!(
+                    "no disk is lost, but {id} of {group} says {event:?}"
+                ));
             }
             Event::ReadLost { ticket, .. } => {
                 self.of(id, group).asked.remove(&ticket);

@@ -1,0 +1,179 @@
+//! Groups for a driver that works with a [`Raft`] itself.
+
+use quorate_clocks::{Instant, NodeId};
+
+use super::group::{EVENT, State, WRITE};
+use super::{CreateError, GroupId, MultiRaft, Place, UnknownGroup};
+use crate::{Config, Raft};
+
+/// A driver that was written for one [`Raft`] can run each group, while this node keeps the timers and shares the heartbeats.
+///
+/// ```
+/// use quorate_clocks::{Instant, NodeId};
+/// use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft};
+/// use quorate_raft_core::{Config, Raft, Recovered, Role};
+///
+/// let (id, now) = (NodeId(1), Instant::ORIGIN);
+/// let mut node = MultiRaft::new(MultiConfig::new(Config::joining(id)), 42, now)?;
+/// node.insert(GroupId(7), Raft::new(Config::new(id, [id]), Recovered::default(), 7, now)?, now)?;
+///
+/// let now = Instant::from_millis(1_000);
+/// node.handle_timeout(now);
+/// while let Some(group) = node.poll_busy() {
+///     node.lend(group, now, |mut raft| {
+///         while let Some(write) = raft.poll_write() {
+///             // ... make `write.what` durable ...
+///             raft.handle_written(write.receipt, now);
+///         }
+///         while let Some(event) = raft.poll_event() {
+///             println!("{event:?}");
+///         }
+///         (raft, ())
+///     })?;
+/// }
+/// assert_eq!(node.take(GroupId(7), now)?.role(), Role::Leader);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+impl MultiRaft {
+    /// Like [`create`](Self::create), with a member that you have started, for example to [identify](Raft::identify) it.
+    ///
+    /// # Errors
+    ///
+    /// Those of `create`, and if the member has other settings than [`MultiConfig::groups`](super::MultiConfig::groups), besides
+    /// its founders.
+    pub fn insert(&mut self, group: GroupId, raft: Raft, now: Instant) -> Result<(), CreateError> {
+        self.advance(now);
+        self.check_room(group)?;
+        let expected = Config {
+            founders: raft.config.founders.clone(),
+            ..self.config.groups.clone()
+        };
+        // An unused member is rebuilt with the common settings.
+        if raft.config != expected {
+            return Err(CreateError::OtherSettings { group });
+        }
+        self.add(group, raft);
+        Ok(())
+    }
+
+    /// Wakes a group, and passes its member to `turn`, which must return the same member.
+    ///
+    /// `turn` can give the member messages and commands, and take its outputs. The remaining outputs come from this node. Take the
+    /// writes of a group always here or always from [`poll_write`](Self::poll_write), because a receipt also confirms earlier writes.
+    ///
+    /// # Errors
+    ///
+    /// If the group does not exist here.
+    pub fn lend<R>(
+        &mut self,
+        group: GroupId,
+        now: Instant,
+        turn: impl FnOnce(Raft) -> (Raft, R),
+    ) -> Result<R, UnknownGroup> {
+        self.advance(now);
+        let unknown = UnknownGroup { group };
+        let place = self.groups.place(group).ok_or(unknown)?;
+        self.wake_with_leader(place, group);
+        let state = self.groups.state_mut(place).ok_or(unknown)?;
+        let State::Awake(mut awake) = core::mem::replace(state, State::Empty) else {
+            return Err(unknown);
+        };
+        let answer;
+        (awake.raft, answer) = turn(awake.raft);
+        awake.note_use(self.now);
+        *state = State::Awake(awake);
+        self.schedule(place);
+        Ok(answer)
+    }
+
+    fn wake_with_leader(&mut self, place: Place, group: GroupId) {
+        if let Some(State::Asleep(frozen)) = self.groups.state(place)
+            && frozen.leader() != self.config.groups.id
+        {
+            self.peers.add_wake(frozen.leader(), group, self.now);
+        }
+        self.wake(place);
+    }
+
+    /// The next group with a write or an event, for a driver that takes them in [`lend`](Self::lend).
+    ///
+    /// The group is named again after its next input or loan, if something is left.
+    pub fn poll_busy(&mut self) -> Option<GroupId> {
+        loop {
+            let (place, queue) = match self.to_write.pop_front() {
+                Some(place) => (place, WRITE),
+                None => (self.to_report.pop_front()?, EVENT),
+            };
+            self.note_dequeued(place, queue);
+            let awake = self.groups.awake(place);
+            if awake.is_some_and(|awake| awake.raft.has_write() || awake.raft.has_event()) {
+                return self.groups.slot(place).map(|slot| slot.group);
+            }
+        }
+    }
+
+    /// The driver could not send a message of `group` to `to`. See [`Raft::handle_unreachable`].
+    ///
+    /// This is no use of the group, so it can become idle while a node is down.
+    pub fn handle_unsent(&mut self, group: GroupId, to: NodeId, now: Instant) {
+        self.advance(now);
+        if let Some(place) = self.groups.place(group)
+            && let Some(awake) = self.groups.awake(place)
+        {
+            awake.raft.handle_unreachable(to, self.now);
+            self.schedule(place);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::multi::MultiConfig;
+    use crate::{Recovered, Role};
+
+    const ID: NodeId = NodeId(1);
+    const GROUP: GroupId = GroupId(7);
+
+    fn node() -> MultiRaft {
+        MultiRaft::new(MultiConfig::new(Config::joining(ID)), 1, Instant::ORIGIN).unwrap()
+    }
+
+    fn member(config: Config) -> Raft {
+        Raft::new(config, Recovered::default(), 2, Instant::ORIGIN).unwrap()
+    }
+
+    #[test]
+    fn a_member_with_other_settings_is_refused() {
+        let mut config = Config::new(ID, [ID]);
+        config.leases = false;
+        let inserted = node().insert(GROUP, member(config), Instant::ORIGIN);
+        assert_eq!(inserted, Err(CreateError::OtherSettings { group: GROUP }));
+    }
+
+    #[test]
+    fn a_sleeping_member_is_taken_as_it_was_and_can_return() {
+        let (mut node, mut now) = (node(), Instant::ORIGIN);
+        node.insert(GROUP, member(Config::new(ID, [ID])), now)
+            .unwrap();
+        while !node.is_asleep(GROUP) {
+            now = node.poll_timeout().unwrap();
+            node.handle_timeout(now);
+            while node.poll_transmit().is_some() {}
+            while let Some(group) = node.poll_busy() {
+                let drain = |mut raft| {
+                    super::super::frozen::tests::drain(&mut raft, now);
+                    (raft, ())
+                };
+                node.lend(group, now, drain).unwrap();
+            }
+        }
+        let raft = node.take(GROUP, now).unwrap();
+        assert_eq!((raft.role(), raft.commit().0), (Role::Leader, 1));
+        assert_eq!(
+            node.lend(GROUP, now, |raft| (raft, ())),
+            Err(UnknownGroup { group: GROUP })
+        );
+        assert_eq!(node.insert(GROUP, raft, now), Ok(()));
+    }
+}
