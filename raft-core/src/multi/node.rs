@@ -336,18 +336,29 @@ impl MultiRaft {
 
     /// Handles everything that is due. Calls may be early, late or repeated.
     pub fn handle_timeout(&mut self, now: Instant) {
+        self.handle_some_timeouts(usize::MAX, now);
+    }
+
+    /// Like [`handle_timeout`](Self::handle_timeout), but at most `most` groups stand for election or repeat a request. The others stay
+    /// due. Heartbeats are not limited.
+    ///
+    /// Handle the messages that have arrived between two calls. If thousands of groups elect at once, their answers otherwise take
+    /// longer than an election timeout, and all begin again.
+    pub fn handle_some_timeouts(&mut self, mut most: usize, now: Instant) {
         self.advance(now);
         self.miss_leaders();
-        self.handle_timers();
+        self.handle_timers(&mut most);
         // A timer may make a group a leader here, which needs a beat. A beat may wake groups whose timers are due.
         while self.needs_beats() && self.now >= self.beat_at {
             self.beat();
-            self.handle_timers();
+            self.handle_timers(&mut most);
         }
     }
 
-    fn handle_timers(&mut self) {
-        while let Some((_, place)) = self.wheel.pop(self.now) {
+    fn handle_timers(&mut self, most: &mut usize) {
+        while *most > 0
+            && let Some((_, place)) = self.wheel.pop(self.now)
+        {
             if self.wake_to_sleep(place) {
                 continue;
             }
@@ -357,6 +368,7 @@ impl MultiRaft {
             awake.timer = None;
             if awake.raft.poll_timeout().is_some_and(|due| due <= self.now) {
                 awake.raft.handle_timeout(self.now);
+                *most -= 1;
             }
             self.schedule(place);
         }
