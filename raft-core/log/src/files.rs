@@ -50,6 +50,11 @@ pub fn write_all_at(file: &File, mut bytes: &[u8], mut offset: u64) -> io::Resul
     Ok(())
 }
 
+/// Creates a directory and its parents if they do not exist, and makes them durable. An error names the path.
+pub fn create_directory(path: &Path) -> io::Result<()> {
+    crate::directories::establish(path).map_err(io::Error::other)
+}
+
 /// Makes creations, renames and removals in a directory durable. Windows has no such call, so there a crash can undo the newest of them.
 pub fn sync_directory(path: &Path) -> io::Result<()> {
     if cfg!(unix) {

@@ -97,6 +97,21 @@ impl dyn LogStore {
     ///
     /// If the log belongs to another member, if the cluster has other founders, or if the store fails.
     pub fn claim(&mut self, id: NodeId, asked: &Membership) -> Result<DiskRecord, ClaimError> {
+        let disk = self.write_claim(id, asked)?;
+        self.sync()?;
+        Ok(disk)
+    }
+
+    /// Like [`claim`](Self::claim), but durable only after the next [`sync`](LogStore::sync).
+    ///
+    /// # Errors
+    ///
+    /// Those of `claim`.
+    pub fn write_claim(
+        &mut self,
+        id: NodeId,
+        asked: &Membership,
+    ) -> Result<DiskRecord, ClaimError> {
         let founders = self.founders(id, asked)?;
         let mut identity = Identity::decode(&self.identity()?)?;
         identity.owner = Some(Owner::new(id, founders));
@@ -105,7 +120,6 @@ impl dyn LogStore {
             .get_or_insert_with(|| DiskRecord::new(new_disk()));
         let disk = disk.clone();
         self.save_identity(&identity.encode())?;
-        self.sync()?;
         Ok(disk)
     }
 
@@ -115,9 +129,18 @@ impl dyn LogStore {
     ///
     /// If the store fails.
     pub fn remember(&mut self, record: &DiskRecord) -> Result<(), StoreError> {
+        self.write_record(record)?;
+        self.sync()
+    }
+
+    /// Like [`remember`](Self::remember), but durable only after the next [`sync`](LogStore::sync).
+    ///
+    /// # Errors
+    ///
+    /// If the store fails.
+    pub fn write_record(&mut self, record: &DiskRecord) -> Result<(), StoreError> {
         let mut identity = Identity::decode(&self.identity()?)?;
         identity.disk = Some(record.clone());
-        self.save_identity(&identity.encode())?;
-        self.sync()
+        self.save_identity(&identity.encode())
     }
 }

@@ -6,7 +6,7 @@ use quorate_raft_core::{Entries, Entry, Index, Membership, Position};
 
 /// The index has the offset of one record in this many bytes. Reading starts there. A larger value saves memory, and reads more
 /// unneeded records.
-const SPAN_BYTES: u64 = 16 << 10;
+pub(crate) const SPAN_BYTES: u64 = 16 << 10;
 
 /// Consecutive records in one segment.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -59,9 +59,10 @@ pub(crate) struct Owner {
 pub enum ClaimError {
     /// The log belongs to another member. This member would break the promises of the other.
     #[error(
-        "{} belongs to {found}, but {asked} was started on it. Nothing was changed. Give each member its own directory, and \
+        "{} belongs to {}, but {asked} was started on it. Nothing was changed. Give each member its own directory, and \
          check that two were not swapped",
-        directory.display()
+        directory.display(),
+        owner_name(*found)
     )]
     OtherMember {
         /// The log's directory.
@@ -132,6 +133,14 @@ pub(crate) fn founders(
         });
     }
     Ok(owner.founders.clone())
+}
+
+fn owner_name(id: NodeId) -> String {
+    if id == crate::shared::OWNER {
+        "the shared log of many groups".to_owned()
+    } else {
+        id.to_string()
+    }
 }
 
 fn named(founders: &Membership) -> String {

@@ -5,7 +5,7 @@ use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Entry, EntryRef, Index};
 
 use crate::format::{RECORD_HEADER_BYTES, RecordHeader, segment_name};
-use crate::index::Span;
+use crate::index::{SPAN_BYTES, Span};
 use crate::record::Record;
 use crate::scan::{Found, Scanner};
 use crate::segment::Segment;
@@ -99,7 +99,8 @@ impl Log {
             opened = self.disk.open(&name).map_err(failed("open"))?;
             &*opened
         };
-        let mut scanner = Scanner::new(file, segment.end).map_err(failed("read"))?;
+        let scanner = Scanner::new(file, segment.end).map_err(failed("read"))?;
+        let mut scanner = scanner.with_window(SPAN_BYTES as usize);
         let (mut offset, mut expected) = (span.offset, span.first);
         while expected < after {
             let buffered = self.is_active(segment) && offset >= segment.end;

@@ -16,6 +16,7 @@ pub(crate) struct Scanner<'a> {
     len: u64,
     window: Vec<u8>,
     window_at: u64,
+    window_bytes: usize,
 }
 
 /// The content of a file at an offset.
@@ -36,7 +37,14 @@ impl<'a> Scanner<'a> {
             len: file.len()?.min(len),
             window: Vec::new(),
             window_at: 0,
+            window_bytes: WINDOW_BYTES,
         })
+    }
+
+    /// Reads fewer bytes at once, for a caller that needs only some records.
+    pub(crate) const fn with_window(mut self, bytes: usize) -> Self {
+        self.window_bytes = bytes;
+        self
     }
 
     pub(crate) const fn len(&self) -> u64 {
@@ -54,7 +62,8 @@ impl<'a> Scanner<'a> {
         let skip = match there(self.window_at, &self.window) {
             Some(skip) => skip,
             None => {
-                self.window.resize(WINDOW_BYTES.max(wanted).min(left), 0);
+                self.window
+                    .resize(self.window_bytes.max(wanted).min(left), 0);
                 // Marks the window as empty in case reading fails.
                 self.window_at = u64::MAX;
                 self.file.read_exact_at(&mut self.window, offset)?;

@@ -23,11 +23,12 @@ pub struct GroupLog {
 }
 
 impl GroupLog {
-    pub(super) const fn new(shared: Arc<Shared>, group: GroupId) -> Self {
+    /// An earlier log of the group may have left frames up to `written` that are not durable.
+    pub(super) const fn new(shared: Arc<Shared>, group: GroupId, written: Place) -> Self {
         Self {
             shared,
             group,
-            written: Place::ZERO,
+            written,
         }
     }
 
@@ -51,8 +52,12 @@ impl GroupLog {
 
 impl Drop for GroupLog {
     fn drop(&mut self) {
-        if let Some(slot) = self.shared.front().groups.get_mut(&self.group) {
+        let mut front = self.shared.front();
+        if let Some(slot) = front.groups.get_mut(&self.group) {
             slot.is_open = false;
+            if slot.content == Content::default() {
+                front.groups.remove(&self.group);
+            }
         }
     }
 }
@@ -133,11 +138,14 @@ impl LogStore for GroupLog {
     }
 
     fn save_identity(&mut self, identity: &Bytes) -> Result<(), StoreError> {
-        self.push(&Frame {
-            identity: Some(identity.clone()),
-            ..Frame::default()
-        });
-        self.sync()
+        // Each start saves the identity again.
+        if self.content(|content| content.identity != identity) {
+            self.push(&Frame {
+                identity: Some(identity.clone()),
+                ..Frame::default()
+            });
+        }
+        Ok(())
     }
 
     fn purge(&mut self, through: Index) -> Result<(), StoreError> {

@@ -24,7 +24,7 @@ pub use group::GroupLog;
 ///
 /// With a log for each group, every group syncs the disk by itself. Here, one sync makes the writes of all groups durable that wait for it.
 ///
-/// [`group`](Self::group) returns the log of one group. It is a [`LogStore`](crate::LogStore) for `Node::open_with_store`.
+/// [`group`](Self::group) returns the log of one group. It is a [`LogStore`](crate::LogStore). `Host` of `quorate-raft-node` runs its groups on these.
 ///
 /// ```
 /// use quorate_raft_core::multi::GroupId;
@@ -96,11 +96,14 @@ struct Back {
 }
 
 /// The owner of a shared log, so that no single member starts on it.
-const OWNER: NodeId = NodeId(u64::MAX);
+pub(crate) const OWNER: NodeId = NodeId(u64::MAX);
 
-/// Frames that are written in one record.
+/// Frames that are written in one record. To read one of them, the whole record is read and decoded.
+const RECORD_BYTES: usize = 2 << 10;
+
+/// Entries that are copied into one frame, and frames that are read at once at the start.
 // Unit tests use a small limit, to reach it.
-const RECORD_BYTES: usize = if cfg!(test) { 2 << 10 } else { 4 << 20 };
+const PIECE_BYTES: usize = if cfg!(test) { 2 << 10 } else { 4 << 20 };
 
 impl SharedLog {
     /// Opens the shared log in `directory`, or creates one if there is none. Refuses the log of a single member.
@@ -135,7 +138,7 @@ impl SharedLog {
         let last = log.last().index;
         let mut next = log.start().index.next();
         while next <= last {
-            let frames = log.entries(next, last, RECORD_BYTES)?;
+            let frames = log.entries(next, last, PIECE_BYTES)?;
             if frames.is_empty() {
                 Err(format!("the shared log lacks entry {next}"))?;
             }
@@ -180,7 +183,7 @@ impl SharedLog {
         if std::mem::replace(&mut slot.is_open, true) {
             return Err(GroupInUse { group });
         }
-        Ok(GroupLog::new(Arc::clone(&self.0), group))
+        Ok(GroupLog::new(Arc::clone(&self.0), group, front.last))
     }
 
     /// All groups, sorted by id.
@@ -348,7 +351,7 @@ impl Shared {
         Ok(())
     }
 
-    /// The snapshot and the entries that a group needs, in frames of about [`RECORD_BYTES`].
+    /// The snapshot and the entries that a group needs, in frames of about [`PIECE_BYTES`].
     fn copy(&self, back: &mut Back, content: &Content) -> Result<Vec<Frame>, StoreError> {
         let mut copies = Vec::new();
         if let Some(place) = content.snapshot {
@@ -369,7 +372,7 @@ impl Shared {
                 if !(span.first..=span.last).contains(&entry.position.index) {
                     continue;
                 }
-                if bytes > RECORD_BYTES {
+                if bytes > PIECE_BYTES {
                     copies.push(frame(&mut entries));
                     bytes = 0;
                 }
