@@ -102,7 +102,7 @@ impl dyn LogStore {
         Ok(disk)
     }
 
-    /// Like [`claim`](Self::claim), but durable only after the next [`sync`](LogStore::sync).
+    /// Like `claim`, but durable only after the next [`sync`](LogStore::sync).
     ///
     /// # Errors
     ///
@@ -133,7 +133,7 @@ impl dyn LogStore {
         self.sync()
     }
 
-    /// Like [`remember`](Self::remember), but durable only after the next [`sync`](LogStore::sync).
+    /// Like `remember`, but durable only after the next [`sync`](LogStore::sync).
     ///
     /// # Errors
     ///

@@ -152,6 +152,23 @@ mod tests {
     }
 
     #[test]
+    fn groups_beyond_the_limit_stay_due() {
+        let mut node = node();
+        for group in (0..10).map(GroupId) {
+            node.insert(group, member(Config::new(ID, [ID])), Instant::ORIGIN)
+                .unwrap();
+        }
+        let now = Instant::from_millis(5_000);
+        let mut have_stood = alloc::collections::BTreeSet::new();
+        for expected in [4, 8, 10] {
+            assert!(node.poll_timeout().is_some_and(|due| due <= now));
+            node.handle_some_timeouts(4, now);
+            have_stood.extend(core::iter::from_fn(|| node.poll_busy()));
+            assert_eq!(have_stood.len(), expected);
+        }
+    }
+
+    #[test]
     fn a_sleeping_member_is_taken_as_it_was_and_can_return() {
         let (mut node, mut now) = (node(), Instant::ORIGIN);
         node.insert(GROUP, member(Config::new(ID, [ID])), now)
