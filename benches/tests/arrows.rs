@@ -266,10 +266,11 @@ fn packages_depend_only_on_what_is_allowed() {
             DependencyKind::Build,
         ] {
             for to in dependencies(package, kind) {
-                // Tests of any package may use the simulator, TCP, private servers, and the package itself with more
-                // features.
+                // Tests of any package may use the simulator, the checkers, TCP, private servers, and the package itself with
+                // more features.
                 let test = kind == DependencyKind::Development
                     && [
+                        "quorate-consistency",
                         "quorate-sim",
                         "quorate-tcp",
                         "quorate-test-servers",

@@ -2,21 +2,21 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::io;
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-use quorate_clocks::{Instant, NodeId, SystemClock};
+use quorate_clocks::{Instant, SystemClock};
 use quorate_raft_core::{Entry, Index, Position, Snapshot};
-use tokio::runtime::Handle;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 
 use crate::batch::command;
+use crate::inbox::Reports;
 use crate::read::{Answer, ReadWork};
 use crate::replicated::Running;
 use crate::snapshots::{Folder, SaveWhat};
 use crate::staleness::{Evidence, Proof};
+use crate::work::Work;
 use crate::{Applied, Batch, Fault, ProposeFailed, ReadAt, ReadLevel, Replicated};
 
 /// Maximum number of batches in the queue to the state machine. Further entries stay in the core.
@@ -33,7 +33,6 @@ pub(crate) enum ApplyJob<S: Replicated> {
     /// Copy a durable state for a follower.
     Copy,
     Read(Read<S::View>),
-    Stop,
 }
 
 pub(crate) struct Read<V> {
@@ -44,6 +43,18 @@ pub(crate) struct Read<V> {
     pub(crate) until: Option<Instant>,
     pub(crate) proof: Option<Proof>,
     pub(crate) work: Box<dyn ReadWork<V>>,
+}
+
+impl<V> Read<V> {
+    pub(crate) const fn local(work: Box<dyn ReadWork<V>>, proof: Option<Proof>) -> Self {
+        Self {
+            level: ReadLevel::Local,
+            after: Index::ZERO,
+            until: None,
+            proof,
+            work,
+        }
+    }
 }
 
 pub(crate) enum ApplyReport<V> {
@@ -71,75 +82,7 @@ pub(crate) enum ApplyReport<V> {
     Failed(Fault),
 }
 
-pub(crate) struct ApplyHandle<S: Replicated> {
-    pub(crate) jobs: mpsc::Sender<ApplyJob<S>>,
-    pub(crate) reports: mpsc::UnboundedReceiver<ApplyReport<S::View>>,
-    pub(crate) applied: watch::Receiver<Index>,
-    /// `None` if it runs as a task.
-    pub(crate) thread: Option<JoinHandle<()>>,
-}
-
-/// Starts to apply commands, as a task of `runtime` or in its own thread.
-pub(crate) fn start<S: Replicated>(
-    state: S::Running,
-    folder: Folder,
-    digest_every: u64,
-    id: NodeId,
-    clock: SystemClock,
-    max_reads: usize,
-    runtime: Option<&Handle>,
-) -> io::Result<ApplyHandle<S>> {
-    // The senders limit the reads and batches, so the queue is never full.
-    let (jobs, mut todo) = mpsc::channel(MAX_BATCHES + max_reads + 3);
-    // Each job sends at most one report, so this queue is bounded, too.
-    let (done, reports) = mpsc::unbounded_channel();
-    let (published, applied) = watch::channel(state.applied().index);
-    let mut apply = Apply::<S> {
-        state,
-        taken: Cell::default(),
-        folder,
-        digest_every,
-        clock,
-        done,
-        published,
-        waiting: BTreeMap::new(),
-        next_waiting: 0,
-        evidence: Evidence::default(),
-    };
-    // At the end, drain the queue: handles may keep it alive, and dropping a read tells its caller that the node has stopped.
-    let thread = match runtime {
-        Some(runtime) => {
-            runtime.spawn(async move {
-                while let Some(job) = todo.recv().await
-                    && apply.run_job(job)
-                {}
-                todo.close();
-                while todo.recv().await.is_some() {}
-            });
-            None
-        }
-        None => {
-            let run = move || {
-                while let Some(job) = todo.blocking_recv()
-                    && apply.run_job(job)
-                {}
-                todo.close();
-                while todo.blocking_recv().is_some() {}
-            };
-            let name = format!("quorate-apply-{}", id.0);
-            Some(Builder::new().name(name).spawn(run)?)
-        }
-    };
-    Ok(ApplyHandle {
-        jobs,
-        reports,
-        applied,
-        thread,
-    })
-}
-
-// The field order matters: `state` is dropped before `done`, so when the reports end, the state is dropped.
-struct Apply<S: Replicated> {
+pub(crate) struct Apply<S: Replicated> {
     state: S::Running,
     /// The last command that the state machine has taken.
     taken: Cell<Index>,
@@ -152,25 +95,53 @@ struct Apply<S: Replicated> {
     next_waiting: u64,
     evidence: Evidence,
     published: watch::Sender<Index>,
-    done: mpsc::UnboundedSender<ApplyReport<S::View>>,
+    done: Reports<ApplyReport<S::View>>,
 }
 
-impl<S: Replicated> Apply<S> {
-    /// Does one job. Returns whether there can be more.
-    fn run_job(&mut self, job: ApplyJob<S>) -> bool {
+impl<S: Replicated> Work for Apply<S> {
+    type Job = ApplyJob<S>;
+
+    const NAME: &'static str = "apply";
+
+    fn take(&mut self, job: ApplyJob<S>) -> ControlFlow<()> {
         // After a panic, the state is never used again.
-        let done = catch_unwind(AssertUnwindSafe(|| self.take(job)));
-        let failed = match done {
-            Ok(Ok(goes_on)) => return goes_on,
+        let failed = match catch_unwind(AssertUnwindSafe(|| self.run(job))) {
+            Ok(Ok(())) => return ControlFlow::Continue(()),
             Ok(Err(fault)) => fault,
             Err(panic) => Fault::panicked_at(self.taken.get(), panic.as_ref()),
         };
         tracing::warn!(error = %failed, "the state machine failed, so the node stops");
-        self.report(ApplyReport::Failed(failed));
-        false
+        self.done.report(ApplyReport::Failed(failed));
+        ControlFlow::Break(())
+    }
+}
+
+impl<S: Replicated> Apply<S> {
+    /// Also returns the last applied entry, as it changes.
+    pub(crate) fn new(
+        state: S::Running,
+        folder: Folder,
+        digest_every: u64,
+        clock: SystemClock,
+        done: Reports<ApplyReport<S::View>>,
+    ) -> (Self, watch::Receiver<Index>) {
+        let (published, applied) = watch::channel(state.applied().index);
+        let apply = Self {
+            state,
+            taken: Cell::default(),
+            folder,
+            digest_every,
+            clock,
+            waiting: BTreeMap::new(),
+            next_waiting: 0,
+            evidence: Evidence::default(),
+            published,
+            done,
+        };
+        (apply, applied)
     }
 
-    fn take(&mut self, job: ApplyJob<S>) -> Result<bool, Fault> {
+    fn run(&mut self, job: ApplyJob<S>) -> Result<(), Fault> {
         match job {
             ApplyJob::Apply(entries, callers) => self.apply(&entries, callers)?,
             ApplyJob::Restore(snapshot) => self.restore(&snapshot)?,
@@ -185,9 +156,8 @@ impl<S: Replicated> Apply<S> {
                 self.report_saved(what, begin);
             }
             ApplyJob::Read(read) => self.take_read(read),
-            ApplyJob::Stop => return Ok(false),
         }
-        Ok(true)
+        Ok(())
     }
 
     fn apply(
@@ -225,7 +195,7 @@ impl<S: Replicated> Apply<S> {
         let took = self.clock.now().since(begin);
         self.serve_waiting();
         let index = self.state.applied().index;
-        self.report(ApplyReport::Applied { index, took });
+        self.done.report(ApplyReport::Applied { index, took });
         Ok(())
     }
 
@@ -245,12 +215,12 @@ impl<S: Replicated> Apply<S> {
             && index.0.is_multiple_of(self.digest_every)
             && let Some(digest) = self.state.digest()
         {
-            self.report(ApplyReport::Digest { index, digest });
+            self.done.report(ApplyReport::Digest { index, digest });
         }
     }
 
     fn report_saved(&self, what: SaveWhat, begin: Instant) {
-        self.report(ApplyReport::Saved {
+        self.done.report(ApplyReport::Saved {
             position: self.state.applied(),
             what,
             took: self.clock.now().since(begin),
@@ -261,7 +231,7 @@ impl<S: Replicated> Apply<S> {
         let position = snapshot.position;
         self.state.restore(&self.folder, snapshot)?;
         self.serve_waiting();
-        self.report(ApplyReport::Restored { position });
+        self.done.report(ApplyReport::Restored { position });
         Ok(())
     }
 
@@ -292,7 +262,7 @@ impl<S: Replicated> Apply<S> {
         self.evidence.note(read.proof, self.state.applied().index);
         let now = self.clock.now();
         if read.until.is_some_and(|until| now >= until) {
-            self.report(ApplyReport::LeaseOver(read.work));
+            self.done.report(ApplyReport::LeaseOver(read.work));
             return;
         }
         let at = ReadAt {
@@ -302,14 +272,9 @@ impl<S: Replicated> Apply<S> {
         };
         let answer = read.work.run(self.state.view(), at);
         if read.until.is_some_and(|until| self.clock.now() >= until) {
-            self.report(ApplyReport::LeaseOverAfter(answer));
+            self.done.report(ApplyReport::LeaseOverAfter(answer));
         } else {
             answer(Ok(()));
         }
-    }
-
-    fn report(&self, report: ApplyReport<S::View>) {
-        // Fails if the node's task has ended.
-        let _ = self.done.send(report);
     }
 }

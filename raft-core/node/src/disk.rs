@@ -1,16 +1,17 @@
-//! The thread that owns the log. It makes all waiting writes durable with one sync.
+//! The worker that owns the log. It makes all waiting writes durable with one sync.
 
 use std::io;
-use std::thread::{Builder, JoinHandle};
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{DiskRecord, Entry, Index, Persist, Position, Snapshot};
 use quorate_raft_log::{LogStore, ReadError, WriteError};
 use quorate_transport::{Receipt, Write};
-use tokio::sync::mpsc;
 
 use crate::Fault;
+use crate::inbox::Reports;
+use crate::work::Work;
 
 /// Maximum number of writes in the queue to the disk thread. While it syncs, the core collects further entries into larger writes.
 pub(crate) const MAX_WRITES: usize = 32;
@@ -39,7 +40,6 @@ pub(crate) enum DiskJob {
     Purge {
         through: Index,
     },
-    Stop,
 }
 
 #[derive(Debug)]
@@ -79,41 +79,12 @@ pub(crate) enum DiskReport {
     Failed(Fault),
 }
 
-/// Starts the thread. `others` is the maximum number of waiting jobs besides writes.
-pub(crate) fn start(
+pub(crate) struct Disk {
     log: Box<dyn LogStore>,
-    id: NodeId,
-    others: usize,
-) -> io::Result<(
-    mpsc::Sender<DiskJob>,
-    mpsc::Receiver<DiskReport>,
-    JoinHandle<()>,
-)> {
-    let capacity = MAX_WRITES + others;
-    let (jobs, todo) = mpsc::channel(capacity);
-    // Each job sends at most one report, so the queue is never full.
-    let (done, reports) = mpsc::channel(capacity + 1);
-    let disk = Disk {
-        log,
-        todo,
-        batch: Batch::default(),
-        loads: Vec::new(),
-        done,
-    };
-    let thread = Builder::new()
-        .name(format!("quorate-disk-{}", id.0))
-        .spawn(move || disk.run())?;
-    Ok((jobs, reports, thread))
-}
-
-// The field order matters: `log` is dropped before `done`, so when the reports end, the directory is unlocked.
-struct Disk {
-    log: Box<dyn LogStore>,
-    todo: mpsc::Receiver<DiskJob>,
     batch: Batch,
     /// Loads of this turn. The sync comes first, because more callers wait for it.
     loads: Vec<DiskJob>,
-    done: mpsc::Sender<DiskReport>,
+    done: Reports<DiskReport>,
 }
 
 /// Writes for the next sync.
@@ -123,63 +94,75 @@ struct Batch {
     writes: usize,
     entries: u64,
     bytes: u64,
+    /// The number of the disk's record.
+    record: Option<u64>,
+}
+
+impl Work for Disk {
+    type Job = DiskJob;
+
+    const NAME: &'static str = "disk";
+
+    fn take(&mut self, job: DiskJob) -> ControlFlow<()> {
+        let done = self.run(job);
+        self.stop_if_failed(done)
+    }
+
+    fn finish(&mut self) -> ControlFlow<()> {
+        let mut loads = std::mem::take(&mut self.loads).into_iter();
+        let synced = self.sync();
+        let done = synced.and_then(|()| loads.try_for_each(|load| self.load(load)));
+        self.stop_if_failed(done)
+    }
 }
 
 impl Disk {
-    fn run(mut self) {
-        while let Some(job) = self.todo.blocking_recv() {
-            match self.turn(job) {
-                Ok(true) => {}
-                Ok(false) => break,
-                Err(fault) => {
-                    tracing::warn!(error = %fault, "the log failed, so the node stops");
-                    self.report(DiskReport::Failed(fault));
-                    break;
-                }
-            }
+    pub(crate) fn new(log: Box<dyn LogStore>, done: Reports<DiskReport>) -> Self {
+        Self {
+            log,
+            batch: Batch::default(),
+            loads: Vec::new(),
+            done,
         }
     }
 
-    /// Does all waiting jobs, with one sync for all writes. Returns whether there can be more.
-    fn turn(&mut self, first: DiskJob) -> Result<bool, Fault> {
-        let mut goes_on = true;
-        let mut next = Some(first);
-        while let Some(job) = next {
-            match job {
-                DiskJob::Write(write) => self.write(&write)?,
-                load @ (DiskJob::Load { .. } | DiskJob::LoadSnapshot { .. }) => {
-                    self.loads.push(load);
-                }
-                // These jobs stay in order with the writes: a snapshot from the leader that is written later must be the newest.
-                DiskJob::Save(snapshot) => {
-                    self.sync()?;
-                    self.save(&snapshot)?;
-                }
-                DiskJob::Purge { through } => {
-                    self.sync()?;
-                    self.log
-                        .purge(through)
-                        .map_err(Fault::of_log("remove old entries"))?;
-                    self.report(DiskReport::Purged);
-                }
-                DiskJob::Remember { record, number } => {
-                    self.log
-                        .remember(&record)
-                        .map_err(Fault::of_log("save the record of the disk"))?;
-                    self.report(DiskReport::Remembered { number });
-                }
-                DiskJob::Stop => {
-                    goes_on = false;
-                    break;
-                }
+    fn stop_if_failed(&self, done: Result<(), Fault>) -> ControlFlow<()> {
+        let Err(fault) = done else {
+            return ControlFlow::Continue(());
+        };
+        tracing::warn!(error = %fault, "the log failed, so the node stops");
+        self.done.report(DiskReport::Failed(fault));
+        ControlFlow::Break(())
+    }
+
+    fn run(&mut self, job: DiskJob) -> Result<(), Fault> {
+        match job {
+            DiskJob::Write(write) => self.write(&write)?,
+            load @ (DiskJob::Load { .. } | DiskJob::LoadSnapshot { .. }) => self.loads.push(load),
+            // These jobs stay in order with the writes: a snapshot from the leader that is written later must be the newest.
+            DiskJob::Save(snapshot) => {
+                self.sync()?;
+                self.save(&snapshot)?;
             }
-            next = self.todo.try_recv().ok();
+            DiskJob::Purge { through } => {
+                self.sync()?;
+                self.log
+                    .purge(through)
+                    .map_err(Fault::of_log("remove old entries"))?;
+                self.done.report(DiskReport::Purged);
+            }
+            DiskJob::Remember { record, number } => {
+                // Each record gets its own report.
+                if self.batch.record.is_some() {
+                    self.sync()?;
+                }
+                self.log
+                    .write_record(&record)
+                    .map_err(Fault::of_log("save the record of the disk"))?;
+                self.batch.record = Some(number);
+            }
         }
-        self.sync()?;
-        for load in std::mem::take(&mut self.loads) {
-            self.load(load)?;
-        }
-        Ok(goes_on)
+        Ok(())
     }
 
     fn write(&mut self, write: &Write<Persist>) -> Result<(), Fault> {
@@ -199,18 +182,23 @@ impl Disk {
 
     fn sync(&mut self) -> Result<(), Fault> {
         let batch = std::mem::take(&mut self.batch);
-        let Some(receipt) = batch.last else {
+        if batch.last.is_none() && batch.record.is_none() {
             return Ok(());
-        };
+        }
         let begin = Instant::now();
         self.log.sync().map_err(Fault::of_log("sync"))?;
-        self.report(DiskReport::Written {
-            receipt,
-            writes: batch.writes,
-            entries: batch.entries,
-            bytes: batch.bytes,
-            took: begin.elapsed(),
-        });
+        if let Some(receipt) = batch.last {
+            self.done.report(DiskReport::Written {
+                receipt,
+                writes: batch.writes,
+                entries: batch.entries,
+                bytes: batch.bytes,
+                took: begin.elapsed(),
+            });
+        }
+        if let Some(number) = batch.record {
+            self.done.report(DiskReport::Remembered { number });
+        }
         Ok(())
     }
 
@@ -232,7 +220,7 @@ impl Disk {
             }
             Err(fault) => return Err(fault),
         };
-        self.report(report);
+        self.done.report(report);
         Ok(())
     }
 
@@ -265,13 +253,8 @@ impl Disk {
             }
             _ => return Ok(()),
         };
-        self.report(report);
+        self.done.report(report);
         Ok(())
-    }
-
-    fn report(&self, report: DiskReport) {
-        // Fails if the node's task has ended.
-        let _ = self.done.blocking_send(report);
     }
 }
 
@@ -291,10 +274,14 @@ fn is_corrupt(fault: &Fault) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+    use std::sync::mpsc::channel;
+
     use quorate_raft_core::{Membership, Payload, Term};
     use quorate_raft_log::{Log, LogOptions};
 
     use super::*;
+    use crate::work::{Pool, Worker};
 
     fn at(index: u64) -> Position {
         Position {
@@ -321,10 +308,12 @@ mod tests {
     fn the_newest_snapshot_is_saved_after_earlier_writes() {
         let directory = tempfile::tempdir().unwrap();
         let open = || Log::open(directory.path(), LogOptions::default()).unwrap();
-        let (jobs, mut reports, thread) = start(Box::new(open().0), NodeId(1), 8).unwrap();
-        let mut next = || reports.blocking_recv();
+        let ((done, reports), (end, ended)) = (channel(), channel());
+        let disk = Disk::new(Box::new(open().0), Arc::new(done));
+        let jobs = Worker::start(disk, &Pool::start("disk", 1, 1).unwrap(), Arc::new(end));
+        let next = || reports.recv().ok();
         let to = NodeId(2);
-        jobs.blocking_send(DiskJob::LoadSnapshot { to }).unwrap();
+        jobs.send(DiskJob::LoadSnapshot { to });
         let none = next();
         let is_none = matches!(
             none,
@@ -336,19 +325,18 @@ mod tests {
             membership: Membership::of_voters([NodeId(1)]).unwrap(),
             data: "state".into(),
         };
-        jobs.blocking_send(write(1)).unwrap();
-        jobs.blocking_send(DiskJob::Save(snapshot.clone())).unwrap();
+        jobs.send(write(1));
+        jobs.send(DiskJob::Save(snapshot.clone()));
         assert!(matches!(next(), Some(DiskReport::Written { .. })));
         assert!(matches!(next(), Some(DiskReport::Saved { .. })));
-        jobs.blocking_send(DiskJob::LoadSnapshot { to }).unwrap();
+        jobs.send(DiskJob::LoadSnapshot { to });
         let Some(DiskReport::SnapshotLoaded { snapshot: read, .. }) = next() else {
             panic!("no snapshot");
         };
         assert_eq!(read.as_ref(), Some(&snapshot));
-        jobs.blocking_send(DiskJob::Stop).unwrap();
-        // When the reports end, the directory is unlocked.
-        assert!(next().is_none());
+        drop(jobs);
+        // After the last report, the directory is unlocked.
+        assert!(ended.recv().unwrap().panic.is_none());
         assert_eq!(open().1.snapshot, Some(snapshot));
-        thread.join().unwrap();
     }
 }

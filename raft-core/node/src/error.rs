@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{ChangeError, Index, Position, Rejection, TransferError};
-use quorate_raft_log::{ClaimError, ReadError, StoreError, WriteError};
+use quorate_raft_core::multi::GroupId;
+use quorate_raft_core::{ChangeError, Index, MembershipError, Position, Rejection, TransferError};
+use quorate_raft_log::{ClaimError, GroupInUse, ReadError, StoreError, WriteError};
 
 use crate::RestoreError;
 
@@ -242,7 +243,8 @@ fn hint(leader: &Option<NodeId>) -> String {
 #[error("this node has stopped; use another member")]
 pub struct Stopped;
 
-/// An error of [`Node::open`](crate::Node::open), [`Node::reopen`](crate::Node::reopen) or [`Node::start`](crate::Node::start).
+/// An error of [`Node::open`](crate::Node::open), [`Node::reopen`](crate::Node::reopen) or [`Node::start`](crate::Node::start), and of
+/// [`Host::open`](crate::Host::open) or [`Host::group`](crate::Host::group).
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
@@ -336,6 +338,35 @@ pub enum StartError {
     /// The call was made outside a tokio runtime.
     #[error("a node needs tokio: start it inside a runtime")]
     NoRuntime,
+    /// The founders of a group are too many.
+    #[error(transparent)]
+    Founders(#[from] MembershipError),
+    /// The group runs on this host.
+    #[error(transparent)]
+    InUse(#[from] GroupInUse),
+    /// [`Host::shutdown`](crate::Host::shutdown) was called.
+    #[error("the host has been shut down. Open it again")]
+    HostStopped,
+}
+
+/// An error of [`Host::remove`](crate::Host::remove).
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RemoveFailed {
+    /// The group runs on this host.
+    #[error(transparent)]
+    InUse(#[from] GroupInUse),
+    /// The disk has failed. The group may be removed or not.
+    #[error("cannot remove {group}: {error}. Check the disk, and remove the group again")]
+    Disk {
+        /// The group.
+        group: GroupId,
+        /// The cause.
+        error: StoreError,
+    },
+    /// [`Host::shutdown`](crate::Host::shutdown) was called.
+    #[error("the host has been shut down. Open it again")]
+    HostStopped,
 }
 
 fn advice(refused: &ClaimError) -> &'static str {

@@ -1,5 +1,4 @@
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Buckets for each doubling of the duration.
@@ -7,9 +6,6 @@ const STEPS: u64 = 8;
 
 /// The width of the shortest buckets.
 const UNIT_NANOS: u64 = 128;
-
-/// Enough for 36 minutes.
-const BUCKETS: usize = 256;
 
 /// How long something took, each time since the node started.
 ///
@@ -27,10 +23,10 @@ const BUCKETS: usize = 256;
 ///     node.status().times.log_sync.since(&before).quantile(0.99)
 /// }
 /// ```
-#[derive(Clone, Eq, PartialEq)]
+#[derive(Clone, Default, Eq, PartialEq)]
 pub struct Histogram {
-    /// Shared with the published statuses, until the next duration is recorded.
-    counts: Arc<[u64; BUCKETS]>,
+    /// The buckets that are not empty, ascending. A host has thousands of histograms with few durations.
+    counts: Vec<(u8, u64)>,
     total_nanos: u64,
 }
 
@@ -38,15 +34,23 @@ impl Histogram {
     /// Records a duration that was measured `times` times.
     pub(crate) fn record(&mut self, took: Duration, times: u64) {
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
-        let bucket = bucket(nanos).min(BUCKETS - 1);
-        Arc::make_mut(&mut self.counts)[bucket] += times;
+        // The last bucket ends at 36 minutes.
+        let bucket = u8::try_from(bucket(nanos)).unwrap_or(u8::MAX);
+        match self.find(bucket) {
+            Ok(at) => self.counts[at].1 += times,
+            Err(at) => self.counts.insert(at, (bucket, times)),
+        }
         let total = nanos.saturating_mul(times);
         self.total_nanos = self.total_nanos.saturating_add(total);
     }
 
+    fn find(&self, bucket: u8) -> Result<usize, usize> {
+        self.counts.binary_search_by_key(&bucket, |(at, _)| *at)
+    }
+
     /// The number of durations.
     pub fn count(&self) -> u64 {
-        self.counts.iter().sum()
+        self.counts.iter().map(|(_, count)| count).sum()
     }
 
     /// The exact sum of all durations.
@@ -71,29 +75,28 @@ impl Histogram {
     /// The durations that were recorded after `earlier`, an older value of this histogram.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Self {
-        let mut counts = Arc::clone(&self.counts);
-        for (count, before) in Arc::make_mut(&mut counts).iter_mut().zip(&*earlier.counts) {
-            *count = count.saturating_sub(*before);
-        }
+        let later = self.counts.iter().map(|&(bucket, count)| {
+            let before = earlier.find(bucket).map_or(0, |at| earlier.counts[at].1);
+            (bucket, count.saturating_sub(before))
+        });
         Self {
-            counts,
+            counts: later.filter(|(_, count)| *count > 0).collect(),
             total_nanos: self.total_nanos.saturating_sub(earlier.total_nanos),
         }
     }
 
     /// The upper bound of each bucket that is not empty, and the number of durations in it. The shortest comes first.
     pub fn buckets(&self) -> impl Iterator<Item = (Duration, u64)> + '_ {
-        let counts = (0..).zip(self.counts.iter().copied());
-        let filled = counts.filter(|(_, count)| *count > 0);
-        filled.map(|(bucket, count)| (end(bucket), count))
+        let counts = self.counts.iter();
+        counts.map(|&(bucket, count)| (end(bucket.into()), count))
     }
 }
 
 /// The first buckets have the same width. From there on, it doubles after every [`STEPS`] buckets.
-fn bucket(nanos: u64) -> usize {
+fn bucket(nanos: u64) -> u64 {
     let units = nanos / UNIT_NANOS;
     let doublings = (units | STEPS).ilog2() - STEPS.ilog2();
-    (STEPS * u64::from(doublings) + (units >> doublings)) as usize
+    STEPS * u64::from(doublings) + (units >> doublings)
 }
 
 /// The shortest duration after a bucket.
@@ -102,15 +105,6 @@ fn end(bucket: u64) -> Duration {
     let doublings = (next / STEPS).saturating_sub(1);
     let units = (next - STEPS * doublings) << doublings;
     Duration::from_nanos(units * UNIT_NANOS)
-}
-
-impl Default for Histogram {
-    fn default() -> Self {
-        Self {
-            counts: Arc::new([0; BUCKETS]),
-            total_nanos: 0,
-        }
-    }
 }
 
 impl fmt::Debug for Histogram {

@@ -43,7 +43,7 @@
 //! ```
 //!
 //! `examples/embed.rs` runs three members in one process, and `examples/tcp.rs` one process for each member. `examples/map.rs` has a large state
-//! in memory; the folders `redb` and `sqlite` have a state in a database.
+//! in memory; the folders `redb` and `sqlite` have a state in a database. `examples/ranges` has many groups.
 //!
 //! | to | use |
 //! |---|---|
@@ -60,7 +60,7 @@
 //! | carry messages over TCP | `quorate_tcp::TcpTransport` |
 //! | take snapshots of gigabytes without a pause | [`StateMachine::freeze`] |
 //! | keep the state in redb, SQLite or RocksDB | [`Durable`] |
-//! | run some dozens of groups in each process | [`SharedTransport`] and [`SharedLog`] |
+//! | run thousands of groups in each process | [`Host`] |
 //! | keep the log in another storage engine | [`Node::open_with_store`] |
 //! | change the code of a state machine in a running cluster | the page [`changing_code`] |
 //! | test your state machine while everything fails | `quorate_raft_sim::Trial` |
@@ -142,6 +142,8 @@
 //! * An apply thread owns your state. It applies commands, runs the closures of reads, and freezes and restores the state. If your code is fast
 //!   and never blocks, [`NodeOptions::apply_on_runtime`] saves this thread.
 //!
+//! The groups of a [`Host`] share one task and their threads.
+//!
 //! All queues between them are bounded. If the state machine is slow, committed entries stay in the log. If too many callers wait, further
 //! proposals fail with [`Overloaded`](ProposeFailed::Overloaded).
 //!
@@ -170,6 +172,7 @@ pub mod changing_code {}
 
 mod anywhere;
 mod apply;
+mod assemble;
 mod batch;
 mod command;
 mod disk;
@@ -178,6 +181,8 @@ mod durable;
 mod error;
 mod frozen;
 mod histogram;
+mod host;
+mod inbox;
 mod leadership;
 mod machine;
 mod membership;
@@ -189,27 +194,30 @@ mod options;
 mod read;
 mod recorder;
 mod replicated;
-mod shared_transport;
 mod snapshots;
 mod staleness;
 mod start;
 mod status;
+mod timer;
+mod work;
 
 pub use batch::Batch;
 /// Commands, responses and snapshots are bytes.
 pub use bytes::Bytes;
 pub use durable::{Durable, DurableStateMachine, Rest};
 pub use error::{
-    ChangeFailed, Fault, ProposeFailed, ReadFailed, StartError, Stopped, TransferFailed,
+    ChangeFailed, Fault, ProposeFailed, ReadFailed, RemoveFailed, StartError, Stopped,
+    TransferFailed,
 };
 pub use frozen::Frozen;
 pub use histogram::Histogram;
+pub use host::{Host, HostOptions};
 pub use machine::{RestoreError, StateMachine};
 pub use node::{Applied, Node};
 pub use options::NodeOptions;
 pub use quorate_clocks::NodeId;
-/// The id of one of several groups in a process.
-pub use quorate_raft_core::multi::GroupId;
+/// The id of a group of a [`Host`], and the messages between hosts.
+pub use quorate_raft_core::multi::{GroupId, Parcel};
 /// Types from the Raft core, so that you need not depend on it.
 pub use quorate_raft_core::{
     ChangeError, Config, Contact, DiskId, Entry, Explanation, Index, LogRegression, Membership,
@@ -218,14 +226,12 @@ pub use quorate_raft_core::{
 };
 /// For [`Node::start`] on a log with your own settings.
 pub use quorate_raft_log::{
-    ClaimError, GroupInUse, GroupLog, Log, LogOptions, LogStore, OpenError, Opened, SharedLog,
-    StoreError,
+    ClaimError, GroupInUse, Log, LogOptions, LogStore, OpenError, Opened, StoreError,
 };
 /// [`Memory`] connects members in one process.
 pub use quorate_transport::{Memory, Transport};
 pub use read::{ReadAt, ReadLevel};
 pub use recorder::FlightRecorder;
 pub use replicated::Replicated;
-pub use shared_transport::{GroupTransport, SharedTransport};
 pub use snapshots::Pace;
 pub use status::{Counters, NodeStatus, Times};

@@ -7,12 +7,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_clocks::{NodeId, SystemClock};
 use quorate_raft_core::{Index, Position};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, oneshot, watch};
 
 use crate::apply::{self, ApplyJob};
-use crate::command::{Command, Queue};
+use crate::command::Command;
+use crate::inbox::Queue;
 use crate::read::{Closure, ReadWork};
 use crate::staleness::Proof;
+use crate::work::Jobs;
 use crate::{Fault, NodeStatus, ProposeFailed, ReadAt, ReadFailed, ReadLevel, Replicated, Stopped};
 
 /// A running member of a cluster. Clones are handles of the same node.
@@ -32,15 +34,24 @@ pub(crate) struct Handle<S: Replicated> {
     pub(crate) id: NodeId,
     pub(crate) clock: SystemClock,
     pub(crate) commands: Queue<S>,
-    /// Weak, so that the apply thread ends with the node's task.
-    pub(crate) apply: mpsc::WeakSender<ApplyJob<S>>,
-    pub(crate) proof: watch::Receiver<Option<Proof>>,
+    pub(crate) shortcut: Option<Shortcut<S>>,
     pub(crate) status: watch::Receiver<NodeStatus>,
     pub(crate) applied: watch::Receiver<Index>,
     pub(crate) end: watch::Receiver<End>,
     pub(crate) reads: Arc<Semaphore>,
-    /// Ends the node when the last handle is dropped. Pending futures hold no handle.
-    pub(crate) _alive: oneshot::Sender<()>,
+}
+
+/// Takes local reads directly to the state machine. A group of a host has none, because its task publishes no proofs while the group is idle.
+pub(crate) struct Shortcut<S: Replicated> {
+    pub(crate) apply: Jobs<ApplyJob<S>>,
+    pub(crate) proof: watch::Receiver<Option<Proof>>,
+}
+
+impl<S: Replicated> Drop for Handle<S> {
+    /// Ends the node. Pending futures hold no handle.
+    fn drop(&mut self) {
+        self.commands.abandon();
+    }
 }
 
 /// The result of a committed command.
@@ -53,6 +64,11 @@ pub struct Applied<R> {
 }
 
 impl<S: Replicated> Node<S> {
+    pub(crate) fn new(handle: Handle<S>) -> Self {
+        let handle = Arc::new(handle);
+        Self { handle }
+    }
+
     pub(crate) fn queue(&self) -> Queue<S> {
         self.handle.commands.clone()
     }
@@ -96,32 +112,22 @@ impl<S: Replicated> Node<S> {
     {
         let place = Arc::clone(&self.handle.reads).try_acquire_owned();
         let queue = self.queue();
-        let apply = self.handle.apply.clone();
-        let proof = self.handle.proof.clone();
+        let shortcut = self.handle.shortcut.as_ref();
+        let shortcut = shortcut.filter(|_| level == ReadLevel::Local);
+        let shortcut = shortcut.map(|way| (way.apply.clone(), way.proof.clone()));
         async move {
             let place = place.map_err(|_| ReadFailed::Overloaded)?;
             let (reply, answer) = oneshot::channel();
             let work: Box<dyn ReadWork<S::View>> = Box::new(Closure { view, reply, place });
-            let taken = if level == ReadLevel::Local {
-                let proof = *proof.borrow();
-                let read = apply::Read {
-                    level,
-                    after: Index::ZERO,
-                    until: None,
-                    proof,
-                    work,
-                };
-                // The queue has room for every read that holds a permit.
-                apply
-                    .upgrade()
-                    .is_some_and(|apply| apply.try_send(ApplyJob::Read(read)).is_ok())
+            let taken = if let Some((apply, proof)) = shortcut {
+                let read = apply::Read::local(work, *proof.borrow());
+                apply.send(ApplyJob::Read(read))
             } else {
                 queue.send(Command::Read { level, work }).await.is_ok()
             };
             if !taken {
                 return Err(ReadFailed::Stopped);
             }
-            drop((apply, proof));
             match answer.await {
                 Ok(Ok(Ok(value))) => Ok(value),
                 Ok(Ok(Err(panic))) => resume_unwind(panic),

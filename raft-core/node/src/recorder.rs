@@ -29,26 +29,38 @@ pub struct FlightRecorder {
     pub max_bytes: usize,
 }
 
+const ONLY_IN_TURNS: &str = "a driver uses its core only in a turn";
+
 /// The Raft core with an optional recorder.
 pub(crate) struct Core {
-    raft: RecordedRaft,
+    /// A group has its core only during a turn. The host keeps it in between.
+    raft: Option<Box<RecordedRaft>>,
     path: Option<PathBuf>,
 }
 
 impl Core {
     pub(crate) fn new(raft: Raft, recorder: Option<&FlightRecorder>) -> Self {
+        let max_bytes = recorder.map_or(0, |recorder| recorder.max_bytes);
         Self {
-            raft: RecordedRaft::new(raft, recorder.map_or(0, |recorder| recorder.max_bytes)),
+            raft: Some(Box::new(RecordedRaft::new(raft, max_bytes))),
             path: recorder.map(|recorder| recorder.path.clone()),
         }
     }
 
+    /// Returns the core of a group to its host.
+    pub(crate) fn give_back(&mut self) -> Raft {
+        self.raft.take().expect(ONLY_IN_TURNS).into_inner()
+    }
+
     /// Writes the recording after a failure.
     pub(crate) fn write_recording(&self) {
-        let id = self.raft.config().id.0;
-        let Some((path, bytes)) = self.path.as_ref().zip(self.raft.recording()) else {
+        let Some(path) = &self.path else {
             return;
         };
+        let Some(bytes) = self.recording() else {
+            return;
+        };
+        let id = self.config().id.0;
         match replace(path, &bytes) {
             Ok(()) => {
                 tracing::warn!(id, path = %path.display(), "wrote the flight recording; `quorate replay` prints it")
@@ -75,13 +87,13 @@ impl Deref for Core {
     type Target = RecordedRaft;
 
     fn deref(&self) -> &RecordedRaft {
-        &self.raft
+        self.raft.as_deref().expect(ONLY_IN_TURNS)
     }
 }
 
 impl DerefMut for Core {
     fn deref_mut(&mut self) -> &mut RecordedRaft {
-        &mut self.raft
+        self.raft.as_deref_mut().expect(ONLY_IN_TURNS)
     }
 }
 

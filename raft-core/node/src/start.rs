@@ -4,18 +4,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorate_clocks::{NodeId, SystemClock};
-use quorate_raft_core::{DiskState, Identity, Membership, Message, Position, Raft, Recovered};
+use quorate_raft_core::Message;
 use quorate_raft_log::{Log, LogStore, Opened};
 use quorate_transport::Transport;
 use tokio::runtime::Handle as Runtime;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::watch;
 
-use crate::driver::{Driver, Parts, Transfers};
-use crate::node::Handle;
-use crate::recorder::Core;
-use crate::replicated::Running;
-use crate::snapshots::{Folder, Pace, Worker};
-use crate::{Node, NodeOptions, Replicated, StartError, apply, command, disk};
+use crate::assemble::{Member, assemble};
+use crate::node::Shortcut;
+use crate::snapshots::Folder;
+use crate::work::Crew;
+use crate::{Node, NodeOptions, Replicated, StartError};
 
 impl<S: Replicated> Node<S> {
     /// Starts a member with the result of [`Log::open`]. Call it inside a tokio runtime with time enabled.
@@ -57,8 +56,8 @@ impl<S: Replicated> Node<S> {
 }
 
 fn begin<S, T>(
-    mut options: NodeOptions,
-    mut log: Box<dyn LogStore>,
+    options: NodeOptions,
+    log: Box<dyn LogStore>,
     opened: Opened,
     folder: Folder,
     transport: T,
@@ -68,128 +67,25 @@ where
     S: Replicated,
     T: Transport<Message = Message> + Send + 'static,
 {
-    let id = options.raft.id;
-    // A later start need not name the founders.
-    options.raft.founders = log.founders(id, &options.raft.founders)?;
-    options.check(log.max_record_bytes(), transport.max_message_bytes())?;
     let runtime = Runtime::try_current().map_err(|_| StartError::NoRuntime)?;
-    let clock = SystemClock::new();
-    let Opened {
-        mut recovered,
-        snapshot,
-        ..
-    } = opened;
-    let newest = snapshot.as_ref().map(|snapshot| snapshot.position);
-    let newest = newest.unwrap_or_default();
-    if recovered.start.index > newest.index {
-        return Err(StartError::SnapshotMissing {
-            start: recovered.start,
-        });
-    }
-    // The snapshots of a witness contain no state.
-    let with_state = snapshot.filter(|snapshot| !snapshot.membership.is_witness(id));
-    let state = state.start(&folder, with_state.as_ref())?;
-    drop(with_state);
-    let applied = state.applied().max(newest);
-    if !holds(&recovered, applied) {
-        let last = recovered.last;
-        return Err(StartError::State {
-            directory: folder.states(),
-            error: format!(
-                "it ends at {applied}, which is not in the log. The log ends at index {last}. Either one was replaced, or the disk has \
-                 lost data: replace this member"
-            )
-            .into(),
-        });
-    }
-    recovered.applied = applied.index;
-    let mut raft = Raft::new(options.raft.clone(), recovered, options.seed, clock.now())?;
-    // The owner cannot be changed, so claim the log only after all settings are checked.
-    let record = log.claim(id, &options.raft.founders)?;
-    if record.state == DiskState::Removed {
-        let directory = log.location();
-        return Err(StartError::Removed { id, directory });
-    }
-    let mut identity = Identity::new(record);
-    identity.address.clone_from(&options.address);
-    identity.client_address.clone_from(&options.client_address);
-    raft.identify(identity, clock.now());
-    let raft = Core::new(raft, options.flight_recorder.as_ref());
-    if let Err(error) = folder.clean_at_start(newest) {
-        tracing::warn!(id = id.0, %error, "cannot remove old snapshots");
-    }
-    let thread = |name| move |source| StartError::Thread { name, source };
-    // One load of entries, one snapshot for each peer, one save, one purge, two records, and the stop.
-    let disk_jobs = Membership::MAX_MEMBERS + 6;
-    let (disk_jobs, disk_reports, disk_thread) =
-        disk::start(log, id, disk_jobs).map_err(thread("disk"))?;
-    let apply_on = options.apply_on_runtime.then_some(&runtime);
-    let (reads, every) = (options.max_open_reads, options.digest_every);
-    let apply = apply::start(state, folder.clone(), every, id, clock, reads, apply_on)
-        .map_err(thread("apply"))?;
-    let pace = Arc::new(Pace::new(options.snapshot_bytes_per_second));
-    let (saved, save_reports) = mpsc::unbounded_channel();
-    let save =
-        Worker::save(folder.clone(), Arc::clone(&pace), id, saved).map_err(thread("snapshot"))?;
-    let transfers =
-        Transfers::start(&options, folder, Arc::clone(&pace)).map_err(thread("transfer"))?;
-    let (commands, todo, places) = command::queue();
-    let (alive, gone) = oneshot::channel();
-    let (end_sender, end) = watch::channel(None);
-    let (proof_sender, proof) = watch::channel(None);
-    let reads = Arc::new(Semaphore::new(options.max_open_reads));
-    let apply_jobs = apply.jobs.downgrade();
-    let applied_watch = apply.applied.clone();
-    let (driver, status) = Driver::new(Parts {
-        raft,
-        transport,
-        clock,
-        options,
-        snapshot: newest.index,
-        applied: applied.index,
-        commands: todo,
-        places,
-        gone,
-        disk_jobs,
-        disk_reports,
-        disk_thread,
-        apply,
-        save,
-        save_reports,
-        transfers,
-        pace,
-        proof: proof_sender,
-        end: end_sender,
-    });
-    #[cfg(feature = "metrics")]
-    runtime.spawn(crate::metrics::report(status.clone()));
-    runtime.spawn(driver.run());
-    Ok(Node {
-        handle: Arc::new(Handle {
-            id,
-            clock,
-            commands,
-            apply: apply_jobs,
-            proof,
-            status,
-            applied: applied_watch,
-            end,
-            reads,
-            _alive: alive,
-        }),
-    })
-}
-
-/// Whether the log, with the snapshot before it, contains an entry.
-fn holds(recovered: &Recovered, position: Position) -> bool {
-    let runs = recovered.runs.iter();
-    let run = runs.rev().find(|first| first.index <= position.index);
-    let start = recovered.start;
-    let is_of_term = match run {
-        Some(first) => first.term == position.term,
-        None => position.index < start.index || position == start,
+    let crew = Crew::start(&options, &runtime, 1, 1)?;
+    let member = Member {
+        config: options.raft.clone(),
+        seed: options.seed,
+        options: Arc::new(options),
+        clock: SystemClock::new(),
+        log,
+        opened,
+        folder,
     };
-    position.index <= recovered.last && is_of_term
+    let (mut handle, driver) = assemble(member, &crew, transport, state)?;
+    let (proofs, proof) = watch::channel(None);
+    let apply = driver.apply_jobs();
+    handle.shortcut = Some(Shortcut { apply, proof });
+    #[cfg(feature = "metrics")]
+    runtime.spawn(crate::metrics::report(handle.status.clone()));
+    runtime.spawn(driver.run(proofs));
+    Ok(Node::new(handle))
 }
 
 fn warn_of_losses(id: NodeId, log: &Log, opened: &Opened) {

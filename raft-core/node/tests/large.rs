@@ -96,6 +96,25 @@ async fn a_member_continues_to_receive_after_a_restart() {
 }
 
 #[tokio::test]
+async fn a_member_catches_up_although_its_answer_to_the_snapshot_was_lost() {
+    let (mut cluster, leader, away) = with_one_behind().await;
+    cluster.acknowledged.store(0, Ordering::Relaxed);
+    cluster.start_node(away);
+    let has_restored = |status: &NodeStatus| status.counters.snapshots_restored > 0;
+    cluster
+        .wait_status(away, "the snapshot", has_restored)
+        .await;
+    cluster.acknowledged.store(u64::MAX, Ordering::Relaxed);
+    // Without a command, because that could lead to a newer snapshot.
+    let id = cluster.node(away).id();
+    let has_all = |status: &NodeStatus| {
+        let mut peers = status.raft.peers.iter();
+        peers.any(|peer| peer.id == id && peer.matched == status.raft.last.index)
+    };
+    cluster.wait_status(leader, "all entries", has_all).await;
+}
+
+#[tokio::test]
 async fn a_member_of_an_older_version_receives_the_state_in_messages() {
     let (mut cluster, _, away) = with_one_behind().await;
     cluster.all_are_old.store(true, Ordering::Relaxed);

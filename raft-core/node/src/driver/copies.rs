@@ -37,18 +37,17 @@ where
         }
         self.copies.wanted_by.insert(to);
         if !self.copies.is_running {
-            self.copies.is_running = self.apply.jobs.try_send(ApplyJob::Copy).is_ok();
+            self.copies.is_running = self.apply.jobs.send(ApplyJob::Copy);
         }
     }
 
     /// Finishes a copy on another thread.
     pub(super) fn save_copy(&mut self, position: Position, what: SaveWhat) {
-        let membership = self.raft.membership_at(position.index).cloned();
-        let Some((membership, save)) = membership.zip(self.snapshots.save.as_ref()) else {
+        let Some(membership) = self.raft.membership_at(position.index).cloned() else {
             self.send_copy(None);
             return;
         };
-        save.send(SaveJob {
+        self.snapshots.save.send(SaveJob {
             position,
             membership,
             what,

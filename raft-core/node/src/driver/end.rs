@@ -7,10 +7,7 @@ use quorate_raft_core::Message;
 use quorate_transport::Transport;
 
 use super::Driver;
-use crate::apply::ApplyJob;
 use crate::command::Command;
-use crate::disk::DiskJob;
-use crate::snapshots::Worker;
 use crate::{ChangeFailed, NodeStatus, ProposeFailed, ReadFailed, Replicated, TransferFailed};
 
 impl<S, T> Driver<S, T>
@@ -19,9 +16,9 @@ where
     T: Transport<Message = Message>,
 {
     pub(super) async fn finish(mut self) {
-        self.refuse_commands().await;
+        self.refuse_commands();
         self.settle().await;
-        self.stop_threads().await;
+        self.stop_workers().await;
         // The rest was proposed, but this node can no longer learn the results.
         let open = std::mem::take(&mut self.open).into_values();
         for reply in open.chain(std::mem::take(&mut self.asked).into_values()) {
@@ -68,12 +65,10 @@ where
     }
 
     /// Refuses all commands that wait in the queue.
-    async fn refuse_commands(&mut self) {
-        self.places.close();
-        self.commands.close();
+    fn refuse_commands(&self) {
         let me = self.raft.config().id;
         let leader = self.raft.leader().filter(|leader| *leader != me);
-        while let Some((command, _place)) = self.commands.recv().await {
+        for (command, _place) in self.inbox.close_commands() {
             match command {
                 Command::Propose { reply, .. } | Command::ProposeAnywhere { reply, .. } => {
                     let _ = reply.send(Err(match leader {
@@ -111,47 +106,35 @@ where
             if busy == 0 {
                 return;
             }
-            poll_fn(|cx| {
-                if self.poll_reports(cx) {
-                    Poll::Ready(())
-                } else {
-                    Poll::Pending
-                }
-            })
-            .await;
-            self.now = self.clock.now();
-            self.take_reports();
+            self.await_reports().await;
         }
     }
 
-    /// Stops both threads after their last jobs, and waits for them.
-    async fn stop_threads(&mut self) {
+    /// Stops the workers after their last jobs, and waits for them.
+    async fn stop_workers(&mut self) {
         // The next start removes or continues what is unfinished.
         self.pace.stop();
-        if let Some(save) = self.snapshots.save.take().map(Worker::end) {
-            while self.snapshots.reports.recv().await.is_some() {}
-            self.thread_ended("snapshot", save.join());
+        // A copy that is being written may still use the state. And the log comes last, because it locks the files of all.
+        self.await_end(self.snapshots.save.end()).await;
+        self.await_end(self.transfers.files.end()).await;
+        self.await_end(self.apply.jobs.end()).await;
+        self.await_end(self.disk.jobs.end()).await;
+    }
+
+    async fn await_end(&mut self, worker: &'static str) {
+        while !self.ended.contains(&worker) {
+            self.await_reports().await;
         }
-        if let Some(files) = self.transfers.files.take().map(Worker::end) {
-            while self.transfers.reports.recv().await.is_some() {}
-            self.thread_ended("transfer", files.join());
-        }
-        // Fails if the thread has ended.
-        let _ = self.disk.jobs.send(DiskJob::Stop).await;
-        let _ = self.apply.jobs.send(ApplyJob::Stop).await;
-        while let Some(report) = self.disk.reports.recv().await {
-            self.disk_reports.push(report);
-        }
-        while let Some(report) = self.apply.reports.recv().await {
-            self.apply_reports.push(report);
-        }
-        // After the last report, a thread ends immediately.
-        if let Some(thread) = self.disk.thread.take() {
-            self.thread_ended("disk", thread.join());
-        }
-        if let Some(thread) = self.apply.handle.take() {
-            self.thread_ended("apply", thread.join());
-        }
-        self.take_reports();
+    }
+
+    async fn await_reports(&mut self) {
+        let inbox = &self.inbox;
+        let reports = poll_fn(|cx| match inbox.take(cx).reports {
+            none if none.is_empty() => Poll::Pending,
+            reports => Poll::Ready(reports),
+        });
+        let reports = reports.await;
+        self.now = self.clock.now();
+        self.take_reports(reports);
     }
 }

@@ -1,7 +1,4 @@
-//! Inputs of the Raft core: messages, commands, reports of the threads, and time.
-
-use std::pin::Pin;
-use std::task::{Context, Poll};
+//! Inputs of the Raft core: messages, commands and reports of the workers.
 
 use quorate_raft_core::{Message, Position};
 use quorate_transport::Transport;
@@ -12,91 +9,27 @@ use super::reads::WaitingRead;
 use crate::apply::{ApplyJob, ApplyReport};
 use crate::command::Command;
 use crate::disk::{DiskJob, DiskReport};
+use crate::inbox::{Arrived, Queued, Report};
 use crate::snapshots::{SaveJob, SaveReport, SaveWhat, Stored};
-use crate::{Fault, ReadLevel, Replicated};
-
-/// Maximum number of inputs of each kind in one turn, so that no kind delays the others.
-const MAX_INPUTS: usize = 256;
+use crate::work::Ended;
+use crate::{ReadLevel, Replicated};
 
 impl<S, T> Driver<S, T>
 where
     S: Replicated,
     T: Transport<Message = Message>,
 {
-    /// Collects all inputs that have arrived. Ready if there is at least one.
-    pub(super) fn poll_inputs(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        // Poll the messages last. tokio limits how much a task can receive in one turn, and busy peers must not use up the limit.
-        let mut ready = self.poll_reports(cx);
-        match self
-            .commands
-            .poll_recv_many(cx, &mut self.taken, MAX_INPUTS)
-        {
-            Poll::Pending => {}
-            Poll::Ready(count) => {
-                ready = true;
-                // All handles are dropped.
-                self.stopping |= count == 0;
-            }
-        }
-        if Pin::new(&mut self.gone).poll(cx).is_ready() {
-            self.stopping = true;
-            ready = true;
-        }
-        ready |= self.timer.as_mut().poll(cx).is_ready();
-        ready |= self.poll_messages(cx);
-        if ready {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
-    }
-
-    fn poll_messages(&mut self, cx: &mut Context<'_>) -> bool {
-        while self.received.len() < MAX_INPUTS {
-            match self.transport.poll_recv(cx) {
-                Poll::Ready(received) => self.received.push(received),
-                Poll::Pending => break,
-            }
-        }
-        !self.received.is_empty()
-    }
-
-    pub(super) fn poll_reports(&mut self, cx: &mut Context<'_>) -> bool {
-        let mut ready = false;
-        let disk = &mut self.disk.reports;
-        if let Poll::Ready(count) = disk.poll_recv_many(cx, &mut self.disk_reports, MAX_INPUTS) {
-            ready = true;
-            if count == 0 {
-                self.disk_ended();
-            }
-        }
-        let apply = &mut self.apply.reports;
-        if let Poll::Ready(count) = apply.poll_recv_many(cx, &mut self.apply_reports, MAX_INPUTS) {
-            ready = true;
-            if count == 0 {
-                self.apply_ended();
-            }
-        }
-        let save = &mut self.snapshots.reports;
-        ready |= save
-            .poll_recv_many(cx, &mut self.save_reports, MAX_INPUTS)
-            .is_ready();
-        let transfers = &mut self.transfers.reports;
-        ready |= transfers
-            .poll_recv_many(cx, &mut self.transfer_reports, MAX_INPUTS)
-            .is_ready();
-        ready
-    }
-
-    pub(super) fn take_inputs(&mut self) {
+    /// Begins a turn.
+    pub(super) fn take_inputs(&mut self, arrived: Arrived<S>) {
         self.now = self.clock.now();
-        self.take_reports();
+        self.stopping |= arrived.is_abandoned;
+        self.take_reports(arrived.reports);
         self.take_messages();
-        self.take_commands();
-        if self.raft.poll_timeout().is_some_and(|due| due <= self.now) {
-            self.raft.handle_timeout(self.now);
-            self.publish_role(Cause::Timeout);
-        }
+        self.take_commands(arrived.commands);
+    }
+
+    /// Does what the inputs of this turn, or the time, have made due.
+    pub(super) fn follow_up(&mut self) {
         self.expire_transfer();
         self.stop_when_ready();
         self.settle_reads_ahead();
@@ -109,27 +42,16 @@ where
         self.publish_soon();
     }
 
-    pub(super) fn take_reports(&mut self) {
-        let mut reports = std::mem::take(&mut self.disk_reports);
-        for report in reports.drain(..) {
-            self.take_disk_report(report);
+    pub(super) fn take_reports(&mut self, reports: Vec<Report<S::View>>) {
+        for report in reports {
+            match report {
+                Report::Disk(report) => self.take_disk_report(report),
+                Report::Apply(report) => self.take_apply_report(report),
+                Report::Save(report) => self.take_save_report(report),
+                Report::Transfer(report) => self.take_transfer_report(report),
+                Report::Ended(ended) => self.take_end(ended),
+            }
         }
-        self.disk_reports = reports;
-        let mut reports = std::mem::take(&mut self.apply_reports);
-        for report in reports.drain(..) {
-            self.take_apply_report(report);
-        }
-        self.apply_reports = reports;
-        let mut reports = std::mem::take(&mut self.save_reports);
-        for report in reports.drain(..) {
-            self.take_save_report(report);
-        }
-        self.save_reports = reports;
-        let mut reports = std::mem::take(&mut self.transfer_reports);
-        for report in reports.drain(..) {
-            self.take_transfer_report(report);
-        }
-        self.transfer_reports = reports;
     }
 
     fn take_messages(&mut self) {
@@ -152,9 +74,8 @@ where
         self.received = received;
     }
 
-    fn take_commands(&mut self) {
-        let mut taken = std::mem::take(&mut self.taken);
-        for (command, _place) in taken.drain(..) {
+    fn take_commands(&mut self, commands: Vec<Queued<S>>) {
+        for (command, _place) in commands {
             match command {
                 Command::Propose { command, reply } => self.propose(command, reply),
                 Command::ProposeAnywhere { command, reply } => {
@@ -187,7 +108,6 @@ where
                 Command::Shutdown => self.leave(),
             }
         }
-        self.taken = taken;
     }
 
     fn take_disk_report(&mut self, report: DiskReport) {
@@ -300,9 +220,7 @@ where
                 membership,
                 what,
             };
-            if let Some(save) = &self.snapshots.save {
-                save.send(job);
-            }
+            self.snapshots.save.send(job);
         } else {
             self.snapshots.busy = false;
         }
@@ -346,30 +264,17 @@ where
         let has_membership = || self.raft.membership_at(self.apply.applied).is_some();
         if (by_entries || by_bytes || self.snapshots.has_decayed) && has_membership() {
             self.snapshots.has_decayed = false;
-            self.snapshots.busy = self.apply.jobs.try_send(ApplyJob::Save).is_ok();
+            self.snapshots.busy = self.apply.jobs.send(ApplyJob::Save);
             self.snapshots.due.begin();
         }
     }
 
-    fn disk_ended(&mut self) {
-        if let Some(thread) = self.disk.thread.take() {
-            self.thread_ended("disk", thread.join());
+    fn take_end(&mut self, Ended { name, panic }: Ended) {
+        self.ended.push(name);
+        if let Some(fault) = panic {
+            tracing::warn!(id = self.raft.config().id.0, error = %fault, "a thread panicked, so the node stops");
+            self.fault.get_or_insert(fault);
         }
-    }
-
-    fn apply_ended(&mut self) {
-        if let Some(thread) = self.apply.handle.take() {
-            self.thread_ended("apply", thread.join());
-        }
-    }
-
-    pub(super) fn thread_ended(&mut self, name: &'static str, ended: std::thread::Result<()>) {
-        let Err(panic) = ended else {
-            return;
-        };
-        let fault = Fault::panicked(name, panic.as_ref());
-        tracing::warn!(id = self.raft.config().id.0, error = %fault, "a thread panicked, so the node stops");
-        self.fault.get_or_insert(fault);
     }
 }
 

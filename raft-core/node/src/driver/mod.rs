@@ -1,8 +1,10 @@
-//! The node's task. It owns the Raft core and the transport, and moves data between them, the disk thread and the state machine.
+//! The node's task. It owns the Raft core and the transport, and moves data between them and the [workers](crate::work).
 //!
-//! Each turn of [`run`](Driver::run) drains the core ([`outputs`]) and then feeds it what has arrived ([`inputs`]). The task never waits
-//! for the disk or the state machine: it limits the jobs on their way there, and the rest stays in the core.
+//! Each turn feeds the core what has arrived ([`inputs`]) and then drains it ([`outputs`]). A single node makes its turns by itself
+//! ([`alone`]), and a group gets them from its host ([`hosted`]). The task never waits for the disk or the state machine: it limits the jobs
+//! on their way there, and the rest stays in the core.
 
+mod alone;
 mod changes;
 mod compaction;
 mod contacts;
@@ -10,6 +12,7 @@ mod copies;
 mod digests;
 mod due;
 mod end;
+mod hosted;
 mod inputs;
 mod leaving;
 mod outputs;
@@ -23,25 +26,20 @@ mod uncommitted;
 mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 
 use quorate_clocks::{Instant, NodeId, SystemClock};
 use quorate_raft_core::{Index, Message, Position, ProposeTicket, ReadTicket, Role, Term};
 use quorate_transport::{Received, Transport};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
-use tokio::task::coop::consume_budget;
-use tokio::time::{Sleep, sleep};
+use tokio::sync::watch;
 
-use crate::apply::{ApplyHandle, ApplyReport, Read, Reply};
-use crate::command::Queued;
-use crate::disk::{DiskJob, DiskReport};
+use crate::apply::{ApplyJob, Read, Reply};
+use crate::disk::DiskJob;
+use crate::inbox::Inbox;
 use crate::node::End;
 use crate::recorder::Core;
-use crate::snapshots::{Pace, SaveJob, SaveReport, TransferReport, Worker};
-use crate::staleness::Proof;
+use crate::snapshots::{Pace, SaveJob};
+use crate::work::Worker;
 use crate::{Counters, Fault, NodeOptions, NodeStatus, Replicated, Times};
 pub(crate) use changes::{ChangeReply, TransferReply};
 use changes::{OpenChange, OpenTransfer};
@@ -49,6 +47,7 @@ use contacts::Contacts;
 use copies::Copies;
 use digests::Digests;
 use due::Due;
+pub(crate) use hosted::{Hosted, Turn};
 use leaving::Leaving;
 use reads::WaitingRead;
 use sizes::Sizes;
@@ -59,26 +58,19 @@ pub(crate) struct Parts<S: Replicated, T> {
     pub(crate) raft: Core,
     pub(crate) transport: T,
     pub(crate) clock: SystemClock,
-    pub(crate) options: NodeOptions,
+    pub(crate) options: Arc<NodeOptions>,
+    pub(crate) seed: u64,
     /// The last entry in the newest durable snapshot.
     pub(crate) snapshot: Index,
     /// The last entry that the state contains.
     pub(crate) applied: Index,
-    pub(crate) commands: mpsc::UnboundedReceiver<Queued<S>>,
-    /// Limits `commands`. Closed when the node stops.
-    pub(crate) places: Arc<Semaphore>,
-    /// Ends when the last handle is dropped.
-    pub(crate) gone: oneshot::Receiver<()>,
-    pub(crate) disk_jobs: mpsc::Sender<DiskJob>,
-    pub(crate) disk_reports: mpsc::Receiver<DiskReport>,
-    pub(crate) disk_thread: JoinHandle<()>,
-    pub(crate) apply: ApplyHandle<S>,
+    pub(crate) inbox: Inbox<S>,
+    pub(crate) disk: Worker<DiskJob>,
+    pub(crate) apply: Worker<ApplyJob<S>>,
     pub(crate) save: Worker<SaveJob>,
-    pub(crate) save_reports: mpsc::UnboundedReceiver<SaveReport>,
     pub(crate) transfers: Transfers,
     /// Limits how fast snapshots are written.
     pub(crate) pace: Arc<Pace>,
-    pub(crate) proof: watch::Sender<Option<Proof>>,
     pub(crate) end: watch::Sender<End>,
 }
 
@@ -86,26 +78,18 @@ pub(crate) struct Driver<S: Replicated, T> {
     raft: Core,
     transport: T,
     clock: SystemClock,
-    options: NodeOptions,
+    options: Arc<NodeOptions>,
     /// The start of this turn.
     now: Instant,
     leaving: Option<Leaving>,
     stopping: bool,
     fault: Option<Fault>,
 
-    commands: mpsc::UnboundedReceiver<Queued<S>>,
-    places: Arc<Semaphore>,
-    gone: oneshot::Receiver<()>,
-    /// The inputs of this turn. The buffers are reused.
+    inbox: Inbox<S>,
+    /// The messages for the next turn.
     received: Vec<Received<Message>>,
-    taken: Vec<Queued<S>>,
-    disk_reports: Vec<DiskReport>,
-    apply_reports: Vec<ApplyReport<S::View>>,
-    save_reports: Vec<SaveReport>,
-    transfer_reports: Vec<TransferReport>,
-    timer: Pin<Box<Sleep>>,
-    /// The deadline of `timer`.
-    timer_at: Instant,
+    /// The names of the workers that have ended.
+    ended: Vec<&'static str>,
 
     disk: DiskSide,
     apply: ApplySide<S>,
@@ -136,36 +120,30 @@ pub(crate) struct Driver<S: Replicated, T> {
     status: watch::Sender<NodeStatus>,
     published_at: Instant,
     publish_at: Option<Instant>,
-    proof: watch::Sender<Option<Proof>>,
     /// The time of the last warning about a message that the transport always refuses.
     warned_at: Option<Instant>,
     end: watch::Sender<End>,
 }
 
-/// The disk thread, and the number of jobs on their way to it.
+/// The worker with the log, and the number of jobs on their way to it.
 struct DiskSide {
-    jobs: mpsc::Sender<DiskJob>,
-    reports: mpsc::Receiver<DiskReport>,
-    thread: Option<JoinHandle<()>>,
+    jobs: Worker<DiskJob>,
     writes: usize,
     others: usize,
     /// Followers for which the newest snapshot is being read.
     snapshots_for: BTreeSet<NodeId>,
 }
 
-/// The apply thread, and the number of batches on their way to it.
+/// The worker with the state machine, and the number of batches on their way to it.
 struct ApplySide<S: Replicated> {
-    handle: Option<JoinHandle<()>>,
-    jobs: mpsc::Sender<crate::apply::ApplyJob<S>>,
-    reports: mpsc::UnboundedReceiver<ApplyReport<S::View>>,
+    jobs: Worker<ApplyJob<S>>,
     batches: usize,
     applied: Index,
 }
 
 /// The progress of this node's snapshots.
 struct Snapshots {
-    save: Option<Worker<SaveJob>>,
-    reports: mpsc::UnboundedReceiver<SaveReport>,
+    save: Worker<SaveJob>,
     /// The last entry in the newest snapshot, durable or not.
     newest: Index,
     /// The last entry in the newest durable snapshot.
@@ -230,42 +208,29 @@ where
             leaving: None,
             stopping: false,
             fault: None,
-            commands: parts.commands,
-            places: parts.places,
-            gone: parts.gone,
+            inbox: parts.inbox,
             received: Vec::new(),
-            taken: Vec::new(),
-            disk_reports: Vec::new(),
-            apply_reports: Vec::new(),
-            save_reports: Vec::new(),
-            transfer_reports: Vec::new(),
-            timer: Box::pin(sleep(std::time::Duration::ZERO)),
-            timer_at: now,
+            ended: Vec::new(),
             disk: DiskSide {
-                jobs: parts.disk_jobs,
-                reports: parts.disk_reports,
-                thread: Some(parts.disk_thread),
+                jobs: parts.disk,
                 writes: 0,
                 others: 0,
                 snapshots_for: BTreeSet::new(),
             },
             apply: ApplySide {
-                handle: parts.apply.thread,
-                jobs: parts.apply.jobs,
-                reports: parts.apply.reports,
+                jobs: parts.apply,
                 batches: 0,
                 applied: parts.applied,
             },
             snapshots: Snapshots {
-                save: Some(parts.save),
-                reports: parts.save_reports,
+                save: parts.save,
                 newest: parts.snapshot,
                 durable: parts.snapshot,
                 state_bytes: 0,
                 busy: false,
                 begun_at: now,
                 has_decayed: false,
-                due: Due::new(parts.options.seed),
+                due: Due::new(parts.seed),
                 followers: BTreeSet::new(),
                 kept_until_passed: None,
                 sizes: Sizes::new(parts.options.snapshot_every_bytes.max(1)),
@@ -288,25 +253,13 @@ where
             status,
             published_at: now,
             publish_at: None,
-            proof: parts.proof,
             warned_at: None,
             end: parts.end,
         };
         (driver, published)
     }
 
-    pub(crate) async fn run(mut self) {
-        self.connect_first();
-        while !self.stopping && self.fault.is_none() {
-            self.drain();
-            self.publish_proof();
-            self.publish_when_due();
-            self.set_timer();
-            poll_fn(|cx| self.poll_inputs(cx)).await;
-            self.take_inputs();
-            // Lets other tasks run, even if the transport always has more messages.
-            consume_budget().await;
-        }
-        self.finish().await;
+    const fn has_to_stop(&self) -> bool {
+        self.stopping || self.fault.is_some()
     }
 }

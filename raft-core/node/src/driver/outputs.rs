@@ -43,8 +43,7 @@ where
             if let Some(snapshot) = &write.what.snapshot {
                 self.snapshots.newest = self.snapshots.newest.max(snapshot.position.index);
             }
-            // Fails if the disk thread has ended, which its reports show.
-            let _ = self.disk.jobs.try_send(DiskJob::Write(write));
+            self.disk.jobs.send(DiskJob::Write(write));
             self.disk.writes += 1;
             moved = true;
         }
@@ -213,8 +212,7 @@ where
     }
 
     fn ask_apply(&mut self, job: ApplyJob<S>) {
-        // Fails if the state machine has ended, which its reports show.
-        let _ = self.apply.jobs.try_send(job);
+        self.apply.jobs.send(job);
         self.apply.batches += 1;
     }
 
@@ -231,9 +229,9 @@ where
         }
     }
 
-    /// Queues a job that is not a write. The queue has room for all of them.
+    /// Queues a job that is not a write.
     pub(super) fn ask_disk(&mut self, job: DiskJob) {
-        let _ = self.disk.jobs.try_send(job);
+        self.disk.jobs.send(job);
         self.disk.others += 1;
     }
 }

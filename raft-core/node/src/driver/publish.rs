@@ -3,34 +3,36 @@
 use std::fmt;
 use std::time::Duration;
 
-use quorate_clocks::NodeId;
+use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Message, Role};
 use quorate_transport::Transport;
-use tokio::time::Instant as TokioInstant;
 
 use super::Driver;
 use crate::staleness::Proof;
 use crate::{Counters, NodeStatus, Replicated};
 
 /// Maximum age of a published status. Changes of the role are published immediately.
-const PUBLISH_EVERY: Duration = Duration::from_millis(50);
-
-/// The timeout if nothing is due.
-const WAKE_EVERY: Duration = Duration::from_secs(1);
+pub(super) const PUBLISH_EVERY: Duration = Duration::from_millis(50);
 
 /// The input that changed the role, for the log.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Cause {
     Timeout,
+    /// A host handles both for its groups.
+    TimeoutOrHeartbeat,
     Written,
     Request,
-    Message { kind: &'static str, from: NodeId },
+    Message {
+        kind: &'static str,
+        from: NodeId,
+    },
 }
 
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Timeout => f.write_str("a timeout"),
+            Self::TimeoutOrHeartbeat => f.write_str("a timeout or a heartbeat"),
             Self::Request => f.write_str("a request of the application"),
             Self::Written => f.write_str("a write became durable"),
             Self::Message { kind, from } => write!(f, "{kind} from {from}"),
@@ -112,36 +114,14 @@ where
         });
     }
 
-    pub(super) fn set_timer(&mut self) {
+    /// The next deadline besides those of the core.
+    pub(super) fn due(&self) -> Option<Instant> {
         let leaving = self.leaving_or_transfer_due();
         let transfers = self.transfers.due(self.now);
-        let due = [
-            self.raft.poll_timeout(),
-            self.publish_at,
-            leaving,
-            transfers,
-        ];
-        let due = due.into_iter().flatten().min();
-        let due = due.unwrap_or(self.now + WAKE_EVERY);
-        if due != self.timer_at || self.timer.is_elapsed() {
-            self.timer_at = due;
-            let deadline = TokioInstant::now() + due.since(self.clock.now());
-            self.timer.as_mut().reset(deadline);
-        }
-    }
-
-    /// Publishes the newest proof for local reads.
-    pub(super) fn publish_proof(&self) {
-        let Some(proof) = self.proof_now() else {
-            return;
-        };
-        self.proof.send_if_modified(|known| {
-            let newer = known.is_none_or(|known| proof.at > known.at);
-            if newer {
-                *known = Some(proof);
-            }
-            newer
-        });
+        [self.publish_at, leaving, transfers]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     pub(super) fn proof_now(&self) -> Option<Proof> {

@@ -46,10 +46,15 @@ where
     T: Transport<Message = Message>,
 {
     pub(super) fn read(&mut self, level: ReadLevel, work: Box<dyn ReadWork<S::View>>) {
-        if level != ReadLevel::Lease {
-            self.confirm_and_run(work, level);
-            return;
+        match level {
+            ReadLevel::Local => self.serve(Read::local(work, self.proof_now())),
+            ReadLevel::Lease => self.read_on_lease(work),
+            _ => self.confirm_and_run(work, level),
         }
+    }
+
+    fn read_on_lease(&mut self, work: Box<dyn ReadWork<S::View>>) {
+        let level = ReadLevel::Lease;
         // `self.now` can be too old to check a lease.
         match self.raft.lease_read(self.clock.now()) {
             Ok(permit) => self.serve(Read {
@@ -147,9 +152,8 @@ where
     }
 
     fn serve(&mut self, read: Read<S::View>) {
-        // The queue has room for every open read. If the state machine has ended, the read is dropped, and its caller learns that the
-        // node has stopped.
-        let _ = self.apply.jobs.try_send(ApplyJob::Read(read));
+        // If the state machine has ended, the read is dropped, and its caller learns that the node has stopped.
+        self.apply.jobs.send(ApplyJob::Read(read));
     }
 }
 

@@ -4,22 +4,26 @@
 //! and tells the leader with its next answer. Both go on after a broken connection, and after a restart.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Message, Position, Role, Snapshot};
+use quorate_raft_core::{Config, Message, Position, Role, Snapshot};
 use quorate_transport::bulk::{
     Bulk, BulkConfig, BulkEvent, BulkMessage, CHUNK_LIMIT_BYTES, Manifest, TransferId,
 };
 use quorate_transport::{Refused, Transmit, Transport};
-use tokio::sync::mpsc;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::Driver;
+use crate::inbox::Inbox;
 use crate::replicated::Running;
-use crate::snapshots::{Folder, Pace, Stored, TransferJob, TransferReport, Worker};
-use crate::{NodeOptions, Replicated};
+use crate::snapshots::{
+    Folder, Pace, Stored, TransferFiles, TransferJob, TransferReport, TransferSlots,
+};
+use crate::work::{Crew, Worker};
+use crate::{Replicated, StartError};
 
 /// A snapshot that makes no progress for this long gives way to that of another member.
 const STALLED_AFTER: Duration = Duration::from_secs(5);
@@ -28,8 +32,8 @@ const RETRY_AFTER: Duration = Duration::from_millis(1);
 
 pub(crate) struct Transfers {
     bulk: Bulk,
-    pub(super) files: Option<Worker<TransferJob>>,
-    pub(super) reports: mpsc::UnboundedReceiver<TransferReport>,
+    pub(super) files: Worker<TransferJob>,
+    slots: TransferSlots,
     /// A message for which the transport had no room.
     held: Option<Transmit<BulkMessage>>,
     /// The snapshot for each follower that needs one.
@@ -45,6 +49,7 @@ struct Sending {
     snapshot: Snapshot,
     /// The follower runs a version that needs the whole state in messages of Raft.
     is_old: bool,
+    _slot: OwnedSemaphorePermit,
 }
 
 struct Receiving {
@@ -54,12 +59,15 @@ struct Receiving {
 }
 
 impl Transfers {
-    pub(crate) fn start(
-        options: &NodeOptions,
+    pub(crate) fn start<S: Replicated>(
+        raft: &Config,
+        seed: u64,
         folder: Folder,
         pace: Arc<Pace>,
-    ) -> io::Result<Self> {
-        let chunk_bytes = u32::try_from(options.raft.snapshot_chunk_bytes);
+        crew: &Crew,
+        inbox: &Inbox<S>,
+    ) -> Result<Self, StartError> {
+        let chunk_bytes = u32::try_from(raft.snapshot_chunk_bytes);
         let config = BulkConfig {
             chunk_bytes: chunk_bytes
                 .map_or(CHUNK_LIMIT_BYTES, |bytes| bytes.min(CHUNK_LIMIT_BYTES)),
@@ -70,13 +78,14 @@ impl Transfers {
             ..BulkConfig::default()
         };
         let window = u64::from(config.window_chunks) * u64::from(config.chunk_bytes);
-        let bulk = Bulk::new(config, options.seed).map_err(io::Error::other)?;
-        let (done, reports) = mpsc::unbounded_channel();
-        let files = Worker::transfer(folder, pace, window, options.raft.id, done)?;
+        let bulk = Bulk::new(config, seed).map_err(|_| StartError::Setting {
+            what: "Config::snapshot_chunk_bytes is 0; it must be at least 1",
+        })?;
+        let files = TransferFiles::new(folder, pace, window, inbox.reports());
         Ok(Self {
             bulk,
-            files: Some(files),
-            reports,
+            files: Worker::start(files, &crew.transfer, inbox.reports()),
+            slots: crew.slots.clone(),
             held: None,
             sending: BTreeMap::new(),
             offers: Vec::new(),
@@ -86,9 +95,7 @@ impl Transfers {
     }
 
     fn ask(&self, job: TransferJob) {
-        if let Some(files) = &self.files {
-            files.send(job);
-        }
+        self.files.send(job);
     }
 
     pub(super) fn is_sending_to(&self, follower: NodeId) -> bool {
@@ -135,9 +142,15 @@ where
     }
 
     pub(super) fn send_files(&mut self, to: NodeId, snapshot: Snapshot) {
+        let Some(slot) = self.transfers.slots.take(to) else {
+            // The core asks again.
+            self.raft.provide_snapshot(to, None, self.now);
+            return;
+        };
         let sending = Sending {
             snapshot: snapshot.clone(),
             is_old: false,
+            _slot: slot,
         };
         self.transfers.sending.insert(to, sending);
         self.transfers.ask(TransferJob::Open { to, snapshot });
@@ -190,20 +203,11 @@ where
 
     /// Receives one snapshot at a time. The first one may finish, even if the leader has changed since.
     fn choose_offer(&mut self) {
-        let transfers = &mut self.transfers;
-        if transfers.offers.is_empty() || transfers.arrived.is_some() {
+        if self.transfers.offers.is_empty() || self.transfers.arrived.is_some() {
             return;
         }
-        let commit = self.raft.commit();
-        let leads = self.raft.role() == Role::Leader;
-        let bulk = &mut transfers.bulk;
-        transfers.offers.retain(|(from, manifest)| {
-            let is_needed = manifest.id.0 > commit.0 && !leads;
-            if !is_needed {
-                bulk.refuse(*from, manifest.id);
-            }
-            is_needed
-        });
+        self.refuse_needless_offers();
+        let transfers = &mut self.transfers;
         if let Some(Receiving {
             from,
             progressed_at,
@@ -222,6 +226,31 @@ where
                 progressed_at: self.now,
             });
             transfers.ask(TransferJob::Receive { from, manifest });
+        }
+    }
+
+    fn refuse_needless_offers(&mut self) {
+        let (commit, leads) = (self.raft.commit(), self.raft.role() == Role::Leader);
+        let is_needless = |(_, offer): &mut (NodeId, Manifest)| offer.id.0 <= commit.0 || leads;
+        let needless: Vec<_> = self.transfers.offers.extract_if(.., is_needless).collect();
+        for (from, offer) in needless {
+            self.transfers.bulk.refuse(from, offer.id);
+            self.acknowledge_committed();
+        }
+    }
+
+    /// Tells the leader how far this member is. If the answer to an installed snapshot was lost, the leader offers that snapshot again
+    /// and again, and sends no entries.
+    fn acknowledge_committed(&mut self) {
+        let commit = self.raft.commit();
+        if let Some(position) = self.raft.position_at(commit) {
+            let own = Snapshot {
+                position,
+                membership: self.raft.membership().clone(),
+                data: Bytes::new(),
+            };
+            // The core installs nothing that it has already, and answers the leader. If it refuses, the leader offers again.
+            let _ = self.raft.install_snapshot(own, self.now);
         }
     }
 

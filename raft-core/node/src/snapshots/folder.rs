@@ -4,7 +4,7 @@ use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use quorate_raft_core::{Index, Position, Snapshot, Term};
-use quorate_raft_log::files::sync_directory;
+use quorate_raft_log::files::{create_directory, sync_directory};
 
 use super::incoming;
 use super::stored::{StateFile, Stored, is_plain};
@@ -89,9 +89,7 @@ impl Folder {
     /// The directory of a state that began empty.
     pub(crate) fn new_state(&self) -> io::Result<PathBuf> {
         let place = self.states().join(name(Position::ZERO));
-        fs::create_dir_all(&place).map_err(about(&place))?;
-        sync_directory(&self.states())?;
-        self.path.parent().map_or(Ok(()), sync_directory)?;
+        create_directory(&place)?;
         Ok(place)
     }
 
@@ -113,7 +111,7 @@ impl Folder {
         let place = self.states().join(name(position));
         if !place.exists() {
             self.open(position, files)?;
-            fs::create_dir_all(self.states())?;
+            create_directory(&self.states())?;
             fs::rename(self.of(position), &place)?;
             sync_directory(&self.states())?;
             sync_directory(&self.path)?;
@@ -144,7 +142,7 @@ impl Folder {
     pub(crate) fn begin(&self, position: Position) -> io::Result<PathBuf> {
         let unfinished = self.unfinished(position);
         remove(&unfinished)?;
-        self.create(&unfinished)?;
+        create_directory(&unfinished)?;
         Ok(unfinished)
     }
 
@@ -196,17 +194,8 @@ impl Folder {
     pub(super) fn incoming(&self, index: Index, checksum: u64) -> io::Result<PathBuf> {
         let name = format!("{INCOMING}{:020}-{checksum:08x}", index.0);
         let folder = self.path.join(name);
-        self.create(&folder)?;
+        create_directory(&folder)?;
         Ok(folder)
-    }
-
-    fn create(&self, folder: &Path) -> io::Result<()> {
-        let is_first = !self.path.exists();
-        fs::create_dir_all(folder).map_err(about(folder))?;
-        if is_first && let Some(log) = self.path.parent() {
-            sync_directory(log)?;
-        }
-        sync_directory(&self.path)
     }
 
     /// The folders of all transfers of a snapshot at `index`.
@@ -340,6 +329,6 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
 }
 
 /// Adds the path to an error.
-pub(super) fn about(path: &Path) -> impl Fn(io::Error) -> io::Error + use<'_> {
+pub(crate) fn about(path: &Path) -> impl Fn(io::Error) -> io::Error + use<'_> {
     move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }

@@ -16,16 +16,15 @@ mod incoming;
 mod outgoing;
 mod pace;
 mod save;
+mod slots;
 mod stored;
 #[cfg(test)]
 mod tests;
 mod transfer;
-mod worker;
 
-pub(crate) use folder::Folder;
+pub(crate) use folder::{Folder, about};
 pub use pace::Pace;
-pub(crate) use save::SaveWhat;
-pub(crate) use save::{SaveJob, SaveReport};
+pub(crate) use save::{Save, SaveJob, SaveReport, SaveWhat};
+pub(crate) use slots::TransferSlots;
 pub(crate) use stored::Stored;
-pub(crate) use transfer::{TransferJob, TransferReport};
-pub(crate) use worker::Worker;
+pub(crate) use transfer::{TransferFiles, TransferJob, TransferReport};

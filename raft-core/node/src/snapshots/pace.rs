@@ -1,79 +1,88 @@
 use std::io;
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use crate::work::lock;
 
 /// Limits how fast a node writes snapshots, so that the log's syncs on the same disk stay short. See
 /// [`NodeOptions::snapshot_bytes_per_second`](crate::NodeOptions::snapshot_bytes_per_second).
 #[derive(Debug)]
 pub struct Pace {
-    /// Without a limit, 0.
-    bytes_per_second: u64,
-    turn: Mutex<Turn>,
-    stopped: Condvar,
+    limit: Arc<Limit>,
+    /// Changed under the lock of the limit, so that no waiting thread misses it.
+    is_stopped: AtomicBool,
 }
 
+/// The groups of a host share it.
 #[derive(Debug)]
-struct Turn {
+struct Limit {
+    /// Without a limit, 0.
+    bytes_per_second: u64,
     /// When everything that was written so far would be written at the limit.
-    free_at: Instant,
-    is_stopped: bool,
+    free_at: Mutex<Instant>,
+    stopped: Condvar,
 }
 
 impl Pace {
     /// A limit for tests of your state machine. 0 is none.
     pub fn new(bytes_per_second: u64) -> Self {
         Self {
-            bytes_per_second,
-            turn: Mutex::new(Turn {
-                free_at: Instant::now(),
-                is_stopped: false,
+            limit: Arc::new(Limit {
+                bytes_per_second,
+                free_at: Mutex::new(Instant::now()),
+                stopped: Condvar::new(),
             }),
-            stopped: Condvar::new(),
+            is_stopped: AtomicBool::new(false),
+        }
+    }
+
+    /// A pace that counts towards the same limit, and can be stopped by itself.
+    pub(crate) fn share(&self) -> Self {
+        Self {
+            limit: Arc::clone(&self.limit),
+            is_stopped: AtomicBool::new(false),
         }
     }
 
     /// Waits after `bytes` were written. Fails if the node stops.
     pub fn wrote(&self, bytes: u64) -> io::Result<()> {
-        let mut turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let limit = &*self.limit;
         let nanos = u128::from(bytes) * 1_000_000_000;
-        let nanos = nanos.checked_div(self.bytes_per_second.into()).unwrap_or(0);
+        let nanos = nanos
+            .checked_div(limit.bytes_per_second.into())
+            .unwrap_or(0);
         let took = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
+        let mut free_at = lock(&limit.free_at);
         let now = Instant::now();
-        let free_at = turn.free_at.max(now).checked_add(took).unwrap_or(now);
-        turn.free_at = free_at;
-        while !turn.is_stopped {
-            let left = free_at.saturating_duration_since(Instant::now());
+        let until = (*free_at).max(now).checked_add(took).unwrap_or(now);
+        *free_at = until;
+        while !self.is_stopped() {
+            let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return Ok(());
             }
-            turn = self
-                .stopped
-                .wait_timeout(turn, left)
-                .unwrap_or_else(PoisonError::into_inner)
-                .0;
+            let waited = limit.stopped.wait_timeout(free_at, left);
+            free_at = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
         // `Write::write_all` would try again after `ErrorKind::Interrupted`.
         Err(io::Error::other("the node is stopping"))
     }
 
     pub(super) fn is_stopped(&self) -> bool {
-        let turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
-        turn.is_stopped
+        self.is_stopped.load(Ordering::Relaxed)
     }
 
     /// Ends all writing, so that a shutdown does not wait for it.
     pub(crate) fn stop(&self) {
-        self.turn
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .is_stopped = true;
-        self.stopped.notify_all();
+        let _free_at = lock(&self.limit.free_at);
+        self.is_stopped.store(true, Ordering::Relaxed);
+        self.limit.stopped.notify_all();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::thread;
 
     use super::*;
@@ -87,6 +96,17 @@ mod tests {
         }
         assert!(begin.elapsed() >= Duration::from_millis(20));
         Pace::new(0).wrote(u64::MAX).unwrap();
+    }
+
+    #[test]
+    fn groups_share_the_limit_and_stop_by_themselves() {
+        let begin = Instant::now();
+        let pace = Pace::new(1_000_000);
+        let [stopped, other] = [pace.share(), pace.share()];
+        stopped.stop();
+        assert!(stopped.wrote(20_000).is_err());
+        other.wrote(1).unwrap();
+        assert!(begin.elapsed() >= Duration::from_millis(20));
     }
 
     #[test]

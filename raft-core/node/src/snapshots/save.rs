@@ -1,20 +1,20 @@
-//! The thread that writes this node's own snapshots.
+//! The worker that writes this node's own snapshots.
 
 use std::any::Any;
 use std::fs::File;
 use std::io::{self, Write};
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::Receiver;
 
 use bytes::Bytes;
-use quorate_clocks::NodeId;
 use quorate_raft_core::{Membership, Position, Snapshot};
-use tokio::sync::mpsc::UnboundedSender;
 
 use super::stored::{StateFile, Stored};
-use super::{Folder, Pace, Worker};
+use super::{Folder, Pace};
+use crate::inbox::Reports;
+use crate::work::Work;
 use crate::{Fault, Frozen, Rest};
 
 /// A state up to this size is stored in its record in the log. It is also the size of writes to a file.
@@ -55,22 +55,20 @@ pub(crate) enum SaveReport {
     Failed(Fault),
 }
 
-impl Worker<SaveJob> {
-    /// Each job has one report.
-    pub(crate) fn save(
-        folder: Folder,
-        pace: Arc<Pace>,
-        id: NodeId,
-        done: UnboundedSender<SaveReport>,
-    ) -> io::Result<Self> {
-        Self::start(format!("quorate-save-{}", id.0), move |jobs| {
-            run(jobs, &folder, &pace, &done);
-        })
-    }
+/// Each job has one report.
+pub(crate) struct Save {
+    pub(crate) folder: Folder,
+    pub(crate) pace: Arc<Pace>,
+    pub(crate) done: Reports<SaveReport>,
 }
 
-fn run(jobs: &Receiver<SaveJob>, folder: &Folder, pace: &Pace, done: &UnboundedSender<SaveReport>) {
-    while let Ok(job) = jobs.recv() {
+impl Work for Save {
+    type Job = SaveJob;
+
+    const NAME: &'static str = "snapshot";
+
+    fn take(&mut self, job: SaveJob) -> ControlFlow<()> {
+        let Self { folder, pace, done } = self;
         let position = job.position;
         let is_copy = matches!(job.what, SaveWhat::Copy(_));
         let written = catch_unwind(AssertUnwindSafe(|| save(folder, pace, job)));
@@ -92,8 +90,8 @@ fn run(jobs: &Receiver<SaveJob>, folder: &Folder, pace: &Pace, done: &UnboundedS
             }
             Err(panic) => SaveReport::Failed(panicked(panic.as_ref())),
         };
-        // Fails if the node's task has ended.
-        let _ = done.send(report);
+        done.report(report);
+        ControlFlow::Continue(())
     }
 }
 

@@ -1,20 +1,21 @@
-//! The thread that reads and writes snapshots on their way between members.
+//! The worker that reads and writes snapshots on their way between members.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::mpsc::Receiver;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Position, Snapshot};
 use quorate_transport::bulk::{BulkWrite, Manifest, TransferId};
 use quorate_transport::{Receipt, Write};
-use tokio::sync::mpsc::UnboundedSender;
 
 use super::incoming::Incoming;
 use super::outgoing::Outgoing;
-use super::{Folder, Pace, Worker};
+use super::{Folder, Pace};
+use crate::inbox::Reports;
+use crate::work::Work;
 
 /// This much room is left for the log.
 const RESERVED_BYTES: u64 = 64 << 20;
@@ -83,68 +84,62 @@ pub(crate) enum TransferReport {
     },
 }
 
-impl Worker<TransferJob> {
-    /// `window` is the maximum number of bytes that arrive ahead of those that are durable.
-    pub(crate) fn transfer(
-        folder: Folder,
-        pace: Arc<Pace>,
-        window: u64,
-        id: NodeId,
-        done: UnboundedSender<TransferReport>,
-    ) -> io::Result<Self> {
-        Self::start(format!("quorate-transfer-{}", id.0), move |jobs| {
-            let mut transfers = Transfers {
-                folder,
-                pace,
-                window,
-                done,
-                outgoing: BTreeMap::new(),
-                incoming: BTreeMap::new(),
-            };
-            transfers.run(jobs);
-        })
-    }
-}
-
-struct Transfers {
+pub(crate) struct TransferFiles {
     folder: Folder,
     pace: Arc<Pace>,
     window: u64,
-    done: UnboundedSender<TransferReport>,
+    done: Reports<TransferReport>,
     outgoing: BTreeMap<NodeId, Outgoing>,
     incoming: BTreeMap<NodeId, Incoming>,
+    /// The last write, until it is synced.
+    written: Option<Receipt>,
 }
 
-impl Transfers {
-    /// Each turn does all waiting jobs, with one sync for all writes.
-    fn run(&mut self, jobs: &Receiver<TransferJob>) {
-        while let Ok(first) = jobs.recv() {
-            let mut written = None;
-            let mut next = Some(first);
-            while let Some(job) = next {
-                match job {
-                    TransferJob::Write(write) => {
-                        self.write(&write.what);
-                        written = Some(write.receipt);
-                    }
-                    job => self.take(job),
-                }
-                next = jobs.try_recv().ok();
-            }
-            if let Some(receipt) = written {
-                self.sync();
-                self.report(TransferReport::Written(receipt));
-            }
+impl Work for TransferFiles {
+    type Job = TransferJob;
+
+    const NAME: &'static str = "transfer";
+
+    fn take(&mut self, job: TransferJob) -> ControlFlow<()> {
+        self.run(job);
+        ControlFlow::Continue(())
+    }
+
+    fn finish(&mut self) -> ControlFlow<()> {
+        if let Some(receipt) = self.written.take() {
+            self.sync();
+            self.done.report(TransferReport::Written(receipt));
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+impl TransferFiles {
+    /// `window` is the maximum number of bytes that arrive ahead of those that are durable.
+    pub(crate) const fn new(
+        folder: Folder,
+        pace: Arc<Pace>,
+        window: u64,
+        done: Reports<TransferReport>,
+    ) -> Self {
+        Self {
+            folder,
+            pace,
+            window,
+            done,
+            outgoing: BTreeMap::new(),
+            incoming: BTreeMap::new(),
+            written: None,
         }
     }
 
-    fn take(&mut self, job: TransferJob) {
+    fn run(&mut self, job: TransferJob) {
         match job {
             TransferJob::Open { to, snapshot } => {
                 let opened = self.noted(Outgoing::open(&self.folder, &snapshot));
                 let manifest = opened.as_ref().map(|outgoing| outgoing.manifest);
                 self.outgoing.extend(opened.map(|outgoing| (to, outgoing)));
-                self.report(TransferReport::Opened { to, manifest });
+                self.done.report(TransferReport::Opened { to, manifest });
             }
             TransferJob::Read {
                 to,
@@ -157,7 +152,7 @@ impl Transfers {
                     return;
                 };
                 let bytes = self.noted(outgoing.read(offset, length));
-                self.report(TransferReport::Read {
+                self.done.report(TransferReport::Read {
                     to,
                     id,
                     offset,
@@ -170,7 +165,7 @@ impl Transfers {
             TransferJob::Receive { from, manifest } => {
                 let have = self.receive(from, manifest);
                 let have = self.noted(have);
-                self.report(TransferReport::Ready { from, have });
+                self.done.report(TransferReport::Ready { from, have });
             }
             TransferJob::Check { from } => {
                 let Some(incoming) = self.incoming.remove(&from) else {
@@ -180,7 +175,7 @@ impl Transfers {
                 if snapshot.is_none() {
                     self.noted(incoming.remove());
                 }
-                self.report(TransferReport::Checked { from, snapshot });
+                self.done.report(TransferReport::Checked { from, snapshot });
             }
             TransferJob::Leave { from } => {
                 self.incoming.remove(&from);
@@ -188,7 +183,10 @@ impl Transfers {
             TransferJob::Clean { newest } => {
                 self.noted(self.folder.clean(newest));
             }
-            TransferJob::Write(write) => self.write(&write.what),
+            TransferJob::Write(write) => {
+                self.write(&write.what);
+                self.written = Some(write.receipt);
+            }
         }
     }
 
@@ -231,7 +229,7 @@ impl Transfers {
     fn check_written(&mut self, from: NodeId, written: io::Result<()>) {
         if self.noted(written).is_none() {
             self.incoming.remove(&from);
-            self.report(TransferReport::NotWritten { from });
+            self.done.report(TransferReport::NotWritten { from });
         }
     }
 
@@ -243,10 +241,5 @@ impl Transfers {
                 tracing::error!(%folder, %error, "cannot transfer a snapshot. Check the disk");
             })
             .ok()
-    }
-
-    fn report(&self, report: TransferReport) {
-        // Fails if the node's task has ended.
-        let _ = self.done.send(report);
     }
 }

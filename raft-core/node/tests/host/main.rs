@@ -1,90 +1,246 @@
-//! Several groups in each process, with one log and one transport.
+//! Many groups in each process.
+// The tests use files, sockets and processes.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
-use std::path::Path;
+mod cluster;
+#[path = "../common/mod.rs"]
+mod common;
+#[path = "../kills/ledger.rs"]
+mod durable;
+mod kills;
+mod moves;
+mod refusals;
+
+use std::collections::BTreeSet;
+use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cluster::{Cluster, ELECTION_TIMEOUT, FOUNDERS, commands, leader, propose, until};
+use common::{Ledger, soon};
 use quorate_raft_node::{
-    Bytes, Config, GroupId, Index, LogOptions, Memory, Node, NodeId, ReadLevel, RestoreError,
-    SharedLog, SharedTransport, StateMachine,
+    Bytes, Fault, GroupId, Index, Node, ReadLevel, RestoreError, Role, StateMachine,
 };
 
-const MEMBERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
-const GROUPS: u64 = 6;
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_are_apart_and_survive_a_restart() {
+    let mut cluster = Cluster::start(|_| {});
+    for start in 1..=2 {
+        for (group, members) in cluster.groups(100).iter().enumerate() {
+            let last = propose(members, &format!("{group}/{start}")).await;
+            let expected: Vec<_> = (1..=start)
+                .map(|start| format!("{group}/{start}"))
+                .collect();
+            for member in members {
+                assert_eq!(commands(member, &last).await, expected);
+            }
+        }
+        for id in FOUNDERS {
+            soon("a shutdown", cluster.host(id).shutdown()).await;
+            // The old handle still exists, and the directory is free.
+            cluster.open(id);
+            assert!(
+                cluster
+                    .host(id)
+                    .groups()
+                    .into_iter()
+                    .eq((0..100).map(GroupId))
+            );
+        }
+    }
+}
 
-/// The commands of a group, to notice those of another one.
-#[derive(Debug, Default)]
-struct Commands(Vec<Bytes>);
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_groups_share_one_heartbeat_and_stay_ready() {
+    let cluster = Cluster::start(|_| {});
+    let groups = cluster.groups(50);
+    for members in &groups {
+        propose(members, "x").await;
+    }
+    // A busy machine can stop for longer than a lease lasts.
+    soon("an idle group with a lease", async {
+        for members in groups.iter().cycle() {
+            cluster.wait_idle().await;
+            let leader = leader(members).await;
+            let follower = members
+                .iter()
+                .find(|node| node.id() != leader.id())
+                .unwrap();
+            let local = follower.read(ReadLevel::Local, |_, at| at.staleness).await;
+            let lease = leader.read(ReadLevel::Lease, |_, at| at.level_served).await;
+            let is_fresh = local.unwrap().is_some_and(|age| age < ELECTION_TIMEOUT);
+            if is_fresh && lease == Ok(ReadLevel::Lease) {
+                return;
+            }
+        }
+    })
+    .await;
+}
 
-impl StateMachine for Commands {
-    type Response = usize;
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_groups_replace_a_lost_leader_and_rest_without_its_host() {
+    let cluster = Cluster::start(|_| {});
+    let groups = cluster.groups(30);
+    let lost = leader(&groups[0]).await.id();
+    cluster.wait_idle().await;
+    cluster.cut(lost, true);
+    let mut last = Vec::new();
+    for members in &groups {
+        let others = members.iter().filter(|node| node.id() != lost);
+        // Waits for the election without using the group.
+        last.push(propose(&others.cloned().collect::<Vec<_>>(), "without one").await);
+    }
+    cluster.cut(lost, false);
+    for (members, last) in groups.iter().zip(&last) {
+        for member in members {
+            assert_eq!(commands(member, last).await, ["without one"]);
+        }
+    }
+    soon("a shutdown", cluster.host(lost).shutdown()).await;
+    cluster.wait_idle().await;
+}
 
-    fn apply(&mut self, _: Index, command: &Bytes) -> usize {
-        self.0.push(command.clone());
-        self.0.len()
+/// Waits in the command "slow" until the test lets it go on.
+struct Gated(Arc<Mutex<Receiver<()>>>);
+
+impl StateMachine for Gated {
+    type Response = ();
+
+    fn apply(&mut self, _: Index, command: &Bytes) {
+        if command == "slow" {
+            self.0.lock().unwrap().recv().unwrap_err();
+        }
     }
 
     fn snapshot(&self) -> Bytes {
-        self.0.join(&b' ').into()
+        Bytes::new()
     }
 
-    fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {
-        let commands = data.split(|byte| *byte == b' ');
-        self.0 = commands.map(Bytes::copy_from_slice).collect();
+    fn restore(&mut self, _: &Bytes) -> Result<(), RestoreError> {
         Ok(())
     }
 }
 
-/// Starts a member of each group.
-fn start(directory: &Path) -> Vec<Vec<Node<Commands>>> {
-    let members = MEMBERS.into_iter().zip(Memory::mesh(MEMBERS, 4_096));
-    let members = members.map(|(id, transport)| {
-        let directory = directory.join(id.to_string());
-        let transport = SharedTransport::new(transport);
-        let log = SharedLog::open(&directory.join("log"), LogOptions::default()).unwrap();
-        let groups = (0..GROUPS).map(GroupId).map(|group| {
-            let own = directory.join(group.to_string());
-            let transport = transport.group(group).unwrap();
-            let config = Config::new(id, MEMBERS);
-            let store = log.group(group).unwrap();
-            Node::open_with_store(&own, config, store, transport, Commands::default()).unwrap()
-        });
-        groups.collect()
-    });
-    members.collect()
-}
-
-/// Proposes the command until it is applied.
-async fn propose(members: &[Vec<Node<Commands>>], group: usize, command: &str) -> usize {
-    for asked in (0..members.len()).cycle() {
-        match members[asked][group]
-            .propose_anywhere(command.to_owned().into())
-            .await
-        {
-            Ok(applied) => return applied.response,
-            Err(failed) if failed.is_retryable() => {
-                tokio::time::sleep(Duration::from_millis(5)).await
-            }
-            Err(failed) => panic!("{failed}"),
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_state_machine_delays_its_own_group_only() {
+    let cluster = Cluster::start(|options| options.apply_threads = 2);
+    let (gate, gated) = channel();
+    let gated = Arc::new(Mutex::new(gated));
+    let slow = cluster.group_of(99, || Gated(Arc::clone(&gated)));
+    let before = propose(&slow, "quick").await.position.index;
+    let members = slow.clone();
+    let waiting = tokio::spawn(async move { propose(&members, "slow").await });
+    let has_begun = |node: &Node<Gated>| node.status().raft.applied > before;
+    until("the slow command", || slow.iter().all(has_begun)).await;
+    for members in cluster.groups(8) {
+        let last = propose(&members, "x").await;
+        for member in &members {
+            assert_eq!(commands(member, &last).await, ["x"]);
         }
     }
-    unreachable!("the members repeat")
+    assert!(!waiting.is_finished());
+    drop(gate);
+    soon("the slow command", waiting).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn groups_are_apart_and_survive_a_restart() {
-    let directory = tempfile::tempdir().unwrap();
-    for start_number in 1..=2 {
-        let members = start(directory.path());
-        for (group, node) in members[0].iter().enumerate() {
-            let command = format!("{group}/{start_number}");
-            assert_eq!(propose(&members, group, &command).await, start_number);
-            let read = node.read(ReadLevel::Anywhere, |commands, _| commands.0.clone());
-            let expected = (1..=start_number).map(|start| format!("{group}/{start}"));
-            let expected: Vec<_> = expected.map(Bytes::from).collect();
-            assert_eq!(read.await.unwrap(), expected);
-        }
-        for node in members.iter().flatten() {
-            node.shutdown().await.unwrap();
-        }
+async fn a_panic_ends_its_own_group_only() {
+    let cluster = Cluster::start(|options| options.apply_threads = 1);
+    let groups = cluster.groups(2);
+    let members = groups[0].clone();
+    let proposing = tokio::spawn(async move { propose(&members, "panic").await });
+    let mut failures = tokio::task::JoinSet::new();
+    groups[0]
+        .iter()
+        .for_each(|node| _ = failures.spawn(node.failed()));
+    let fault = soon("a fault", failures.join_next())
+        .await
+        .unwrap()
+        .unwrap();
+    assert!(
+        matches!(
+            fault,
+            Some(Fault::Panicked {
+                thread: "apply",
+                ..
+            })
+        ),
+        "{fault:?}"
+    );
+    proposing.abort();
+    let last = propose(&groups[1], "x").await;
+    for member in &groups[1] {
+        assert_eq!(commands(member, &last).await, ["x"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shutdown_hands_all_groups_over_without_an_election_timeout() {
+    // No election begins by itself during this test.
+    let cluster =
+        Cluster::start(|options| options.groups.raft.election_timeout = Duration::from_secs(3_600));
+    let groups = cluster.groups(40);
+    for members in &groups {
+        let first = &members[0];
+        soon("a leader", async {
+            while first.status().raft.role != Role::Leader {
+                // Fails until the founders know each other.
+                let _ = first.campaign().await;
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        })
+        .await;
+        propose(members, "before").await;
+    }
+    soon("a shutdown", cluster.host(FOUNDERS[0]).shutdown()).await;
+    for members in &groups {
+        assert!(members[0].failed().await.is_none());
+        assert_eq!(propose(&members[1..], "after").await.response, 2);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leaders_spread_to_a_host_that_comes_late() {
+    let cluster = Cluster::start(|options| options.spread_leaders = true);
+    let [.., late] = FOUNDERS;
+    cluster.cut(late, true);
+    let groups = cluster.groups(60);
+    for members in &groups {
+        propose(members, "x").await;
+    }
+    cluster.cut(late, false);
+    let leaders = || -> Vec<_> {
+        groups
+            .iter()
+            .map(|members| members[0].status().raft.leader)
+            .collect()
+    };
+    let led_by = |id| {
+        leaders()
+            .into_iter()
+            .filter(|leader| *leader == Some(id))
+            .count()
+    };
+    until("spread leaders", || {
+        FOUNDERS.into_iter().all(|id| led_by(id) >= 15)
+    })
+    .await;
+    // They stay where they are.
+    cluster.wait_idle().await;
+    assert_eq!(BTreeSet::from_iter(leaders()).len(), 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_stops_with_its_last_handle_and_can_start_again() {
+    let cluster = Cluster::start(|_| {});
+    let mut members = cluster.group_of(7, Ledger::default);
+    let first = propose(&members, "first").await;
+    assert_eq!(commands(&members[0], &first).await, ["first"]);
+    let ended = members.remove(0).failed();
+    assert!(soon("the end", ended).await.is_none());
+    let last = propose(&members, "second").await;
+    let again = cluster
+        .host(FOUNDERS[0])
+        .group(GroupId(7), [], Ledger::default());
+    assert_eq!(commands(&again.unwrap(), &last).await, ["first", "second"]);
 }

@@ -1,0 +1,89 @@
+//! The turns of a group. Its [`Host`](crate::Host) keeps the core, with its timers and heartbeats, and lends it for each turn.
+
+use std::pin::Pin;
+use std::task::Context;
+
+use quorate_clocks::Instant;
+use quorate_raft_core::{Message, Raft};
+use quorate_transport::{Received, Transport};
+
+use super::Driver;
+use super::publish::{Cause, PUBLISH_EVERY};
+use crate::Replicated;
+use crate::recorder::Core;
+
+/// The driver of a group, whatever its state machine.
+pub(crate) trait Hosted: Send {
+    /// Adds a message for the next turn.
+    fn receive(&mut self, received: Received<Message>);
+
+    /// Handles all inputs and outputs. The next command or report wakes `cx`.
+    fn turn(&mut self, raft: Raft, cx: &Context<'_>) -> (Raft, Turn);
+
+    /// Lets the next turn begin a shutdown.
+    fn shut_down(&self);
+
+    /// Stops the node, after [`Turn::Last`].
+    fn end(self: Box<Self>, raft: Raft) -> Pin<Box<dyn Future<Output = ()> + Send>>;
+}
+
+pub(crate) enum Turn {
+    /// The group needs another turn at this time, even without an input.
+    Next(Option<Instant>),
+    Last,
+}
+
+impl<S, T> Driver<S, T>
+where
+    S: Replicated,
+    T: Transport<Message = Message> + Send + 'static,
+{
+    /// Separates the core from its driver.
+    pub(crate) fn into_hosted(mut self) -> (Raft, Box<dyn Hosted>) {
+        self.connect_first();
+        (self.raft.give_back(), Box::new(self))
+    }
+}
+
+impl<S, T> Hosted for Driver<S, T>
+where
+    S: Replicated,
+    T: Transport<Message = Message> + Send + 'static,
+{
+    fn receive(&mut self, received: Received<Message>) {
+        self.received.push(received);
+    }
+
+    fn turn(&mut self, raft: Raft, cx: &Context<'_>) -> (Raft, Turn) {
+        self.raft = Core::new(raft, None);
+        self.publish_role(Cause::TimeoutOrHeartbeat);
+        self.take_inputs(self.inbox.take(cx));
+        // One status for all turns of a command, and not one after the first turn and another after the last.
+        self.publish_at.get_or_insert(self.now + PUBLISH_EVERY);
+        self.follow_up();
+        if !self.has_to_stop() {
+            self.drain();
+            self.publish_when_due();
+        }
+        let due = self.due();
+        if due.is_none() {
+            // The group may stay idle for long.
+            self.received = Vec::new();
+        }
+        let turn = if self.has_to_stop() {
+            Turn::Last
+        } else {
+            Turn::Next(due)
+        };
+        (self.raft.give_back(), turn)
+    }
+
+    fn shut_down(&self) {
+        self.inbox.queue().send_shutdown();
+    }
+
+    fn end(mut self: Box<Self>, raft: Raft) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        self.raft = Core::new(raft, None);
+        Box::pin(self.finish())
+    }
+}

@@ -1,0 +1,85 @@
+//! The files that groups have beside the shared log, and the removal of a group.
+//!
+//! | name | content |
+//! |---|---|
+//! | `groups/<id>/` | the large snapshots and the durable state of a group; it exists only if there are some |
+//! | `removed/<id>/` | a group that is being removed |
+//!
+//! A removal counts once the group has its folder in `removed`. The rest is repeated after a crash or a failure.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use quorate_raft_core::multi::GroupId;
+use quorate_raft_log::files::{create_directory, sync_directory};
+use quorate_raft_log::{SharedLog, StoreError};
+
+use crate::snapshots::{Folder, about};
+
+pub(super) struct Folders {
+    groups: PathBuf,
+    removed: PathBuf,
+}
+
+impl Folders {
+    pub(super) fn new(directory: &Path) -> Self {
+        Self {
+            groups: directory.join("groups"),
+            removed: directory.join("removed"),
+        }
+    }
+
+    /// The folder of a group that starts. Fails while a removal of the group is unfinished.
+    pub(super) fn of(&self, group: GroupId) -> Result<Folder, StoreError> {
+        if fs::exists(place(&self.removed, group))? {
+            Err(format!(
+                "the removal of {group} has failed. Remove it again"
+            ))?;
+        }
+        Ok(Folder::in_directory(&place(&self.groups, group)))
+    }
+
+    pub(super) fn remove(&self, group: GroupId, log: &SharedLog) -> Result<(), StoreError> {
+        let (own, removed) = (place(&self.groups, group), place(&self.removed, group));
+        if fs::exists(&own)? {
+            create_directory(&self.removed)?;
+            fs::rename(&own, &removed).map_err(about(&own))?;
+        }
+        let has_files = fs::exists(&removed)?;
+        if has_files {
+            self.sync()?;
+        }
+        log.remove(group)?;
+        if has_files {
+            fs::remove_dir_all(&removed).map_err(about(&removed))?;
+            // Otherwise, a crash would remove the next member of the group, too.
+            self.sync()?;
+        }
+        Ok(())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let folders = [&self.removed, &self.groups];
+        folders
+            .into_iter()
+            .try_for_each(|path| sync_directory(path).map_err(about(path)))
+    }
+
+    pub(super) fn finish_removals(&self, log: &SharedLog) -> Result<(), StoreError> {
+        let entries = match fs::read_dir(&self.removed) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            entries => entries.map_err(about(&self.removed))?,
+        };
+        for entry in entries.collect::<io::Result<Vec<_>>>()? {
+            if let Some(id) = entry.file_name().to_str().and_then(|id| id.parse().ok()) {
+                self.remove(GroupId(id), log)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn place(folder: &Path, group: GroupId) -> PathBuf {
+    folder.join(group.0.to_string())
+}

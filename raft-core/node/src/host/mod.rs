@@ -1,0 +1,239 @@
+//! Many Raft groups in one process.
+//!
+//! One task has the cores of all groups in a [`MultiRaft`], and lends each to its driver when there is work ([`task`]). The drivers are those
+//! of single nodes, with a shared log, shared threads and a shared transport ([`switch`]).
+
+mod door;
+mod folders;
+mod options;
+mod spread;
+mod switch;
+mod task;
+
+use std::fmt;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
+
+use quorate_clocks::{NodeId, SplitMix64, SystemClock};
+use quorate_raft_core::Membership;
+use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft, Parcel};
+use quorate_raft_log::{LogStore, SharedLog};
+use quorate_transport::Transport;
+use tokio::runtime::Handle as Runtime;
+use tokio::sync::watch;
+
+use crate::assemble::{Member, assemble};
+use crate::work::Crew;
+use crate::{Node, NodeOptions, RemoveFailed, Replicated, StartError};
+use door::{Door, Request};
+use folders::Folders;
+pub use options::HostOptions;
+use switch::{GROUP_BYTES, Port, Switch};
+use task::Task;
+
+/// Threads that write the snapshots of all groups, and as many that transfer them.
+const SNAPSHOT_THREADS: usize = 4;
+
+/// The most bytes that the heartbeat of one group adds to a message.
+const BEAT_BYTES: usize = 64;
+
+#[doc = include_str!("host.md")]
+#[derive(Clone)]
+pub struct Host(Arc<Shared>);
+
+struct Shared {
+    id: NodeId,
+    /// `None` after a shutdown. Groups start under the read lock, and are removed under the write lock.
+    open: RwLock<Option<Open>>,
+    /// Closed when the task has ended.
+    ended: watch::Receiver<()>,
+}
+
+struct Open {
+    options: Arc<NodeOptions>,
+    clock: SystemClock,
+    log: SharedLog,
+    folders: Folders,
+    crew: Crew,
+    switch: Arc<Mutex<Switch>>,
+    door: Arc<Door>,
+    /// Counts the starts of groups, so that each has another seed.
+    starts: AtomicU64,
+}
+
+impl Host {
+    /// Opens the host in `directory`, and creates the directory if it does not exist. No group runs until you call
+    /// [`group`](Self::group).
+    ///
+    /// `options` are the [`NodeId`] of this host, or [`HostOptions`]. Call it inside a tokio runtime with time enabled.
+    pub fn open<T>(
+        directory: &Path,
+        options: impl Into<HostOptions>,
+        mut transport: T,
+    ) -> Result<Self, StartError>
+    where
+        T: Transport<Message = Parcel> + Send + 'static,
+    {
+        let options = options.into();
+        let carried_bytes = transport.max_message_bytes().saturating_sub(GROUP_BYTES);
+        options.check(carried_bytes)?;
+        let runtime = Runtime::try_current().map_err(|_| StartError::NoRuntime)?;
+        let (groups, clock) = (options.groups, SystemClock::new());
+        let id = groups.raft.id;
+        let mut config = MultiConfig::new(groups.raft.clone());
+        // Idle groups still share one heartbeat. Sleeping ones would lose their leases, and save only a few bytes more.
+        config.hibernate_after = None;
+        config.max_unknown = 0;
+        config.max_groups = u32::MAX;
+        config.max_beats = config.max_beats.min(carried_bytes / BEAT_BYTES);
+        let cores = MultiRaft::new(config, groups.seed, clock.now())?;
+        let log = SharedLog::open(directory, options.log)?;
+        let folders = Folders::new(directory);
+        folders.finish_removals(&log).map_err(StartError::Store)?;
+        let crew = Crew::start(&groups, &runtime, options.apply_threads, SNAPSHOT_THREADS)?;
+        transport.accept_strangers();
+        let switch = Arc::new(Mutex::new(Switch::new(transport)));
+        let door = Arc::<Door>::default();
+        let (running, ended) = watch::channel(());
+        let spreads = options.spread_leaders;
+        let task = Task::new(
+            cores,
+            clock,
+            Arc::clone(&switch),
+            Arc::clone(&door),
+            spreads,
+        );
+        runtime.spawn(async move {
+            task.run().await;
+            drop(running);
+        });
+        let open = RwLock::new(Some(Open {
+            options: Arc::new(groups),
+            clock,
+            log,
+            folders,
+            crew,
+            switch,
+            door,
+            starts: AtomicU64::new(0),
+        }));
+        Ok(Self(Arc::new(Shared { id, open, ended })))
+    }
+
+    /// The id of this host. It is also that of its member in each group.
+    pub fn id(&self) -> NodeId {
+        self.0.id
+    }
+
+    /// Starts this host's member of a group, like [`Node::open`]: for the first time, or with what the directory has of it.
+    ///
+    /// `founders` are all first members of the group. Name none for a member that joins a running group. Later starts can name the same
+    /// founders, or none. `state` is the state before the first command.
+    ///
+    /// The call reads the group's part of the log, and restores its state. The member runs until you shut it down or drop its last handle.
+    pub fn group<S: Replicated>(
+        &self,
+        group: GroupId,
+        founders: impl IntoIterator<Item = NodeId>,
+        state: S,
+    ) -> Result<Node<S>, StartError> {
+        let open = self.0.open.read().unwrap_or_else(PoisonError::into_inner);
+        let open = open.as_ref().ok_or(StartError::HostStopped)?;
+        let founders: Vec<NodeId> = founders.into_iter().collect();
+        let founders = if founders.is_empty() {
+            Membership::default()
+        } else {
+            Membership::of_voters(founders)?
+        };
+        open.start(group, founders, state)
+    }
+
+    /// The groups that run here or have data in the directory, sorted by id. After a restart, call [`group`](Self::group) for each.
+    pub fn groups(&self) -> Vec<GroupId> {
+        let open = self.0.open.read().unwrap_or_else(PoisonError::into_inner);
+        open.as_ref()
+            .map_or_else(Vec::new, |open| open.log.groups())
+    }
+
+    /// Deletes this host's member of a group: its log, its snapshots and its state on disk. Does nothing if there is none.
+    ///
+    /// First remove the member from its group with [`Node::change_membership`], unless you delete the group on all hosts. Then
+    /// [shut it down](Node::shutdown). The call blocks until the files are gone. After a crash, the member is there completely or not at
+    /// all.
+    ///
+    /// To return, the member must be added to the group again, and started without founders.
+    pub fn remove(&self, group: GroupId) -> Result<(), RemoveFailed> {
+        let open = self.0.open.write().unwrap_or_else(PoisonError::into_inner);
+        let open = open.as_ref().ok_or(RemoveFailed::HostStopped)?;
+        drop(open.log.group(group)?);
+        let removed = open.folders.remove(group, &open.log);
+        removed.map_err(|error| RemoveFailed::Disk { group, error })
+    }
+
+    /// [Shuts down](Node::shutdown) all groups at the same time, closes the transport and unlocks the directory.
+    ///
+    /// The leaders hand over first, which takes at most an election timeout for all of them. [`Node::failed`] tells whether a group had a
+    /// fault.
+    pub async fn shutdown(&self) {
+        let open = self
+            .0
+            .open
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        if let Some(open) = open {
+            open.door.request(Request::Shutdown);
+        }
+        // The task never sends, so this ends with an error.
+        let _ = self.0.ended.clone().changed().await;
+    }
+}
+
+impl Open {
+    fn start<S: Replicated>(
+        &self,
+        group: GroupId,
+        founders: Membership,
+        state: S,
+    ) -> Result<Node<S>, StartError> {
+        let mut log: Box<dyn LogStore> = Box::new(self.log.group(group)?);
+        let folder = self.folders.of(group).map_err(StartError::Store)?;
+        let start = self.starts.fetch_add(1, Ordering::Relaxed);
+        let mut config = self.options.raft.clone();
+        config.founders = founders;
+        let member = Member {
+            options: Arc::clone(&self.options),
+            config,
+            seed: self.options.seed ^ SplitMix64::new(start).next_u64(),
+            clock: self.clock,
+            opened: log.recover().map_err(StartError::Store)?,
+            log,
+            folder,
+        };
+        let port = Port::new(Arc::clone(&self.switch), group);
+        let (handle, driver) = assemble(member, &self.crew, port, state)?;
+        let (raft, driver) = driver.into_hosted();
+        let raft = Box::new(raft);
+        self.door.request(Request::Start {
+            group,
+            raft,
+            driver,
+        });
+        Ok(Node::new(handle))
+    }
+}
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        self.door.request(Request::EndWithLastGroup);
+    }
+}
+
+impl fmt::Debug for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Host")
+            .field("id", &self.0.id)
+            .finish_non_exhaustive()
+    }
+}

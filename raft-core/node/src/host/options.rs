@@ -1,0 +1,78 @@
+use std::time::Duration;
+
+use quorate_clocks::NodeId;
+use quorate_raft_core::Config;
+use quorate_raft_log::LogOptions;
+
+use crate::{NodeOptions, StartError};
+
+/// The settings of a [`Host`](crate::Host).
+///
+/// ```
+/// use quorate_raft_node::{HostOptions, NodeId};
+///
+/// let mut options = HostOptions::new(NodeId(1));
+/// options.groups.address = "n1.example:7000".into();
+/// // Thousands of small groups: keep their logs short.
+/// options.groups.snapshot_every = 1_024;
+/// options.groups.keep_entries = 256;
+/// ```
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct HostOptions {
+    /// The settings of every group. They must name no founders and no flight recorder. All groups together keep
+    /// [`snapshot_bytes_per_second`](NodeOptions::snapshot_bytes_per_second); the other limits are for each group.
+    ///
+    /// The defaults are those of [`NodeOptions`], with three exceptions. [`Config::window_bytes`] is 1 MiB. [`Config::election_timeout`]
+    /// is 2 s and [`Config::heartbeat_interval`] is 400 ms, because each group that was used within an election timeout has heartbeats
+    /// of its own. With a few hundred groups, shorter times cost little, and replace a lost leader sooner.
+    pub groups: NodeOptions,
+    /// The settings of the log that the groups share.
+    pub log: LogOptions,
+    /// The number of threads that apply commands. A slow state machine delays other groups only while this many are slow at once. Not
+    /// used with [`apply_on_runtime`](NodeOptions::apply_on_runtime). The default is 8.
+    pub apply_threads: usize,
+    /// Whether leaders move until each host leads about the same share of its groups. Each group prefers its members in an order that
+    /// depends on its id. A member that has led for ten election timeouts hands over to a preferred one that has caught up.
+    ///
+    /// Turn it off to place leaders yourself, with [`Node::transfer_leadership`](crate::Node::transfer_leadership) or
+    /// [`Config::election_delay`]. The default is `true`.
+    pub spread_leaders: bool,
+}
+
+impl HostOptions {
+    /// The default settings for the host with this id.
+    pub fn new(id: NodeId) -> Self {
+        let mut raft = Config::joining(id);
+        raft.window_bytes = 1 << 20;
+        raft.election_timeout = Duration::from_secs(2);
+        raft.heartbeat_interval = Duration::from_millis(400);
+        Self {
+            groups: NodeOptions::new(raft),
+            log: LogOptions::default(),
+            apply_threads: 8,
+            spread_leaders: true,
+        }
+    }
+
+    /// `carried_bytes` is the longest message of a group that the transport accepts.
+    pub(super) fn check(&self, carried_bytes: usize) -> Result<(), StartError> {
+        let what = if self.apply_threads == 0 {
+            "HostOptions::apply_threads is 0; it must be at least 1"
+        } else if !self.groups.raft.founders.members().is_empty() {
+            "HostOptions::groups names founders, but each group has its own. Use Config::joining, and pass them to Host::group"
+        } else if self.groups.flight_recorder.is_some() {
+            "HostOptions::groups has a flight recorder, but only a single node can record. Set it to None"
+        } else {
+            return self.groups.check(self.log.max_record_bytes, carried_bytes);
+        };
+        Err(StartError::Setting { what })
+    }
+}
+
+/// Like [`HostOptions::new`].
+impl From<NodeId> for HostOptions {
+    fn from(id: NodeId) -> Self {
+        Self::new(id)
+    }
+}

@@ -1,0 +1,249 @@
+//! The transport that the groups of a host share.
+//!
+//! Thousands of groups can have a message for the same node at once, more than the queues of a transport take. The rest waits here, and
+//! heartbeats go first: a lost one costs many groups their leader.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use quorate_clocks::{Instant, NodeId};
+use quorate_raft_core::Message;
+use quorate_raft_core::multi::{GroupId, Parcel};
+use quorate_transport::{Lane, Received, Refused, Transmit, Transport};
+
+use crate::work::lock;
+
+/// The bytes that a message needs for its group.
+pub(super) const GROUP_BYTES: usize = 8;
+
+/// When to try again if the transport has no room.
+const RETRY_AFTER: Duration = Duration::from_millis(1);
+
+/// A [`Transport`] as a trait object.
+trait Parcels: Send {
+    fn max_message_bytes(&self) -> usize;
+    fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>>;
+    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Parcel>>;
+    fn connect(&mut self, peer: NodeId, address: &str);
+    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()>;
+}
+
+impl<T: Transport<Message = Parcel> + Send> Parcels for T {
+    fn max_message_bytes(&self) -> usize {
+        Transport::max_message_bytes(self)
+    }
+
+    fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>> {
+        Transport::send(self, transmit)
+    }
+
+    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Parcel>> {
+        Transport::poll_recv(self, cx)
+    }
+
+    fn connect(&mut self, peer: NodeId, address: &str) {
+        Transport::connect(self, peer, address);
+    }
+
+    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        Transport::poll_close(self, cx)
+    }
+}
+
+pub(super) struct Switch {
+    transport: Box<dyn Parcels>,
+    /// No queue is empty.
+    backlog: BTreeMap<(Kind, NodeId), VecDeque<Transmit<Parcel>>>,
+}
+
+/// In the order in which they are sent.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+enum Kind {
+    Heartbeats,
+    OfGroup(Lane),
+}
+
+impl Kind {
+    const fn of(transmit: &Transmit<Parcel>) -> Self {
+        match transmit.message {
+            Parcel::Group { .. } => Self::OfGroup(transmit.lane),
+            _ => Self::Heartbeats,
+        }
+    }
+
+    /// Maximum number of messages that wait for one node. Further ones are refused.
+    const fn limit(self) -> usize {
+        match self {
+            Self::Heartbeats => 64,
+            // The transfers of snapshots wait by themselves.
+            Self::OfGroup(Lane::Bulk) => 0,
+            Self::OfGroup(_) => 65_536,
+        }
+    }
+}
+
+impl Switch {
+    pub(super) fn new(transport: impl Transport<Message = Parcel> + Send + 'static) -> Self {
+        Self {
+            transport: Box::new(transport),
+            backlog: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>> {
+        let (kind, to) = (Kind::of(&transmit), transmit.to);
+        let waiting = self.backlog.get(&(kind, to)).map_or(0, VecDeque::len);
+        let transmit = if waiting > 0 {
+            transmit
+        } else {
+            match self.transport.send(transmit) {
+                Err(Refused::Full(transmit)) => transmit,
+                other => return other,
+            }
+        };
+        if waiting >= kind.limit() {
+            return Err(Refused::Full(transmit));
+        }
+        self.backlog
+            .entry((kind, to))
+            .or_default()
+            .push_back(transmit);
+        Ok(())
+    }
+
+    /// Sends the waiting messages for which there is room. Those that are refused for another reason are lost.
+    pub(super) fn send_backlog(&mut self) {
+        self.backlog.retain(|_, waiting| {
+            while let Some(transmit) = waiting.pop_front() {
+                if let Err(Refused::Full(transmit)) = self.transport.send(transmit) {
+                    waiting.push_front(transmit);
+                    return true;
+                }
+            }
+            false
+        });
+    }
+
+    /// When to call [`send_backlog`](Self::send_backlog) next.
+    pub(super) fn due(&self, now: Instant) -> Option<Instant> {
+        (!self.backlog.is_empty()).then(|| now + RETRY_AFTER)
+    }
+
+    pub(super) fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Parcel>> {
+        self.transport.poll_recv(cx)
+    }
+
+    pub(super) fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.transport.poll_close(cx)
+    }
+}
+
+/// The transport of one group. It only sends: the host receives for all groups. It never disconnects a node, which others may need.
+pub(super) struct Port {
+    switch: Arc<Mutex<Switch>>,
+    group: GroupId,
+}
+
+impl Port {
+    pub(super) const fn new(switch: Arc<Mutex<Switch>>, group: GroupId) -> Self {
+        Self { switch, group }
+    }
+}
+
+impl Transport for Port {
+    type Message = Message;
+
+    fn max_message_bytes(&self) -> usize {
+        let bytes = lock(&self.switch).transport.max_message_bytes();
+        bytes.saturating_sub(GROUP_BYTES)
+    }
+
+    fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
+        let Transmit { to, lane, message } = transmit;
+        let group = self.group;
+        let message = Parcel::Group { group, message };
+        let sent = lock(&self.switch).send(Transmit { to, lane, message });
+        sent.map_err(|refused| match refused {
+            Refused::Full(transmit) => Refused::Full(unpack(transmit)),
+            Refused::TooLarge(transmit) => Refused::TooLarge(unpack(transmit)),
+            Refused::Unsupported(transmit) => Refused::Unsupported(unpack(transmit)),
+            Refused::UnknownPeer(transmit) => Refused::UnknownPeer(unpack(transmit)),
+            other => Refused::Unreachable(unpack(other.into_transmit())),
+        })
+    }
+
+    fn poll_recv(&mut self, _: &mut Context<'_>) -> Poll<Received<Message>> {
+        Poll::Pending
+    }
+
+    fn connect(&mut self, peer: NodeId, address: &str) {
+        lock(&self.switch).transport.connect(peer, address);
+    }
+}
+
+fn unpack(transmit: Transmit<Parcel>) -> Transmit<Message> {
+    let Transmit { to, lane, message } = transmit;
+    let Parcel::Group { message, .. } = message else {
+        unreachable!("a group sends only its own messages")
+    };
+    Transmit { to, lane, message }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use quorate_raft_core::{Commit, Index, Term};
+    use quorate_transport::Memory;
+
+    use super::*;
+
+    const TO: NodeId = NodeId(2);
+
+    fn of_group(group: u64, lane: Lane) -> Transmit<Parcel> {
+        let (term, commit) = (Term(1), Index(1));
+        let (group, message) = (GroupId(group), Message::Commit(Commit { term, commit }));
+        let message = Parcel::Group { group, message };
+        Transmit {
+            to: TO,
+            lane,
+            message,
+        }
+    }
+
+    #[test]
+    fn messages_wait_in_order_behind_heartbeats_and_up_to_a_limit() {
+        let mut mesh = Memory::mesh([NodeId(1), TO], 1)
+            .into_iter()
+            .map(Switch::new);
+        let (mut sender, mut receiver) = (mesh.next().unwrap(), mesh.next().unwrap());
+        let lane = Lane::Urgent;
+        let accepted = (0..).take_while(|group| sender.send(of_group(*group, lane)).is_ok());
+        let accepted = accepted.count();
+        assert_eq!(accepted, 1 + Kind::OfGroup(lane).limit());
+        let message = Parcel::Beats(Box::default());
+        sender
+            .send(Transmit {
+                to: TO,
+                lane,
+                message,
+            })
+            .unwrap();
+        let mut cx = Context::from_waker(Waker::noop());
+        let mut arrived = Vec::new();
+        while let Poll::Ready(received) = receiver.poll_recv(&mut cx) {
+            arrived.push(match received.message {
+                Parcel::Group { group, .. } => Some(group.0),
+                _ => None,
+            });
+            sender.send_backlog();
+        }
+        let expected = [Some(0), None]
+            .into_iter()
+            .chain((1..accepted as u64).map(Some));
+        assert!(arrived.into_iter().eq(expected));
+        assert_eq!(sender.due(Instant::ORIGIN), None);
+    }
+}

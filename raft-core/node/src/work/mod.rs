@@ -1,0 +1,58 @@
+//! Work that must not block the node's task: the log, the state machine and snapshots.
+//!
+//! Each is a [`Worker`] that does its jobs in order, on a thread of a [`Pool`]. A single node has a thread for each worker. The groups of a
+//! [`Host`](crate::Host) share their pools.
+
+mod pool;
+#[cfg(test)]
+mod tests;
+mod worker;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::runtime::Handle as Runtime;
+
+pub(crate) use pool::Pool;
+pub(crate) use worker::{Ended, Jobs, Work, Worker};
+
+use crate::snapshots::{Pace, TransferSlots};
+use crate::{NodeOptions, StartError};
+
+/// The threads and the limits that the workers of a node use.
+pub(crate) struct Crew {
+    pub(crate) disk: Pool,
+    pub(crate) apply: Pool,
+    pub(crate) save: Pool,
+    pub(crate) transfer: Pool,
+    pub(crate) pace: Pace,
+    pub(crate) slots: TransferSlots,
+}
+
+impl Crew {
+    /// Starts one thread for the log, and `snapshot_threads` each for writing and for transferring snapshots.
+    pub(crate) fn start(
+        options: &NodeOptions,
+        runtime: &Runtime,
+        apply_threads: usize,
+        snapshot_threads: usize,
+    ) -> Result<Self, StartError> {
+        let pool = |name, threads| Pool::start(name, options.raft.id.0, threads);
+        Ok(Self {
+            disk: pool("disk", 1)?,
+            apply: if options.apply_on_runtime {
+                Pool::on_runtime(runtime.clone())
+            } else {
+                pool("apply", apply_threads)?
+            },
+            save: pool("snapshot", snapshot_threads)?,
+            transfer: pool("transfer", snapshot_threads)?,
+            pace: Pace::new(options.snapshot_bytes_per_second),
+            slots: TransferSlots::default(),
+        })
+    }
+}
+
+/// No code panics in the middle of a change under these locks, so a poisoned lock has valid data.
+pub(crate) fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

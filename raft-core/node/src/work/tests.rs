@@ -1,0 +1,107 @@
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
+
+use super::{Ended, Pool, Work, Worker};
+use crate::Fault;
+
+enum Job {
+    Say(&'static str),
+    /// Says "waiting", and waits until the sender is dropped.
+    Wait(Receiver<()>),
+    Panic,
+}
+
+struct Speaker(Sender<&'static str>);
+
+impl Work for Speaker {
+    type Job = Job;
+
+    const NAME: &'static str = "speaker";
+
+    fn take(&mut self, job: Job) -> ControlFlow<()> {
+        match job {
+            Job::Say(word) => self.0.send(word).unwrap(),
+            Job::Wait(gate) => {
+                self.0.send("waiting").unwrap();
+                gate.recv().unwrap_err();
+            }
+            Job::Panic => panic!("as asked"),
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn finish(&mut self) -> ControlFlow<()> {
+        self.0.send("finish").unwrap();
+        ControlFlow::Continue(())
+    }
+}
+
+/// Workers, what they say, and their ends.
+fn speakers<const N: usize>(
+    pool: &Pool,
+) -> ([Worker<Job>; N], Receiver<&'static str>, Receiver<Ended>) {
+    let ((say, said), (end, ended)) = (channel(), channel());
+    let start = |()| Worker::start(Speaker(say.clone()), pool, Arc::new(end.clone()));
+    ([(); N].map(start), said, ended)
+}
+
+/// Keeps a thread busy until the result is dropped.
+fn block(worker: &Worker<Job>, said: &Receiver<&'static str>) -> Sender<()> {
+    let (gate, wait) = channel();
+    worker.send(Job::Wait(wait));
+    assert_eq!(said.recv(), Ok("waiting"));
+    gate
+}
+
+#[test]
+fn a_single_thread_lets_all_work_before_one_finishes() {
+    let ([slow, one, two], said, _) = speakers(&Pool::start("test", 1, 1).unwrap());
+    let gate = block(&slow, &said);
+    one.send(Job::Say("a"));
+    two.send(Job::Say("b"));
+    one.send(Job::Say("c"));
+    drop(gate);
+    let said: Vec<_> = said.iter().take(6).collect();
+    assert_eq!(said, ["finish", "a", "c", "b", "finish", "finish"]);
+}
+
+#[test]
+fn a_slow_worker_delays_only_its_own_jobs() {
+    let ([slow, other], said, _) = speakers(&Pool::start("test", 1, 2).unwrap());
+    let gate = block(&slow, &said);
+    slow.send(Job::Say("late"));
+    other.send(Job::Say("soon"));
+    assert_eq!(said.recv(), Ok("soon"));
+    drop((gate, slow, other));
+    let rest: Vec<_> = said.iter().filter(|word| *word != "finish").collect();
+    assert_eq!(rest, ["late"]);
+}
+
+#[test]
+fn a_panic_ends_its_worker_and_not_the_thread() {
+    let ([failing, other], said, ended) = speakers(&Pool::start("test", 1, 1).unwrap());
+    failing.send(Job::Panic);
+    failing.send(Job::Say("never"));
+    let Ended { name, panic } = ended.recv().unwrap();
+    assert_eq!(name, "speaker");
+    assert!(matches!(panic, Some(Fault::Panicked { message, .. }) if message == "as asked"));
+    assert!(!failing.send(Job::Say("never")));
+    other.send(Job::Say("alive"));
+    drop(other);
+    assert_eq!(said.iter().next(), Some("alive"));
+    assert!(ended.recv().unwrap().panic.is_none());
+}
+
+#[test]
+fn a_worker_ends_with_its_runtime() {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .build()
+        .unwrap();
+    let ([queued, idle], said, ended) = speakers(&Pool::on_runtime(runtime.handle().clone()));
+    queued.send(Job::Say("never"));
+    drop(runtime);
+    idle.send(Job::Say("never"));
+    assert_eq!(ended.iter().count(), 2);
+    assert_eq!(said.iter().count(), 0);
+}

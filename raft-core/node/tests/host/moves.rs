@@ -1,0 +1,197 @@
+//! Members that move between hosts, with their snapshots, and the files that they leave.
+
+use std::fs;
+use std::time::Duration;
+
+use quorate_raft_node::{
+    Durable, Fault, GroupId, HostOptions, Membership, MembershipChange, Node, ReadLevel, Rejection,
+    Replicated,
+};
+
+use crate::cluster::{Cluster, FOUNDERS, SPARE, commands, leader, propose, until};
+use crate::common::{Ledger, soon};
+use crate::durable;
+
+fn short_logs(options: &mut HostOptions) {
+    options.groups.snapshot_every = 8;
+    options.groups.keep_entries = 0;
+}
+
+/// Repeats a change until the leader has committed members that are as wanted.
+async fn change<S: Replicated>(
+    members: &[Node<S>],
+    change: impl Fn(MembershipChange) -> MembershipChange,
+    is_done: impl Fn(&Membership) -> bool,
+) {
+    soon("a change", async {
+        loop {
+            let leader = leader(members).await;
+            let status = leader.status().raft;
+            if !is_done(&status.membership) {
+                let _ = leader.change_membership(change(leader.change())).await;
+            } else if status.membership_index <= status.commit {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    })
+    .await;
+}
+
+/// Proposes commands until no log has the first entry any more.
+async fn fill<S: Replicated>(members: &[Node<S>], command: &str) {
+    while members
+        .iter()
+        .any(|node| node.status().raft.start.index.0 < 2)
+    {
+        propose(members, command).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_state_on_disk_moves_away_and_back() {
+    let cluster = Cluster::start(short_logs);
+    let (group, state) = (GroupId(7), || Durable::new(durable::Ledger::open));
+    let mut members = cluster.group_of(group.0, state);
+    for (from, to) in [(FOUNDERS[0], SPARE), (SPARE, FOUNDERS[0])] {
+        fill(&members, "x").await;
+        let new = cluster.host(to).group(group, [], state()).unwrap();
+        members.push(new.clone());
+        change(
+            &members,
+            |change| change.learner(to),
+            |now| now.contains(to),
+        )
+        .await;
+        change(
+            &members,
+            |change| change.voter(to).remove(from),
+            |now| !now.contains(from),
+        )
+        .await;
+        let old = members.remove(members.iter().position(|node| node.id() == from).unwrap());
+        let _ = soon("a shutdown", old.shutdown()).await;
+        let files = cluster.path(from).join("groups/7");
+        assert!(files.exists());
+        cluster.host(from).remove(group).unwrap();
+        assert!(!files.exists() && cluster.host(from).groups().is_empty());
+
+        let last = propose(&members, "moved").await;
+        soon("the last command", new.wait_applied(last.position.index))
+            .await
+            .unwrap();
+        let count = new.read(ReadLevel::Local, |ledger, _| ledger.commands.len());
+        assert_eq!(count.await, Ok(last.response));
+        assert!(
+            new.fresh_status()
+                .await
+                .unwrap()
+                .counters
+                .snapshots_restored
+                > 0
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn more_large_states_than_may_travel_at_once_reach_one_host() {
+    let cluster = Cluster::start(short_logs);
+    let large = "x".repeat(600_000);
+    let groups = cluster.groups(8);
+    for members in &groups {
+        propose(members, &large).await;
+        propose(members, &large).await;
+        fill(members, "small").await;
+        change(
+            members,
+            |change| change.learner(SPARE),
+            |now| now.contains(SPARE),
+        )
+        .await;
+    }
+    let join = |group| {
+        cluster
+            .host(SPARE)
+            .group(GroupId(group), [], Ledger::default())
+    };
+    let joined: Vec<_> = (0..8).map(join).collect();
+    for (group, (members, new)) in groups.iter().zip(joined).enumerate() {
+        let last = propose(members, "small").await;
+        assert!(commands(&new.unwrap(), &last).await == [&large, "small"]);
+        assert!(
+            cluster
+                .path(SPARE)
+                .join(format!("groups/{group}/snapshots"))
+                .exists()
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_founder_that_was_deleted_cannot_vote_again() {
+    let cluster = Cluster::start(|_| {});
+    let members = cluster.group_of(7, Ledger::default);
+    let knows_all = |node: &Node<Ledger>| node.status().raft.unaware_founders.is_empty();
+    until("the founding", || members.iter().all(knows_all)).await;
+    // The others must also know it when they are idle.
+    cluster.wait_idle().await;
+    members[0].shutdown().await.unwrap();
+    let host = cluster.host(FOUNDERS[0]);
+    host.remove(GroupId(7)).unwrap();
+    let again = host.group(GroupId(7), FOUNDERS, Ledger::default()).unwrap();
+    let fault = soon("a rejection", again.failed()).await;
+    assert!(
+        matches!(fault, Some(Fault::Rejected(Rejection::OtherDisk { .. }))),
+        "{fault:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_removal_that_a_crash_has_interrupted_is_finished() {
+    let mut cluster = Cluster::start(|_| {});
+    let start = |cluster: &Cluster, group| {
+        let state = Durable::new(durable::Ledger::open);
+        [cluster
+            .host(SPARE)
+            .group(GroupId(group), [SPARE], state)
+            .unwrap()]
+    };
+    for group in [1, 2] {
+        assert_eq!(propose(&start(&cluster, group), "x").await.response, 1);
+    }
+    cluster.host(SPARE).shutdown().await;
+    let path = cluster.path(SPARE);
+    fs::create_dir(path.join("removed")).unwrap();
+    fs::rename(path.join("groups/1"), path.join("removed/1")).unwrap();
+    cluster.open(SPARE);
+    assert_eq!(cluster.host(SPARE).groups(), [GroupId(2)]);
+    assert!(!path.join("removed/1").exists());
+    assert_eq!(propose(&start(&cluster, 1), "x").await.response, 1);
+    assert_eq!(propose(&start(&cluster, 2), "x").await.response, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_group_does_not_keep_the_files_of_a_busy_one() {
+    let mut cluster = Cluster::start(|options| {
+        short_logs(options);
+        options.log.segment_bytes = 4 << 10;
+    });
+    let host = cluster.host(SPARE);
+    let idle = [host.group(GroupId(1), [SPARE], Ledger::default()).unwrap()];
+    let last = propose(&idle, "old").await;
+    let busy = [host
+        .group(GroupId(2), [SPARE], Durable::new(durable::Ledger::open))
+        .unwrap()];
+    let first = cluster.path(SPARE).join("segment-00000000000000000001.log");
+    assert!(first.exists());
+    soon("the first file to go", async {
+        while first.exists() {
+            propose(&busy, &"x".repeat(500)).await;
+        }
+    })
+    .await;
+    host.shutdown().await;
+    cluster.open(SPARE);
+    let idle = cluster.host(SPARE).group(GroupId(1), [], Ledger::default());
+    assert_eq!(commands(&idle.unwrap(), &last).await, ["old"]);
+}

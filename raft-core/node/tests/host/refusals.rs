@@ -1,0 +1,116 @@
+//! Mistakes in the use of a host.
+
+use std::path::Path;
+
+use quorate_raft_node::{
+    Config, Fault, FlightRecorder, GroupId, Host, HostOptions, Memory, Node, NodeId, ProposeFailed,
+    StartError,
+};
+
+use crate::cluster::propose;
+use crate::common::Ledger;
+
+const ID: NodeId = NodeId(1);
+
+fn open(directory: &Path, options: impl Into<HostOptions>) -> Result<Host, StartError> {
+    Host::open(directory, options, Memory::mesh([ID], 8).remove(0))
+}
+
+#[track_caller]
+fn assert_says<T: std::fmt::Debug>(
+    result: Result<T, impl ToString + std::fmt::Debug>,
+    expected: &str,
+) {
+    let message = result.unwrap_err().to_string();
+    assert!(message.contains(expected), "{message}");
+}
+
+#[tokio::test]
+async fn settings_that_cannot_work_are_named() {
+    let directory = tempfile::tempdir().unwrap();
+    let with = |adjust: fn(&mut HostOptions)| {
+        let mut options = HostOptions::new(ID);
+        adjust(&mut options);
+        open(&directory.path().join("host"), options)
+    };
+    assert_says(
+        with(|options| options.apply_threads = 0),
+        "apply_threads is 0",
+    );
+    assert_says(
+        with(|options| options.groups.raft = Config::new(ID, [ID])),
+        "pass them to Host::group",
+    );
+    assert_says(
+        with(|options| options.groups.max_open_reads = 0),
+        "max_open_reads",
+    );
+    let records = |options: &mut HostOptions| {
+        let (path, max_bytes) = ("flight".into(), 1);
+        options.groups.flight_recorder = Some(FlightRecorder { path, max_bytes });
+    };
+    assert_says(with(records), "only a single node can record");
+    assert!(!directory.path().join("host").exists());
+}
+
+#[tokio::test]
+async fn a_group_runs_once_and_keeps_its_founders() {
+    let directory = tempfile::tempdir().unwrap();
+    let host = open(directory.path(), ID).unwrap();
+    let start =
+        |founders: &[NodeId]| host.group(GroupId(7), founders.iter().copied(), Ledger::default());
+    assert_says(start(&[NodeId(2)]), "n1");
+    assert_eq!(host.groups(), []);
+    let node = start(&[ID]).unwrap();
+    assert_says(start(&[ID]), "g7 is in use");
+    assert_says(host.remove(GroupId(7)), "g7 is in use");
+    node.shutdown().await.unwrap();
+    assert_says(start(&[ID, NodeId(2)]), "other founders");
+    host.shutdown().await;
+    assert_says(start(&[ID]), "has been shut down");
+    assert_says(host.remove(GroupId(7)), "has been shut down");
+
+    let other = open(directory.path(), NodeId(2)).unwrap();
+    assert_says(
+        other.group(GroupId(7), [], Ledger::default()),
+        "belongs to n1",
+    );
+}
+
+#[tokio::test]
+async fn a_host_and_a_single_node_refuse_each_others_directories() {
+    let [of_host, of_node] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let single = |directory| {
+        let transport = Memory::mesh([ID], 8).remove(0);
+        Node::open(
+            directory,
+            Config::new(ID, [ID]),
+            transport,
+            Ledger::default(),
+        )
+    };
+    open(of_host.path(), ID).unwrap().shutdown().await;
+    single(of_node.path()).unwrap().shutdown().await.unwrap();
+    assert_says(open(of_node.path(), ID), "belongs to the single member n1");
+    assert_says(single(of_host.path()), "shared log");
+}
+
+#[test]
+fn groups_outlive_the_handle_of_their_host_but_not_its_runtime() {
+    let directory = tempfile::tempdir().unwrap();
+    let runtime = || tokio::runtime::Runtime::new().unwrap();
+    let members = runtime().block_on(async {
+        let host = open(directory.path(), ID).unwrap();
+        let members = [host.group(GroupId(7), [ID], Ledger::default()).unwrap()];
+        drop(host);
+        assert_eq!(propose(&members, "x").await.response, 1);
+        members
+    });
+    runtime().block_on(async {
+        assert!(matches!(members[0].failed().await, Some(Fault::Abandoned)));
+        assert_eq!(
+            members[0].propose("y".into()).await,
+            Err(ProposeFailed::Stopped)
+        );
+    });
+}
