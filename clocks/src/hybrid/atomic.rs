@@ -8,11 +8,14 @@ use super::{HybridNowError, HybridReceiveError, Overflow, PackedStamp};
 use crate::sync::{AtomicU64, Ordering};
 use crate::{NodeId, WallTime};
 
+/// How long a thread waits after it has lost a race, in pause instructions.
+const PAUSES: u32 = 8;
+
 /// A [`HybridClock`](crate::HybridClock) that threads share without a lock.
 ///
-/// Its whole state is one `u64`, and each stamp is one compare-and-swap, repeated if another thread was faster. All
-/// stamps are distinct. A call returns a larger stamp than every call that returned before it began, on any thread,
-/// even if the caller read its wall time long ago.
+/// Its whole state is one `u64`, and each stamp is one compare-and-swap, repeated after a short pause if another thread
+/// was faster. All stamps are distinct. A call returns a larger stamp than every call that returned before it began, on
+/// any thread, even if the caller read its wall time long ago.
 ///
 /// ```
 /// use core::time::Duration;
@@ -100,18 +103,21 @@ impl<const COUNTER_BITS: u32> AtomicHybridClock<COUNTER_BITS> {
         &self,
         step: impl Fn(PackedStamp<COUNTER_BITS>) -> Result<PackedStamp<COUNTER_BITS>, E>,
     ) -> Result<PackedStamp<COUNTER_BITS>, E> {
-        let mut last = self.last.load(Ordering::Acquire);
         loop {
+            let last = self.last.load(Ordering::Acquire);
             let next = step(PackedStamp::from_u64(last))?;
-            // If another thread was faster, compute the stamp again from the value that it stored.
-            match self.last.compare_exchange_weak(
+            let stored = self.last.compare_exchange(
                 last,
                 next.as_u64(),
                 Ordering::AcqRel,
                 Ordering::Acquire,
-            ) {
-                Ok(_) => return Ok(next),
-                Err(newer) => last = newer,
+            );
+            if stored.is_ok() {
+                return Ok(next);
+            }
+            // Another thread was faster. An immediate retry would take the cache line from it, and slow both threads.
+            for _ in 0..PAUSES {
+                core::hint::spin_loop();
             }
         }
     }
