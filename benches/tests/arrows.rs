@@ -178,6 +178,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-transport",
             "quorate-tcp",
             "quorate-paxos",
+            "quorate-raft-log",
             "quorate-raft-core",
             "quorate-raft-node",
         ],

@@ -37,7 +37,7 @@ pub(crate) fn report(arguments: &Arguments) {
         "The leader is disconnected, and the other members elect a new one. They run in one thread.\n\
          The time ends when they have applied the first entry of the new leader. For Quorate, it starts at the election\n\
          timeout. For raft-rs, it includes the calls that count ticks up to that timeout.\n\
-         Each system has {} elections, in turn.",
+         Both use pre-vote and check-quorum. Each system has {} elections, in turn.",
         arguments.trials
     ));
     for &members in &arguments.members {
@@ -80,7 +80,7 @@ fn measure(members: u64, trials: usize) -> [System; 2] {
             elections: Vec::with_capacity(trials),
         },
         System {
-            name: "raft-rs 0.7, pre-vote, check-quorum",
+            name: "raft-rs",
             elect: Box::new(theirs),
             elections: Vec::with_capacity(trials),
         },

@@ -82,11 +82,7 @@ fn systems(groups: u64) -> [System; 3] {
             || MultiCluster::new(groups, Some(Duration::from_secs(1))),
             MultiCluster::round,
         ),
-        system(
-            "raft-rs 0.7",
-            || RaftRsGroups::new(groups),
-            RaftRsGroups::round,
-        ),
+        system("raft-rs", || RaftRsGroups::new(groups), RaftRsGroups::round),
     ]
 }
 

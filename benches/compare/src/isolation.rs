@@ -39,7 +39,10 @@ pub(crate) fn report(arguments: &Arguments) {
         let how = "To measure the memory, too, build with `--features bytes`.";
         arguments.output.explain(how);
     }
-    for (title, has_snapshots) in [("strict serializable", false), ("snapshot isolation", true)] {
+    for (title, has_snapshots) in [
+        ("strict serializability", false),
+        ("snapshot isolation", true),
+    ] {
         let history = history(arguments.transactions, has_snapshots);
         let theirs = converted(&history);
         let ours = || {
@@ -50,7 +53,7 @@ pub(crate) fn report(arguments: &Arguments) {
             let report = adya::check(&theirs, adya::Workload::ListAppend, &adya::Opts::default());
             report.valid == adya::Valid::True
         };
-        let checkers: [(&str, &dyn Fn() -> bool); 2] = [("quorate", &ours), ("adya 0.1", &adya)];
+        let checkers: [(&str, &dyn Fn() -> bool); 2] = [("quorate", &ours), ("adya", &adya)];
         let mut times = [const { Vec::new() }; 2];
         for _ in 0..arguments.runs {
             for ((_, check), times) in checkers.iter().zip(&mut times) {
@@ -62,17 +65,17 @@ pub(crate) fn report(arguments: &Arguments) {
         }
         let times = checkers.iter().zip(times);
         let times = times.map(|((name, _), times)| Summary::of(name, times));
-        let title = format!("a transaction of a history that is {title}");
-        arguments
-            .output
-            .show(&Row::new(title.clone(), "ns", times.collect()));
+        let title = format!("a history with {title}");
+        let time = Row::new(format!("{title}: time"), "ns", times.collect());
+        arguments.output.show(&time);
         let bytes = checkers.iter().filter_map(|(name, check)| {
             let bytes = peak_memory(check)? as f64 / history.len() as f64;
             Some(Summary::exact(name, bytes))
         });
         let bytes: Vec<_> = bytes.collect();
         if !bytes.is_empty() {
-            arguments.output.show(&Row::new(title, "bytes", bytes));
+            let memory = Row::new(format!("{title}: memory"), "bytes", bytes);
+            arguments.output.show(&memory);
         }
     }
 }

@@ -13,6 +13,8 @@ mod groups;
 mod histories;
 mod isolation;
 mod keys;
+#[cfg(feature = "logs")]
+mod logs;
 mod measure;
 mod omni_paxos;
 mod output;
@@ -31,7 +33,7 @@ use clap::{Parser, Subcommand};
 
 /// Compares the speed of Quorate with that of other crates that do the same work.
 ///
-/// Without a command, it runs all comparisons, which takes about ten minutes after they are built, and writes a report. All systems take
+/// Without a command, it runs all comparisons, which takes about six minutes after they are built, and writes a report. All systems take
 /// turns, so that other load on the machine slows them equally. Measure with the profile `bench`:
 /// cargo run --profile bench -p quorate-compare
 #[derive(Debug, Parser)]
@@ -39,8 +41,9 @@ use clap::{Parser, Subcommand};
     version,
     args_conflicts_with_subcommands = true,
     args_override_self = true,
-    after_help = "Two comparisons need other options of cargo:\n  \
+    after_help = "Three comparisons need other options of cargo:\n  \
         --bin raft-cores                    replication by Raft cores: Quorate, omnipaxos and raft-rs\n  \
+        --features logs -- logs             appends to logs: Quorate, raft-engine and redb\n  \
         --features openraft -- openraft     replication by Raft nodes: Quorate and openraft"
 )]
 struct Arguments {
@@ -76,6 +79,9 @@ enum Command {
     Isolation(isolation::Arguments),
     /// Idempotency keys: the time to run a new key and to replay a known one, among a million
     Keys(table::Arguments),
+    /// Raft logs: the time to append and sync an entry
+    #[cfg(feature = "logs")]
+    Logs(table::Arguments),
     /// Raft nodes: the time to replicate an entry, with runtime and log
     #[cfg(feature = "openraft")]
     Openraft(table::Arguments),
@@ -121,6 +127,8 @@ pub fn compare() {
         Command::Histories(arguments) => histories::report(&arguments),
         Command::Isolation(arguments) => isolation::report(&arguments),
         Command::Keys(arguments) => keys::report(&arguments),
+        #[cfg(feature = "logs")]
+        Command::Logs(arguments) => logs::report(&arguments),
         #[cfg(feature = "openraft")]
         Command::Openraft(arguments) => raft_nodes::report(&arguments),
         Command::Reads(arguments) => reads::report(&arguments),

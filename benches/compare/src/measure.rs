@@ -41,6 +41,11 @@ impl Summary {
     pub(crate) fn is_ours(&self) -> bool {
         self.name.starts_with("quorate")
     }
+
+    /// Whether another system does the same work. A floor does only the part that no system can avoid.
+    pub(crate) fn is_rival(&self) -> bool {
+        !self.is_ours() && !self.name.starts_with("floor")
+    }
 }
 
 /// A system to measure: Quorate, or a rival.

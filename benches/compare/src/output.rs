@@ -11,7 +11,7 @@ pub(crate) struct Output {
     json: bool,
 }
 
-/// One operation in several systems. The names of ours begin with `quorate`.
+/// One operation in several systems. The first is Quorate as users get it by default.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Row {
     pub(crate) title: String,
@@ -23,6 +23,9 @@ pub(crate) struct Row {
     /// Whether a higher number is better.
     #[serde(default)]
     pub(crate) is_rate: bool,
+    /// Whether all systems were built with cargo's default release profile.
+    #[serde(default)]
+    pub(crate) is_untuned: bool,
     pub(crate) systems: Vec<Summary>,
 }
 
@@ -33,19 +36,34 @@ impl Row {
             unit: unit.to_owned(),
             at: None,
             is_rate: false,
+            is_untuned: false,
             systems,
         }
     }
 
-    /// How many times better our best system is than this one. Below 1, the other one is better.
-    pub(crate) fn lead_over(&self, system: &Summary) -> f64 {
-        let ours = self.systems.iter().filter(|system| system.is_ours());
-        let ours = ours.map(|ours| ours.median);
-        if self.is_rate {
-            ours.fold(f64::NAN, f64::max) / system.median
+    /// The title, and the profile if it is not `bench`.
+    pub(crate) fn label(&self) -> String {
+        let profile = if self.is_untuned {
+            " (default profile)"
         } else {
-            system.median / ours.fold(f64::NAN, f64::min)
+            ""
+        };
+        format!("{}{profile}", self.title)
+    }
+
+    /// How many times better the first system is than this one. Below 1, this one is better.
+    pub(crate) fn lead_over(&self, system: &Summary) -> f64 {
+        let ours = self.systems.first().map_or(f64::NAN, |ours| ours.median);
+        if self.is_rate {
+            ours / system.median
+        } else {
+            system.median / ours
         }
+    }
+
+    pub(crate) fn best_rival(&self) -> Option<&Summary> {
+        let rivals = self.systems.iter().filter(|system| system.is_rival());
+        rivals.min_by(|a, b| self.lead_over(a).total_cmp(&self.lead_over(b)))
     }
 }
 
@@ -82,6 +100,17 @@ impl Output {
                 row.lead_over(system)
             );
         }
+    }
+}
+
+/// A factor, with two significant digits at least.
+pub(crate) fn times(factor: f64) -> String {
+    if factor < 0.995 {
+        format!("{factor:.2}×")
+    } else if factor < 9.95 {
+        format!("{factor:.1}×")
+    } else {
+        format!("{}×", number(factor.round()))
     }
 }
 
@@ -137,15 +166,17 @@ mod tests {
     }
 
     #[test]
-    fn a_lead_is_over_our_best_system() {
+    fn a_faster_variant_of_ours_hides_no_rival() {
         let systems = vec![
             system("quorate", 10.0),
             system("quorate, shared", 5.0),
-            system("x", 20.0),
+            system("x", 8.0),
+            system("floor: y", 1.0),
         ];
         let mut row = Row::new("a", "ns", systems);
-        assert_eq!(row.lead_over(&row.systems[2]), 4.0);
+        assert_eq!(row.best_rival().unwrap().name, "x");
+        assert_eq!(row.lead_over(&row.systems[2]), 0.8);
         row.is_rate = true;
-        assert_eq!(row.lead_over(&row.systems[2]), 0.5);
+        assert_eq!(row.lead_over(&row.systems[2]), 1.25);
     }
 }

@@ -67,16 +67,16 @@ pub(crate) fn report(arguments: &Arguments) {
 fn systems<'a>(members: u64, batch: usize, payload: usize) -> Vec<System<'a>> {
     vec![
         system("quorate", batch, payload, move || RaftCluster::new(members)),
-        system("omnipaxos 0.2, Arc per entry", batch, payload, move || {
+        system("omnipaxos, Arc per entry", batch, payload, move || {
             OmniPaxosCluster::<OwnBytes>::new(members, batch)
         }),
-        system("omnipaxos 0.2, Arc per batch", batch, payload, move || {
+        system("omnipaxos, Arc per batch", batch, payload, move || {
             OmniPaxosCluster::<BatchSlice>::new(members, batch)
         }),
-        system("raft-rs 0.7, one by one", batch, payload, move || {
+        system("raft-rs, one by one", batch, payload, move || {
             RaftRsCluster::new(members, Proposals::OneByOne)
         }),
-        system("raft-rs 0.7, whole batches", batch, payload, move || {
+        system("raft-rs, whole batches", batch, payload, move || {
             RaftRsCluster::new(members, Proposals::WholeBatch)
         }),
     ]

@@ -10,7 +10,8 @@ const READS_PER_ROUND: u64 = 64;
 
 pub(crate) fn report(arguments: &Arguments) {
     table::report(
-        "Nanoseconds per linearizable read on the leader. Three members run in one thread.",
+        "Nanoseconds per linearizable read on the leader. Three members run in one thread.\n\
+         raft-rs sees reads that share a round as one read.",
         tables(),
         arguments,
     );
@@ -23,18 +24,18 @@ fn tables() -> Vec<Table> {
             systems: vec![
                 system("quorate", ours, |cluster| cluster.read(1)),
                 system(
-                    "raft-rs 0.7",
+                    "raft-rs",
                     || theirs(LeaderChecks::None),
                     RaftRsCluster::read,
                 ),
             ],
         },
         Table {
-            title: "64 reads per round of heartbeats (raft-rs sees them as one read)".to_owned(),
+            title: "64 reads per round of heartbeats".to_owned(),
             systems: vec![
                 together("quorate", ours, |cluster| cluster.read(READS_PER_ROUND)),
                 together(
-                    "raft-rs 0.7",
+                    "raft-rs",
                     || theirs(LeaderChecks::None),
                     RaftRsCluster::read,
                 ),
@@ -45,7 +46,7 @@ fn tables() -> Vec<Table> {
             systems: vec![
                 system("quorate", ours, RaftCluster::lease_read),
                 system(
-                    "raft-rs 0.7",
+                    "raft-rs",
                     || theirs(LeaderChecks::QuorumAndLease),
                     RaftRsCluster::read,
                 ),

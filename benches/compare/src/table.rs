@@ -28,6 +28,16 @@ pub(crate) struct Table {
 
 /// Measures and shows the tables, after a line that says what is measured.
 pub(crate) fn report(what: &str, tables: Vec<Table>, arguments: &Arguments) {
+    report_in("ns", 1.0, what, tables, arguments);
+}
+
+/// Like [`report`], in microseconds.
+#[cfg(any(feature = "logs", feature = "openraft"))]
+pub(crate) fn report_micros(what: &str, tables: Vec<Table>, arguments: &Arguments) {
+    report_in("µs", 1e3, what, tables, arguments);
+}
+
+fn report_in(unit: &str, nanos: f64, what: &str, tables: Vec<Table>, arguments: &Arguments) {
     let Arguments {
         runs,
         millis,
@@ -41,7 +51,8 @@ pub(crate) fn report(what: &str, tables: Vec<Table>, arguments: &Arguments) {
     for Table { title, systems } in tables {
         if title.contains(&arguments.only) {
             let summaries = interleaved(&systems, runs, Duration::from_millis(millis));
-            output.show(&Row::new(title, "ns", summaries));
+            let summaries = summaries.into_iter().map(|one| one.in_units_of(nanos));
+            output.show(&Row::new(title, unit, summaries.collect()));
         }
     }
 }

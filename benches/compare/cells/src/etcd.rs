@@ -24,12 +24,12 @@ pub(crate) async fn tables(server: &Etcd) -> Result<[Table; 3]> {
     let (once, mut key) = (layer.clone(), 0);
     let locks = client.lock_client();
     let new = Table::new("etcd, a new key")
-        .system("quorate-idempotency-http", move || {
+        .system("quorate", move || {
             key += 1;
             let (once, key) = (once.clone(), key.to_string());
             async move { assert!(!pay(&once, &key).await) }
         })
-        .system("its own lock, and unlock", move || {
+        .system("etcd itself", move || {
             let mut locks = locks.clone();
             async move {
                 let options = LockOptions::new().with_lease(lease);
@@ -39,17 +39,17 @@ pub(crate) async fn tables(server: &Etcd) -> Result<[Table; 3]> {
             }
         });
 
-    let replay = Table::new("etcd, a replay").system("quorate-idempotency-http", move || {
+    let replay = Table::new("etcd, a replay").system("quorate", move || {
         let once = layer.clone();
         async move { assert!(pay(&once, "known").await) }
     });
 
     let renewal = Table::new("etcd, a renewal of a lock")
-        .system("quorate-leases", move || {
+        .system("quorate", move || {
             let held = held.clone();
             async move { held.lock().await.renew().await }
         })
-        .system("its own keep-alive, not on the disk", move || {
+        .system("etcd itself", move || {
             let kept = kept.clone();
             async move {
                 let (keeper, answers) = &mut *kept.lock().await;

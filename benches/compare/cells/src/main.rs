@@ -28,7 +28,9 @@ struct Arguments {
     json: bool,
 }
 
-#[tokio::main]
+// In a server, requests and connections are tasks of one runtime. With worker threads, this caller would be outside of it, and each
+// call of a store would cross threads twice.
+#[tokio::main(flavor = "current_thread")]
 async fn main() -> Result {
     let Arguments { runs, millis, json } = Arguments::parse();
     if !json {

@@ -1,30 +1,37 @@
 //! Requests and leases of Quorate in any store of cells.
 
 use std::convert::Infallible;
+use std::fmt::Debug;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response};
-use http_body_util::{BodyExt as _, Full};
+use http_body_util::{BodyExt, Full};
 use quorate_cells::{CellStore, Swap, Swapped, Version};
 use quorate_clocks::Instant;
 use quorate_idempotency_http::{Body, IdempotencyLayer};
 use quorate_leases::{FencingToken, LeaseTable, Limits};
-use tower::{Layer as _, ServiceExt as _, service_fn};
+use tower::util::BoxCloneService;
+use tower::{Layer as _, Service, ServiceExt as _, service_fn};
 
-/// Sends a request with this key through the layer. Returns whether the answer was recorded before.
-pub(crate) async fn pay(layer: &IdempotencyLayer, key: &str) -> bool {
-    let handler = service_fn(async |_: Request<Body>| {
-        Ok::<_, Infallible>(Response::new(Full::<Bytes>::from("paid")))
-    });
+/// The handler behind each layer.
+pub(crate) fn handler<B: 'static>() -> BoxCloneService<Request<B>, Response<Full<Bytes>>, Infallible>
+{
+    BoxCloneService::new(service_fn(|_| ready(Ok(Response::new(Full::from("paid"))))))
+}
+
+/// Sends a request with this key through a layer. Returns whether the answer was recorded before.
+pub(crate) async fn pay<S, B>(service: &S, key: &str) -> bool
+where
+    S: Service<Request<Full<Bytes>>, Response = Response<B>, Error = Infallible> + Clone,
+    B: BodyExt<Error: Debug>,
+{
     let request = Request::post("/payments").header("idempotency-key", key);
-    let request = request.body(Full::<Bytes>::from("900 EUR"));
-    let answer = layer
-        .layer(handler)
-        .oneshot(request.expect("a valid request"))
-        .await;
-    let answer = answer.expect("the handler is infallible");
+    let request = request.body(Full::from("900 EUR"));
+    let request = request.expect("a valid request");
+    let Ok(answer) = service.clone().oneshot(request).await;
     assert_eq!(answer.status(), 200);
     let is_replayed = answer.headers().contains_key("idempotent-replayed");
     let body = answer.into_body().collect().await;
@@ -32,8 +39,11 @@ pub(crate) async fn pay(layer: &IdempotencyLayer, key: &str) -> bool {
     is_replayed
 }
 
-pub(crate) fn layer(store: Arc<dyn CellStore>) -> IdempotencyLayer {
-    IdempotencyLayer::new(store, |_| Some("ann".to_owned()))
+/// The handler behind Quorate's layer.
+pub(crate) fn layer(
+    store: Arc<dyn CellStore>,
+) -> impl Service<Request<Full<Bytes>>, Response = Response<Body>, Error = Infallible> + Clone {
+    IdempotencyLayer::new(store, |_| Some("ann".to_owned())).layer(handler())
 }
 
 /// A lease that is held. Renews it like `quorate-leases-tokio`.

@@ -18,7 +18,7 @@ create table lock (name text primary key, holder text not null, until timestampt
 insert into lock values ('report', 'ann', now());
 alter system set fsync = on";
 
-pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 4]> {
+pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 3]> {
     let pool = PgPool::connect(&server.url()).await?;
     for statement in BY_HAND.split(';') {
         raw_sql(statement).execute(&pool).await?;
@@ -35,12 +35,12 @@ pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 4]> {
     let (once, by_hand) = (layer.clone(), pool.clone());
     let (mut ours, mut theirs) = (0, 0);
     let new = Table::new("PostgreSQL, a new key")
-        .system("quorate-idempotency-http", move || {
+        .system("quorate", move || {
             ours += 1;
             let (once, key) = (once.clone(), ours.to_string());
             async move { assert!(!pay(&once, &key).await) }
         })
-        .system("insert … on conflict, then update", move || {
+        .system("by hand", move || {
             theirs += 1;
             let (pool, key) = (by_hand.clone(), theirs.to_string());
             async move { assert!(request(&pool, &key).await.is_none()) }
@@ -48,22 +48,22 @@ pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 4]> {
 
     let by_hand = pool.clone();
     let replay = Table::new("PostgreSQL, a replay")
-        .system("quorate-idempotency-http", move || {
+        .system("quorate", move || {
             let once = layer.clone();
             async move { assert!(pay(&once, "known").await) }
         })
-        .system("insert … on conflict, then select", move || {
+        .system("by hand", move || {
             let pool = by_hand.clone();
             async move { assert!(request(&pool, "known").await.is_some()) }
         });
 
     let by_hand = pool.clone();
     let renewal = Table::new("PostgreSQL, a renewal of a lock")
-        .system("quorate-leases", move || {
+        .system("quorate", move || {
             let held = held.clone();
             async move { held.lock().await.renew().await }
         })
-        .system("update … where holder = …", move || {
+        .system("by hand", move || {
             let pool = by_hand.clone();
             async move {
                 let renew = "update lock set until = now() + interval '10 s' where name = $1 and holder = $2";
@@ -72,16 +72,14 @@ pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 4]> {
             }
         });
 
-    let round_trip = Table::new("PostgreSQL, a round trip").system("select 1", move || {
+    let new = new.system("floor: a round trip", move || {
         let pool = pool.clone();
         async move {
-            query("select 1")
-                .execute(&pool)
-                .await
-                .expect("the server is up");
+            let answer = query("select 1").execute(&pool).await;
+            answer.expect("the server is up");
         }
     });
-    Ok([new, replay, renewal, round_trip])
+    Ok([new, replay, renewal])
 }
 
 /// Runs a new request and stores its answer. Returns the stored answer of a known one.

@@ -44,90 +44,98 @@ fn quorate_atomic() -> AtomicHybridClock {
     AtomicHybridClock::new(Duration::MAX)
 }
 
+/// Each operation ends with a stamp or with whether it succeeded, as after a caller's `?`.
 pub(super) fn tables() -> Vec<Table> {
+    let table = |name: &str, systems| Table {
+        title: format!("hybrid clock: {name}"),
+        systems,
+    };
+    let uhlc_stamps = || system("uhlc", uhlc, |clock| clock.new_timestamp());
+    let old = || black_box(HybridStamp::ZERO);
     vec![
-        Table {
-            title: "hybrid clock: next stamp".to_owned(),
-            systems: vec![
-                system("quorate HybridClock", quorate, |clock| {
-                    clock.now(black_box(WALL))
-                }),
-                system("uhlc 0.9", uhlc, |clock| clock.new_timestamp()),
+        table(
+            "next stamp",
+            vec![
+                system("quorate", quorate, |clock| clock.now(black_box(WALL)).ok()),
+                uhlc_stamps(),
                 hlc_gen_stamps(),
             ],
-        },
-        Table {
-            title: "hybrid clock that threads can share: next stamp, on one thread".to_owned(),
-            systems: vec![
-                system("quorate AtomicHybridClock", quorate_atomic, |clock| {
-                    clock.now(black_box(WALL))
+        ),
+        table(
+            "receive an older stamp",
+            vec![
+                system("quorate", quorate, move |clock| {
+                    clock.receive(NodeId(2), old(), black_box(WALL)).is_ok()
                 }),
-                system("uhlc 0.9", uhlc, |clock| clock.new_timestamp()),
+                uhlc_receives(),
+                hlc_gen_receives(),
+            ],
+        ),
+        table(
+            "shared, next stamp on one thread",
+            vec![
+                system("quorate", quorate_atomic, |clock| {
+                    clock.now(black_box(WALL)).ok()
+                }),
+                uhlc_stamps(),
                 hlc_gen_stamps(),
             ],
-        },
-        Table {
-            title: "hybrid clock: receive an older stamp".to_owned(),
-            systems: vec![
-                system("quorate HybridClock", quorate, |clock| {
-                    clock.receive(NodeId(2), black_box(HybridStamp::ZERO), black_box(WALL))
-                }),
-                system(
-                    "uhlc 0.9",
-                    || (uhlc(), past()),
-                    |(clock, past)| clock.update_with_timestamp(past).is_ok(),
-                ),
-                system(
-                    "hlc-gen 2.0",
-                    || {
-                        (
-                            hlc_gen(),
-                            HlcTimestamp::from_parts(MILLIS.cast_signed() - 1_000, 0),
-                        )
-                    },
-                    |(clock, past)| match past {
-                        Ok(past) => clock.update(past).is_ok(),
-                        Err(_) => false,
-                    },
-                ),
-            ],
-        },
-        Table {
-            title: "hybrid clock that two threads share: elapsed time / stamps of both".to_owned(),
-            systems: vec![
-                contended("quorate AtomicHybridClock", quorate_atomic, |clock| {
+        ),
+        table(
+            "shared, next stamp on two threads at once",
+            vec![
+                contended("quorate", quorate_atomic, |clock| {
                     black_box(clock.now(black_box(WALL)).is_ok());
                 }),
                 System {
-                    name: "quorate HybridHandle per thread".to_owned(),
+                    name: "quorate, a handle each".to_owned(),
                     start: Box::new(handles),
                 },
-                contended("uhlc 0.9", uhlc, |clock| {
+                contended("uhlc", uhlc, |clock| {
                     black_box(clock.new_timestamp());
                 }),
             ],
-        },
+        ),
     ]
 }
 
-fn past() -> Timestamp {
-    Timestamp::new(NTP64(0), *uhlc().get_id())
+fn uhlc_receives() -> System<'static> {
+    let past = || Timestamp::new(NTP64(0), *uhlc().get_id());
+    system(
+        "uhlc",
+        move || (uhlc(), past()),
+        |(clock, past)| clock.update_with_timestamp(past).is_ok(),
+    )
 }
 
-/// hlc-gen can give four million stamps in a millisecond. Then its wall clock moves on.
+fn hlc_gen_receives() -> System<'static> {
+    let past = HlcTimestamp::from_parts(MILLIS.cast_signed() - 1_000, 0);
+    let past = past.expect("the time is in its range");
+    hlc_gen_system(move |clock| clock.update(black_box(&past)).is_ok())
+}
+
 fn hlc_gen_stamps() -> System<'static> {
-    system(
-        "hlc-gen 2.0",
-        || (hlc_gen(), MILLIS.cast_signed(), 0_u32),
-        |(clock, millis, stamps)| {
-            *stamps += 1;
-            if *stamps == 4_000_000 {
-                (*millis, *stamps) = (*millis + 1, 0);
-                clock.set_current_timestamp(*millis);
-            }
-            clock.next_timestamp()
-        },
-    )
+    hlc_gen_system(HlcGenerator::next_timestamp)
+}
+
+/// hlc-gen fails after four million stamps in a millisecond, so its wall clock moves on before each step.
+fn hlc_gen_system<R>(
+    operation: impl Fn(&HlcGenerator<ManualClock>) -> R + Copy + 'static,
+) -> System<'static> {
+    System {
+        name: "hlc-gen".to_owned(),
+        start: Box::new(move || {
+            let (clock, mut millis) = (hlc_gen(), MILLIS.cast_signed());
+            Box::new(move || {
+                millis += 1;
+                clock.set_current_timestamp(millis);
+                for _ in 0..STEP {
+                    black_box(operation(black_box(&clock)));
+                }
+                STEP
+            })
+        }),
+    }
 }
 
 /// Two threads take stamps from one clock, each through its own handle.

@@ -72,7 +72,7 @@ fn of_members(members: usize) -> Vec<Table> {
         title: format!("interval tree clock of {members} members: {name}"),
         systems,
     };
-    let (ours, theirs) = ("quorate TreeStamp", "itc 0.1");
+    let (ours, theirs) = ("quorate", "itc");
     vec![
         table(
             "event",

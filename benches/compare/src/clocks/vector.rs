@@ -107,9 +107,9 @@ fn table<Q: Clone + 'static, C: Clone + 'static, V: Clone + 'static, A, B, D>(
     Table {
         title,
         systems: vec![
-            system("quorate VersionVector", move || quorate.clone(), on_quorate),
-            system("crdts 7.3 VClock", move || crdts.clone(), on_crdts),
-            system("vclock 0.4", move || vclock.clone(), on_vclock),
+            system("quorate", move || quorate.clone(), on_quorate),
+            system("crdts", move || crdts.clone(), on_crdts),
+            system("vclock", move || vclock.clone(), on_vclock),
         ],
     }
 }

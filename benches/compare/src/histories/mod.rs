@@ -67,7 +67,7 @@ fn systems(history: &Numbers, is_valid: bool) -> Vec<System<'static>> {
     if history.len() <= 18 {
         systems.push(stateright(history, is_valid));
         let recorded = lincheck::record(history);
-        systems.push(system("lincheck 0.2", history.len(), is_valid, move || {
+        systems.push(system("lincheck", history.len(), is_valid, move || {
             recorded.is_linearizable()
         }));
     }
@@ -103,7 +103,7 @@ fn ours(history: &Numbers, is_valid: bool) -> System<'static> {
 fn todc(history: &Numbers, is_valid: bool) -> System<'static> {
     let actions = actions(history);
     // The checker consumes the history, so the time includes a clone.
-    system("todc-utils 0.1", history.len(), is_valid, move || {
+    system("todc-utils", history.len(), is_valid, move || {
         WGLChecker::<RegisterSpecification<u64>>::is_linearizable(actions.clone())
     })
 }
@@ -161,7 +161,7 @@ fn stateright(history: &Numbers, is_valid: bool) -> System<'static> {
         };
         recorded.expect("operations of a client do not overlap");
     }
-    system("stateright 0.31", history.len(), is_valid, move || {
+    system("stateright", history.len(), is_valid, move || {
         tester.is_consistent()
     })
 }

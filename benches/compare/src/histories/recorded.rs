@@ -57,7 +57,7 @@ fn report_registers(logs: &[PathBuf], output: Output) {
     let title = format!("{} histories of etcd by Jepsen", logs.len());
     let systems = vec![
         time("quorate", check_all),
-        time("todc-utils 0.1", check_all_theirs),
+        time("todc-utils", check_all_theirs),
     ];
     output.show(&Row::new(title, "ms", systems));
     output.explain(

@@ -9,7 +9,7 @@ mod store;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_benches::{RaftCluster, Replicated};
+use quorate_benches::Replicated;
 
 use crate::measure::System;
 use crate::table::{self, Table};
@@ -29,13 +29,12 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) fn report(arguments: &table::Arguments) {
     let what = format!(
-        "Nanoseconds per entry of {PAYLOAD} bytes, from its proposal until all three members have applied it.\n\
+        "Microseconds per entry of {PAYLOAD} bytes, from its proposal until all three members have applied it.\n\
          All members run in one process. Log files are in {}.\n\n  \
-           quorate-raft-node            a thread for each log, and one for each state machine\n  \
+           quorate                      a thread for each log, and one for each state machine\n  \
            quorate, apply_on_runtime    the same, but state machines run on the runtime\n  \
-           openraft 0.10, log in files  one thread for all members, and a thread for each log\n  \
-           openraft 0.10, in memory     one thread for all members; entries are not encoded or written\n  \
-           quorate-raft-core            only the Raft core, without runtime and log\n",
+           openraft, log in files       one thread for all members, and a thread for each log\n  \
+           openraft, log in memory      one thread for all members; entries are not encoded or written\n",
         log_folder().display()
     );
     let tables = [
@@ -46,22 +45,19 @@ pub(crate) fn report(arguments: &table::Arguments) {
     .map(|(title, batch)| Table {
         title: title.to_owned(),
         systems: vec![
-            system("quorate-raft-node", batch, |members| {
-                NodeCluster::new(members, false)
-            }),
+            system("quorate", batch, |members| NodeCluster::new(members, false)),
             system("quorate, apply_on_runtime", batch, |members| {
                 NodeCluster::new(members, true)
             }),
-            system("openraft 0.10, log in files", batch, |members| {
+            system("openraft, log in files", batch, |members| {
                 OpenRaftCluster::new(members, Store::in_files)
             }),
-            system("openraft 0.10, in memory", batch, |members| {
+            system("openraft, log in memory", batch, |members| {
                 OpenRaftCluster::new(members, Store::default)
             }),
-            system("quorate-raft-core", batch, RaftCluster::new),
         ],
     });
-    table::report(&what, tables.into(), arguments);
+    table::report_micros(&what, tables.into(), arguments);
 }
 
 /// Returns a folder in memory if the machine has one, so that the speed of its disk does not matter.

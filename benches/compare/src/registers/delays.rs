@@ -41,11 +41,7 @@ pub(super) fn report() {
         line(&format!("quorate-raft-core, {name}"), writes, Some(read));
     }
     for (is_leader, name) in [(true, "at the leader"), (false, "elsewhere")] {
-        line(
-            &format!("omnipaxos 0.2, {name}"),
-            omni_paxos(is_leader),
-            None,
-        );
+        line(&format!("omnipaxos, {name}"), omni_paxos(is_leader), None);
     }
 }
 

@@ -47,7 +47,7 @@ fn tables() -> Vec<Table> {
                 },
             ),
             system(
-                "omnipaxos 0.2, a log",
+                "omnipaxos, a log",
                 || OmniPaxosCluster::<OwnBytes>::new(3, 1),
                 |cluster| {
                     cluster.commit(1, &[7; 256]);
@@ -80,7 +80,7 @@ fn tables() -> Vec<Table> {
             systems: vec![
                 system("quorate-paxos", Registers::new, Registers::read),
                 system(
-                    "quorate-raft-core, at the leader",
+                    "quorate-raft-core, a log",
                     || RaftCluster::new(3),
                     |cluster| {
                         cluster.read(1);

@@ -2,32 +2,99 @@
 
 use std::process::Command;
 
+use serde::{Deserialize, Serialize};
+
+/// The crates whose versions the report names.
+const RIVALS: [&str; 17] = [
+    "adya",
+    "crdts",
+    "dashmap",
+    "hlc-gen",
+    "idempotent",
+    "itc",
+    "lincheck",
+    "moka",
+    "omnipaxos",
+    "openraft",
+    "raft",
+    "raft-engine",
+    "redb",
+    "stateright",
+    "todc-utils",
+    "uhlc",
+    "vclock",
+];
+
+/// The name and the program of each server.
+const SERVERS: [(&str, &str); 3] = [
+    ("etcd", "etcd"),
+    ("PostgreSQL", "psql"),
+    ("Redis", "redis-server"),
+];
+
+#[derive(Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(super) struct Machine {
-    /// Such as `2 cores of an AMD EPYC 7B13`.
+    /// Such as `AMD EPYC 7B13`.
     pub(super) processor: String,
-    /// Of Quorate and of the compiler.
-    pub(super) versions: String,
+    /// The cores, the generation of the processor, and the operating system.
+    pub(super) details: String,
+    /// Of Quorate, the compiler, the rivals and the servers.
+    pub(super) versions: Vec<String>,
 }
 
 impl Machine {
     pub(super) fn this() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let about = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-        let model = about.lines().find_map(|line| {
-            let (field, value) = line.split_once(':')?;
-            (field.trim() == "model name").then(|| value.trim())
+        let field = |wanted: &str| {
+            about.lines().find_map(|line| {
+                let (field, value) = line.split_once(':')?;
+                (field.trim() == wanted).then(|| value.trim())
+            })
+        };
+        // Virtual machines often hide the exact name.
+        let generation = field("cpu family").zip(field("model"));
+        let generation = generation.map_or_else(String::new, |(family, model)| {
+            format!("family {family}, model {model}, ")
         });
-        let model = model.unwrap_or(std::env::consts::ARCH);
-        let rustc = Command::new("rustc").arg("--version").output();
-        let rustc = rustc.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
+        let processor = field("model name").unwrap_or(std::env::consts::ARCH);
+        let mut versions = vec![format!("Quorate {}", env!("CARGO_PKG_VERSION"))];
+        versions.extend(program_version(("Rust", "rustc")));
+        versions.extend(RIVALS.into_iter().filter_map(crate_version));
+        versions.extend(SERVERS.into_iter().filter_map(program_version));
         Self {
-            processor: format!("{cores} cores of {model}"),
-            versions: format!(
-                "Quorate {}, {}, {}",
-                env!("CARGO_PKG_VERSION"),
-                rustc.unwrap_or_else(|_| "an unknown compiler".to_owned()),
-                std::env::consts::OS
-            ),
+            processor: processor.to_owned(),
+            details: format!("{generation}{cores} cores, {}", std::env::consts::OS),
+            versions,
+        }
+    }
+}
+
+fn crate_version(name: &str) -> Option<String> {
+    let locked = include_str!("../../../../Cargo.lock");
+    let (_, rest) = locked.split_once(&format!("name = \"{name}\"\nversion = \""))?;
+    let (version, _) = rest.split_once('"')?;
+    let name = if name == "raft" { "raft-rs" } else { name };
+    Some(format!("{name} {version}"))
+}
+
+/// The name with the first number that the program prints for `--version`.
+fn program_version((name, program): (&str, &str)) -> Option<String> {
+    let output = Command::new(program).arg("--version").output().ok()?;
+    let output = String::from_utf8_lossy(&output.stdout);
+    let mut words = output.split([' ', '=', '\n']);
+    let version = words.find(|word| word.starts_with(|first: char| first.is_ascii_digit()))?;
+    Some(format!("{name} {version}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_rival_has_a_version() {
+        for name in RIVALS {
+            assert!(crate_version(name).is_some(), "{name} is not in Cargo.lock");
         }
     }
 }

@@ -2,88 +2,102 @@
 
 use std::fmt::Write as _;
 
-use super::machine::Machine;
-use super::{Measured, behind};
-use crate::measure::Summary;
-use crate::output::{Row, number};
+use super::results::Results;
+use crate::output::{Row, number, times};
 
-pub(super) fn tables(machine: &Machine, all: &[Measured]) -> String {
-    let mut out = format!(
-        "Measured on {}, with {}. Medians; the number in brackets says how many times better Quorate is.\n",
-        machine.processor, machine.versions
+pub(super) fn tables(results: &Results) -> String {
+    let machine = &results.machine;
+    let mut out = wrapped(&format!(
+        "Measured on {} ({}). The figures are medians. A factor in brackets says how many times better Quorate is, so a rival \
+         is ahead below 1×.",
+        machine.processor, machine.details
+    ));
+    let _ = write!(
+        out,
+        "\n\n## Where others are ahead\n\n{}\n\n",
+        results.score()
     );
-    let behind = behind(all);
-    if !behind.is_empty() {
-        out.push_str("\n## Where others are ahead\n\n| operation | who | by |\n|---|---|---:|\n");
-        for one in behind {
-            let (what, title, rival) = (one.section.topic, &one.row.title, &one.rival.name);
-            let _ = writeln!(
-                out,
-                "| {what}: {} | {} | {:.1}× |",
-                cell(title),
-                cell(rival),
-                one.times
-            );
+    for (section, losses) in results.losses() {
+        let text = format!("- **{}.** {}", section.title, section.obstacle);
+        let _ = writeln!(out, "{}", wrapped(&text).replace('\n', "\n  "));
+        for loss in losses {
+            let _ = writeln!(out, "  - {loss}");
         }
     }
-    for measured in all {
-        let section = measured.section;
-        let _ = write!(
-            out,
-            "\n## {}\n\n{}\n\n",
-            section.title,
-            wrapped(section.about)
-        );
-        if let Err(error) = &measured.rows {
-            let _ = writeln!(out, "Not measured: {error}");
-            continue;
+    let (head, headlines) = results.headlines();
+    if !headlines.is_empty() {
+        out.push_str("\n## At a glance\n\n");
+        table(&mut out, &head, &headlines);
+    }
+    for (section, comparison) in results.sections() {
+        let _ = writeln!(out, "\n## {}\n\n{}", section.title, wrapped(section.about));
+        if let Some(error) = &comparison.error {
+            let _ = writeln!(out, "\nNot measured: {error}");
         }
-        out.push_str("| operation | Quorate | others |\n|---|---:|---:|\n");
-        for row in measured.rows() {
-            let (ours, others): (Vec<_>, Vec<_>) =
-                row.systems.iter().partition(|system| system.is_ours());
-            let ours: Vec<_> = match ours[..] {
-                [only] => vec![number(only.median)],
-                _ => ours.into_iter().map(our_result).collect(),
-            };
-            let others = others.into_iter().map(|system| their_result(row, system));
-            let _ = writeln!(
-                out,
-                "| {}, {} | {} | {} |",
-                cell(&row.title),
-                row.unit,
-                ours.join(" / "),
-                others.collect::<Vec<_>>().join("<br>")
-            );
+        let is_shown = |row: &&Row| {
+            let mut texts = section.in_markdown.iter();
+            texts.any(|text| row.title.contains(text))
+        };
+        let rows: Vec<_> = comparison.rows.iter().filter(is_shown).collect();
+        if !rows.is_empty() {
+            out.push('\n');
+            measurements(&mut out, &machine.processor, &rows);
         }
     }
+    let versions = wrapped(&machine.versions.join(", "));
+    let _ = writeln!(out, "\n## Versions\n\n{versions}.");
     out
 }
 
-/// The number, and which of our systems it is.
-fn our_result(system: &Summary) -> String {
-    let name = system.name.trim_start_matches("quorate");
-    let name = name.trim_start_matches([',', ' ', '-']);
+/// A table with a column for each system.
+fn measurements(out: &mut String, processor: &str, rows: &[&Row]) {
+    let mut names = Vec::new();
+    for system in rows.iter().flat_map(|row| &row.systems) {
+        if !names.contains(&&system.name) {
+            names.push(&system.name);
+        }
+    }
+    let mut head = vec![processor.to_owned()];
+    head.extend(names.iter().map(|&name| name.clone()));
+    let lines = rows.iter().map(|row| {
+        let cells = names.iter().map(|&name| cell(row, name));
+        [row.label()].into_iter().chain(cells).collect::<Vec<_>>()
+    });
+    table(out, &head, &lines.collect::<Vec<_>>());
+}
+
+/// The result of the system with this name, if the row has it.
+fn cell(row: &Row, name: &str) -> String {
+    let Some(system) = row.systems.iter().find(|system| system.name == name) else {
+        return String::new();
+    };
     let median = number(system.median);
-    if name.is_empty() {
-        median
+    if system.is_rival() {
+        format!("{median} ({})", times(row.lead_over(system)))
     } else {
-        format!("{median} ({})", cell(name))
+        format!("{median} {}", row.unit)
     }
 }
 
-fn their_result(row: &Row, system: &Summary) -> String {
-    let (name, median) = (cell(&system.name), number(system.median));
-    format!("{name}: {median} ({}×)", number(row.lead_over(system)))
+fn table(out: &mut String, head: &[String], lines: &[impl AsRef<[String]>]) {
+    let line = |cells: &[String]| {
+        let cells = cells.iter().map(|cell| cell.replace('|', "\\|"));
+        format!("| {} |", cells.collect::<Vec<_>>().join(" | "))
+    };
+    let _ = writeln!(out, "{}", line(head));
+    let _ = writeln!(out, "|---|{}", "---:|".repeat(head.len() - 1));
+    for cells in lines {
+        let _ = writeln!(out, "{}", line(cells.as_ref()));
+    }
 }
 
-/// Text in lines of at most 140 characters.
+/// Text in lines of at most 138 characters.
 fn wrapped(text: &str) -> String {
     let mut out = String::new();
     let mut width = 0;
-    for word in text.split(' ') {
+    for word in text.split_whitespace() {
         let length = word.chars().count();
-        if width > 0 && width + 1 + length > 140 {
+        if width > 0 && width + 1 + length > 138 {
             out.push('\n');
             width = 0;
         } else if width > 0 {
@@ -94,9 +108,4 @@ fn wrapped(text: &str) -> String {
         width += length;
     }
     out
-}
-
-/// Text that stays in its cell.
-fn cell(text: &str) -> String {
-    text.replace('|', "\\|").replace('\n', " ")
 }

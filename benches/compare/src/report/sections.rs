@@ -1,201 +1,269 @@
 //! The comparisons in the report, with what readers need to judge them.
 
-/// A comparison, which runs as a program of its own.
+use super::programs::{Build, Program};
+
+/// A comparison, which runs as a process of its own.
 pub(super) struct Section {
     /// For `--only`.
     pub(super) name: &'static str,
     pub(super) title: &'static str,
-    /// What its rows are about, in a few words.
-    pub(super) topic: &'static str,
     /// How it is measured, and why each system is used as it is.
     pub(super) about: &'static str,
-    /// What `cargo run --profile bench` needs.
-    pub(super) program: &'static [&'static str],
-    pub(super) arguments: &'static [&'static str],
+    /// Why others are ahead. Shown only if they are.
+    pub(super) obstacle: &'static str,
+    pub(super) program: Program,
+    /// Separated by spaces.
+    pub(super) arguments: &'static str,
     /// More arguments for `--quick`.
-    pub(super) quick: &'static [&'static str],
-    /// Whether to build all systems as `cargo build --release` does in a new project, and not with the profile `bench`.
-    pub(super) has_default_profile: bool,
+    pub(super) quick: &'static str,
+    pub(super) builds: &'static [Build],
+    /// The Markdown shows the rows whose title contains one of these texts. The page shows all rows.
+    pub(super) in_markdown: &'static [&'static str],
+    /// What changes along its curves, if it has any.
+    pub(super) axis: &'static str,
 }
 
-const COMPARE: &[&str] = &["--package", "quorate-compare"];
-const QUICK: &[&str] = &["--runs", "3", "--millis", "30"];
+/// The values that most sections share.
+const USUAL: Section = Section {
+    name: "",
+    title: "",
+    about: "",
+    obstacle: "",
+    program: Program::Compare,
+    arguments: "",
+    quick: "--runs 3 --millis 20",
+    builds: &[Build::Tuned],
+    in_markdown: &[""],
+    axis: "",
+};
 
-pub(super) const SECTIONS: [Section; 14] = [
+const BOTH_PROFILES: &[Build] = &[Build::Tuned, Build::Untuned];
+const WITH_MEMORY: &[Build] = &[Build::Tuned, Build::Counting];
+
+pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "raft-batches",
-        title: "Raft core: an entry, by the size of the batch",
-        topic: "Raft core, an entry",
-        about: "Three cores in one thread agree on entries of 256 bytes. Messages and disks take no time, so this is the cost of the \
-                algorithm alone, from the proposal until all members have applied the entry. omnipaxos stores commands in an `Arc<[u8]>`: \
-                one for each entry, or one for the whole batch. raft-rs keeps its log in memory without a lock. Each core has a driver and \
-                a program of its own, as it would have in yours.",
-        program: &["--package", "quorate-compare", "--bin", "raft-cores"],
-        arguments: &[
-            "--payload",
-            "256",
-            "--batch",
-            "1,4,16,64,256",
-            "--millis",
-            "150",
-        ],
-        quick: QUICK,
-        has_default_profile: false,
-    },
-    Section {
-        name: "raft-defaults",
-        title: "Raft core: an entry, built as in a new project",
-        topic: "Raft core, an entry with the default profile",
-        about: "The same as `cargo build --release` builds it in a new project, without `lto` and with 16 `codegen-units`.",
-        program: &["--package", "quorate-compare", "--bin", "raft-cores"],
-        arguments: &["--payload", "256", "--batch", "1,64", "--millis", "150"],
-        quick: QUICK,
-        has_default_profile: true,
+        title: "Raft core",
+        about: "The time of an entry, from its proposal until all members have applied it. The cores share one thread, and messages and \
+                disks take no time. omnipaxos stores commands in an `Arc<[u8]>`, which is faster than `Vec` or `Bytes`. raft-rs keeps its \
+                log in memory without a lock. Each core has one driver in this program, as in yours.",
+        program: Program::RaftCores,
+        arguments: "--payload 256 --batch 1,4,16,64,256 --millis 80",
+        builds: BOTH_PROFILES,
+        in_markdown: &["of 1,", "of 64,"],
+        axis: "entries in a batch",
+        ..USUAL
     },
     Section {
         name: "raft-members",
-        title: "Raft core: an entry, by the number of members",
-        topic: "Raft core, an entry",
-        about: "The same with batches of 64 entries.",
-        program: &["--package", "quorate-compare", "--bin", "raft-cores"],
-        arguments: &[
-            "--payload",
-            "256",
-            "--batch",
-            "64",
-            "--members",
-            "3,5,7",
-            "--millis",
-            "150",
-        ],
-        quick: QUICK,
-        has_default_profile: false,
+        title: "Raft core with more members",
+        about: "The same work in larger clusters.",
+        program: Program::RaftCores,
+        arguments: "--payload 256 --batch 64 --members 3,5,7 --millis 80",
+        in_markdown: &["5 members", "7 members"],
+        axis: "members",
+        ..USUAL
     },
     Section {
         name: "reads",
-        title: "Raft core: linearizable reads",
-        topic: "Raft core",
-        about: "On the leader of three members in one thread. raft-rs sees 64 reads that share a round as one read.",
-        program: COMPARE,
-        arguments: &["reads"],
-        quick: QUICK,
-        has_default_profile: false,
+        title: "Linearizable reads",
+        about: "The time of a read on the leader of three cores in one thread. raft-rs sees reads that share a round as one read.",
+        obstacle: "Quorate answers each read, also if many share a round.",
+        arguments: "reads",
+        builds: BOTH_PROFILES,
+        ..USUAL
     },
     Section {
         name: "elections",
-        title: "Raft core: elections",
-        topic: "Raft core",
-        about: "The leader is disconnected, and the others elect a new one. raft-rs also uses pre-vote and check-quorum.",
-        program: COMPARE,
-        arguments: &["elections"],
-        quick: &["--trials", "200"],
-        has_default_profile: false,
+        title: "Elections",
+        about: "The leader is disconnected, and the other cores elect a new one. Both systems use pre-vote and check-quorum.",
+        arguments: "elections",
+        quick: "--trials 200",
+        ..USUAL
     },
     Section {
         name: "groups",
-        title: "Thousands of quiet Raft groups",
-        topic: "Raft groups",
-        about: "10,000 groups of three members in one thread. Ours share their heartbeats, and can sleep.",
-        program: COMPARE,
-        arguments: &["groups"],
-        quick: &["--rounds", "30"],
-        has_default_profile: false,
+        title: "Idle Raft groups",
+        about: "10,000 groups of three cores in one thread. Quorate's groups share their heartbeats, and can sleep.",
+        arguments: "groups --rounds 50",
+        quick: "--rounds 10",
+        builds: WITH_MEMORY,
+        ..USUAL
+    },
+    Section {
+        name: "logs",
+        title: "Raft log",
+        about: "The time to append an entry of 256 bytes to a log in the temporary folder. Each batch is synced, and every 8 MiB the old \
+                entries are dropped. raft-engine reuses its files and does not compress, which is fastest for random bytes. redb has one \
+                table, and one transaction for each batch.",
+        obstacle: "Quorate drops entries only after it has synced a snapshot.",
+        program: Program::LargeRivals,
+        arguments: "logs --millis 300",
+        ..USUAL
     },
     Section {
         name: "raft-nodes",
-        title: "Raft node: an entry, with a runtime and a log",
-        topic: "Raft node, an entry",
-        about: "Three members in one process apply entries of 256 bytes. Log files are in memory, so the disk does not matter. By default, \
-                our state machines have threads of their own, so that a slow one delays no heartbeats; `apply_on_runtime` saves them, and \
-                openraft does the same. openraft's usual benchmark has its log in memory, where all members share one thread.",
-        program: &["--package", "quorate-compare", "--features", "openraft"],
-        arguments: &["openraft"],
-        quick: QUICK,
-        has_default_profile: false,
+        title: "Raft node",
+        about: "The time of an entry of 256 bytes among three members in one process, on tokio. Log files are on a memory file system. By \
+                default, each of Quorate's state machines has a thread, so that a slow one delays no heartbeats. With `apply_on_runtime` \
+                they run on the runtime, as openraft's do.",
+        obstacle: "With its log in memory, openraft encodes nothing and never leaves its thread. Quorate's node hands each batch to the \
+                   thread of its log, and by default to that of its state machine.",
+        program: Program::LargeRivals,
+        arguments: "openraft --millis 200",
+        ..USUAL
+    },
+    Section {
+        name: "services",
+        title: "Service",
+        about: "Clients write values of 256 bytes under 1,000 keys to three nodes of `quorate serve` and of etcd. All nodes run on this \
+                machine and sync every write. Clients use the fastest protocol of each service: HTTP/1.1 for Quorate, gRPC for etcd. \
+                The range of a latency is p50 to p99.",
+        arguments: "services --keys 1000 --runs 5 --seconds 1",
+        quick: "--runs 1",
+        in_markdown: &["writes", "latency"],
+        ..USUAL
     },
     Section {
         name: "registers",
         title: "Paxos registers",
-        topic: "Paxos",
-        about: "Three members in one thread write and read values of 256 bytes, among 1,000 keys. A log appends once, where registers look a \
-                key up on every member.",
-        program: COMPARE,
-        arguments: &["registers"],
-        quick: QUICK,
-        has_default_profile: false,
-    },
-    Section {
-        name: "services",
-        title: "Service: writes by clients",
-        topic: "service",
-        about: "Clients write values of 256 bytes to three nodes on this machine, which sync every write. They use the fastest protocol of \
-                each service: HTTP/1.1 for Quorate, gRPC for etcd.",
-        program: COMPARE,
-        arguments: &[
-            "services",
-            "--keys",
-            "1000",
-            "--runs",
-            "5",
-            "--seconds",
-            "1",
-        ],
-        quick: &["--runs", "2"],
-        has_default_profile: false,
+        about: "The time of an operation on one of 1,000 values of 256 bytes, among three members in one thread. The logs append one entry \
+                at their leader.",
+        obstacle: "A log appends once. Registers have no leader, so every member looks the key up, and a new writer needs a second round.",
+        arguments: "registers",
+        ..USUAL
     },
     Section {
         name: "transport",
-        title: "Transport: messages there and back",
-        topic: "transport",
-        about: "Over loopback TCP. The rivals are echo programs on plain tokio, which have neither checksums nor bounded queues unless their \
-                name says so. The program that writes raw bytes at once is the limit of the kernel.",
-        program: COMPARE,
-        arguments: &["transport"],
-        quick: &["--runs", "9"],
-        has_default_profile: false,
+        title: "Transport",
+        about: "The time of a round, in which messages go to another thread and back over loopback TCP. The rivals are echo programs on \
+                plain tokio. The floors echo raw bytes and know no messages.",
+        obstacle: "The echo programs use their socket directly. Quorate also checks a CRC-32, and passes each message through bounded \
+                   queues between the caller and the task of its connection.",
+        arguments: "transport",
+        quick: "--runs 5",
+        ..USUAL
     },
     Section {
-        name: "clocks",
-        title: "Clocks",
-        topic: "clocks",
-        about: "Hybrid clocks, version vectors and interval tree clocks with the same content in each crate.",
-        program: COMPARE,
-        arguments: &["clocks", "--millis", "40"],
-        quick: QUICK,
-        has_default_profile: false,
+        name: "hybrid-clocks",
+        title: "Hybrid clocks",
+        about: "The wall clock stands still, so that only the hybrid clock is measured. The clocks of uhlc and hlc-gen can always be shared \
+                by threads. Quorate has `HybridClock` for one owner, `AtomicHybridClock` to share, and a `HybridHandle` for each thread.",
+        obstacle: "A shared clock needs one atomic instruction for each stamp, in every crate.",
+        arguments: "clocks --only hybrid --millis 60",
+        builds: BOTH_PROFILES,
+        ..USUAL
+    },
+    Section {
+        name: "version-vectors",
+        title: "Version vectors",
+        about: "The vectors have the same actors and counters in each crate.",
+        arguments: "clocks --only vector --millis 20",
+        in_markdown: &["16 actors: compare", "16 actors: merge"],
+        ..USUAL
+    },
+    Section {
+        name: "tree-clocks",
+        title: "Interval tree clocks",
+        about: "The stamps have the same history in each crate.",
+        arguments: "clocks --only tree --millis 20",
+        in_markdown: &["8 members: event", "8 members: compare", "8 members: fork"],
+        ..USUAL
     },
     Section {
         name: "keys",
         title: "Idempotency keys in memory",
-        topic: "idempotency keys",
-        about: "Stores with a million keys. dashmap and moka only store entries. They neither fence off slow attempts nor refuse keys when \
-                memory is full.",
-        program: COMPARE,
-        arguments: &["keys", "--runs", "5"],
-        quick: QUICK,
-        has_default_profile: false,
+        about: "Each store holds a million keys. dashmap and moka only store entries: they neither fence off slow attempts nor refuse keys \
+                when memory is full. idempotent's store is a task, which runs on the caller's thread here.",
+        obstacle: "dashmap only stores entries. Quorate also keeps deadlines, quotas and attempt tokens.",
+        program: Program::LargeRivals,
+        arguments: "keys --runs 3",
+        quick: "--runs 1 --millis 20",
+        ..USUAL
     },
     Section {
         name: "databases",
         title: "Idempotency keys and locks in databases",
-        topic: "keys and locks",
-        about: "One client, with private servers on this machine. PostgreSQL and etcd sync every write, Redis none. The statements written by \
-                hand and idempotent have no fencing: if a request outlives its lock, it runs twice. Ours goes through the HTTP layer, and \
-                idempotent is only a store.",
-        program: &["--package", "quorate-compare-cells"],
-        arguments: &[],
-        quick: QUICK,
-        has_default_profile: false,
+        about: "One client uses private servers on this machine. PostgreSQL and etcd sync every write, Redis none. Quorate and idempotent \
+                both run an HTTP request through their tower layer. By hand, a key on PostgreSQL is an `insert … on conflict` and then an \
+                `update` or a `select`, and a renewal is one `update` or one script. On etcd, the rival is its own lock or keep-alive.",
+        obstacle: "Quorate's stores only compare and swap, so each call sends the whole record and reads the server's clock. On \
+                   PostgreSQL, it also keeps an index of expiry times, and sends SQL as text, which works behind PgBouncer. The statements \
+                   by hand have no fencing and no HTTP, and etcd's keep-alive writes nothing to the disk.",
+        program: Program::Cells,
+        arguments: "--runs 15 --millis 100",
+        ..USUAL
     },
     Section {
         name: "checkers",
-        title: "Consistency checkers",
-        topic: "checkers",
-        about: "Histories of a register with four concurrent clients, checked for linearizability: the time of each operation. Ours also \
-                returns a valid order or a minimal violation. Checkers without a memory of visited states take only the smallest ones.",
-        program: COMPARE,
-        arguments: &["histories", "--runs", "5", "--millis", "50"],
-        quick: QUICK,
-        has_default_profile: false,
+        title: "Linearizability checkers",
+        about: "The time for each operation of a history of a register with four concurrent clients. Quorate also returns a valid order or \
+                a minimal violation. stateright and lincheck need exponential time, so they get only the smallest histories.",
+        obstacle: "Quorate also shrinks a violation to the few operations that cause it.",
+        arguments: "histories --runs 5 --millis 40",
+        builds: BOTH_PROFILES,
+        in_markdown: &["16 operations", "1000 operations, 3 values", "Jepsen"],
+        ..USUAL
+    },
+    Section {
+        name: "isolation",
+        title: "Isolation checkers",
+        about: "The processor time and the peak memory for each of 100,000 transactions, which 16 clients ran on lists. Quorate judges 30 \
+                promises. adya judges the one that it is asked for, here strict serializability.",
+        arguments: "isolation --runs 3",
+        quick: "--runs 1",
+        builds: WITH_MEMORY,
+        ..USUAL
+    },
+];
+
+/// A row at the top of the report, and in the README.
+pub(super) struct Headline {
+    pub(super) label: &'static str,
+    pub(super) section: &'static str,
+    /// The title of the row in its section.
+    pub(super) row: &'static str,
+}
+
+pub(super) const HEADLINES: [Headline; 8] = [
+    Headline {
+        label: "Raft core, an entry alone",
+        section: "raft-batches",
+        row: "3 members, batches of 1, 256 bytes",
+    },
+    Headline {
+        label: "Raft core, an entry in batches of 64",
+        section: "raft-batches",
+        row: "3 members, batches of 64, 256 bytes",
+    },
+    Headline {
+        label: "Raft core, a linearizable read",
+        section: "reads",
+        row: "one read per round of heartbeats",
+    },
+    Headline {
+        label: "Raft node, an entry alone",
+        section: "raft-nodes",
+        row: "1 caller",
+    },
+    Headline {
+        label: "service, writes of 64 clients",
+        section: "services",
+        row: "64 clients, 1000 keys: writes",
+    },
+    Headline {
+        label: "a stamp of a hybrid clock",
+        section: "hybrid-clocks",
+        row: "hybrid clock: next stamp",
+    },
+    Headline {
+        label: "a new idempotency key in Redis",
+        section: "databases",
+        row: "Redis, a new key",
+    },
+    Headline {
+        label: "linearizability check, each of 1,000 operations",
+        section: "checkers",
+        row: "linearizable: 1000 operations, 3 values",
     },
 ];

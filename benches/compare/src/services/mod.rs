@@ -68,7 +68,8 @@ struct Writes {
 pub(crate) fn report(arguments: &Arguments) {
     arguments.output.explain(&format!(
         "Clients write values of {} bytes to three nodes on this machine, which sync every write.\n\
-         Each system has {} runs of {} s, in turn. The rate is the median of the runs, the latencies are those of all writes.\n\
+         Each system has {} runs of {} s, in turn. The rate is the median of the runs, the latencies are those of all writes,\n\
+         and their range is p50 to p99.\n\
          The processor time is what all nodes need for a write.",
         arguments.bytes, arguments.runs, arguments.seconds
     ));
@@ -183,7 +184,8 @@ fn show(
     clusters: &[Cluster],
     measured: Vec<Writes>,
 ) -> Result<(), String> {
-    let what = format!("{clients} clients, {keys} keys");
+    let plural = if clients == 1 { "" } else { "s" };
+    let what = format!("{clients} client{plural}, {keys} keys");
     let mut rates = Vec::new();
     let mut latencies = Vec::new();
     let mut processor = Vec::new();
@@ -206,7 +208,7 @@ fn show(
         is_rate: true,
         ..Row::new(format!("{what}: writes"), "per second", rates)
     });
-    let latency = format!("{what}: latency, p90 (p50-p99)");
+    let latency = format!("{what}: p90 of the latency");
     output.show(&Row::new(latency, "ms", latencies));
     let processor_time = format!("{what}: processor time of a write");
     output.show(&Row::new(processor_time, "µs", processor));

@@ -50,9 +50,9 @@ pub(crate) fn report(arguments: &Arguments) {
     arguments.output.explain(&format!(
         "Messages travel to another thread and back over loopback TCP. A round ends when all its messages are back.\n\
          Each system has {} runs of about {} ms, in turn. The ratio is its median divided by Quorate's.\n\n  \
-           quorate-tcp                    messages with checksums, lanes and bounded queues\n  \
-           tokio, bytes, many writes      raw bytes, with one write per message\n  \
-           tokio, bytes, one write        raw bytes, with one write per round: the limit of the kernel\n  \
+           quorate                        messages with checksums, lanes and bounded queues\n  \
+           floor: bytes, many writes      raw bytes, with one write per message\n  \
+           floor: bytes, one write        raw bytes, with one write per round: the limit of the kernel\n  \
            tokio, messages                messages whose length both sides know\n  \
            tokio, messages with a CRC-32  the same, with a checksum that both sides compute\n  \
            tokio-util, frames             messages with a length prefix",
@@ -65,9 +65,9 @@ pub(crate) fn report(arguments: &Arguments) {
             continue;
         }
         let mut systems = vec![
-            system("quorate-tcp", round, Quorate::start),
-            system("tokio, bytes, many writes", round, WritePerMessage::start),
-            system("tokio, bytes, one write", round, WritePerRound::start),
+            system("quorate", round, Quorate::start),
+            system("floor: bytes, many writes", round, WritePerMessage::start),
+            system("floor: bytes, one write", round, WritePerRound::start),
             system("tokio, messages", round, Messages::<false>::start),
             system(
                 "tokio, messages with a CRC-32",

@@ -4,22 +4,20 @@
 //! no claims. There, a request inserts an entry that says "running" if the key is new, and then replaces it with the
 //! response. Unlike Quorate, that does not fence off slow attempts, and runs a request again if its key was evicted.
 
+#[cfg(feature = "idempotent")]
+mod idempotent;
+
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use dashmap::DashMap;
-use idempotent::fingerprint::{DefaultFingerprintStrategy, FingerprintStrategy};
-use idempotent::store::memory::MemoryStore;
-use idempotent::store::{IdempotencyStore, InsertResult};
-use idempotent::{CachedResponse, IdempotencyEntry, IdempotencyKey, Metadata};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 use quorate_clocks::Instant;
 use quorate_idempotency::{
     Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, Remember, Request,
 };
-use tokio::runtime::Runtime;
 
 use crate::table::{self, Arguments, Table, system};
 
@@ -40,27 +38,21 @@ fn tables() -> Vec<Table> {
     let run = Table {
         title: "run a new key and remove the oldest".to_owned(),
         systems: vec![
-            system("quorate KeyStore", full(&keys, quorate), Full::run),
-            system("dashmap 6", full(&keys, DashMap::new), Full::run),
-            system("moka 0.12", full(&keys, moka), Full::run),
-            system(
-                "idempotent 0.3, in memory",
-                full(&keys, idempotent),
-                Full::run,
-            ),
+            system("quorate", full(&keys, quorate), Full::run),
+            system("dashmap", full(&keys, DashMap::new), Full::run),
+            system("moka", full(&keys, moka), Full::run),
+            #[cfg(feature = "idempotent")]
+            system("idempotent", full(&keys, idempotent::store), Full::run),
         ],
     };
     let replay = Table {
         title: "replay the response of a known key".to_owned(),
         systems: vec![
-            system("quorate KeyStore", full(&keys, quorate), Full::replay),
-            system("dashmap 6", full(&keys, DashMap::new), Full::replay),
-            system("moka 0.12", full(&keys, moka), Full::replay),
-            system(
-                "idempotent 0.3, in memory",
-                full(&keys, idempotent),
-                Full::replay,
-            ),
+            system("quorate", full(&keys, quorate), Full::replay),
+            system("dashmap", full(&keys, DashMap::new), Full::replay),
+            system("moka", full(&keys, moka), Full::replay),
+            #[cfg(feature = "idempotent")]
+            system("idempotent", full(&keys, idempotent::store), Full::replay),
         ],
     };
     vec![run, replay]
@@ -231,73 +223,5 @@ impl Store for Cache<Key, Entry> {
         let entry = self.get(key).expect("the key has a response");
         assert_eq!(entry.fingerprint, FINGERPRINT);
         entry.response
-    }
-}
-
-struct Idempotent {
-    runtime: Runtime,
-    store: MemoryStore,
-}
-
-fn idempotent() -> Idempotent {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .build()
-        .expect("a runtime starts");
-    let store = runtime.block_on(async { MemoryStore::new(1_024, DAY) });
-    Idempotent { runtime, store }
-}
-
-impl Store for Idempotent {
-    type Replay = InsertResult;
-
-    fn run(&mut self, keys: &[Key], number: u64) {
-        let key = idempotency_key(at(keys, number));
-        let oldest = number.checked_sub(KEYS);
-        let oldest = oldest.map(|oldest| idempotency_key(at(keys, oldest)));
-        let entry = entry();
-        let store = &self.store;
-        self.runtime.block_on(async {
-            let Ok(InsertResult::Claimed { fencing_token }) =
-                store.try_insert(&key, entry.clone()).await
-            else {
-                panic!("the key is new")
-            };
-            let _ = store
-                .complete(&key, entry.complete(response()), fencing_token)
-                .await;
-            if let Some(oldest) = oldest {
-                let _ = store.remove(&oldest).await;
-            }
-        });
-    }
-
-    fn replay(&mut self, key: &Key) -> InsertResult {
-        let key = idempotency_key(key);
-        let store = &self.store;
-        let found = self
-            .runtime
-            .block_on(async { store.try_insert(&key, entry()).await });
-        match found {
-            Ok(found @ InsertResult::Exists(_)) => found,
-            _ => panic!("the key has a response"),
-        }
-    }
-}
-
-fn idempotency_key(key: &Key) -> IdempotencyKey {
-    IdempotencyKey::new(key.name()).expect("a valid key")
-}
-
-fn entry() -> IdempotencyEntry<idempotent::entry::Processing> {
-    let fingerprint = DefaultFingerprintStrategy.compute("", b"");
-    IdempotencyEntry::new(fingerprint, DAY)
-}
-
-fn response() -> CachedResponse {
-    CachedResponse {
-        status_code: 200,
-        metadata: Metadata::default(),
-        body: done(),
     }
 }

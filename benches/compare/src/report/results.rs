@@ -1,0 +1,103 @@
+//! All results of a report, and what they say.
+
+use serde::{Deserialize, Serialize};
+
+use super::machine::Machine;
+use super::sections::{HEADLINES, SECTIONS, Section};
+use crate::output::{Row, number, times};
+
+/// A rival counts as ahead if it is this many times better. Smaller differences change from run to run.
+const AHEAD: f64 = 1.05;
+
+/// The content of `results.json`.
+#[derive(Deserialize, Serialize)]
+pub(super) struct Results {
+    pub(super) machine: Machine,
+    pub(super) comparisons: Vec<Comparison>,
+}
+
+#[derive(Deserialize, Serialize)]
+pub(super) struct Comparison {
+    /// The name of its [`Section`].
+    pub(super) name: String,
+    pub(super) rows: Vec<Row>,
+    /// Why some or all rows are missing.
+    pub(super) error: Option<String>,
+}
+
+/// The cells of the table of headlines.
+pub(super) type Cells = [String; 4];
+
+impl Results {
+    /// The comparisons, in the order of the report.
+    pub(super) fn sections(&self) -> impl Iterator<Item = (&'static Section, &Comparison)> {
+        let with_results = |section: &'static Section| Some((section, self.find(section.name)?));
+        SECTIONS.iter().filter_map(with_results)
+    }
+
+    fn find(&self, name: &str) -> Option<&Comparison> {
+        let mut comparisons = self.comparisons.iter();
+        comparisons.find(|comparison| comparison.name == name)
+    }
+
+    /// Says in how many rows a rival is ahead.
+    pub(super) fn score(&self) -> String {
+        let rows = self.sections().flat_map(|(_, comparison)| &comparison.rows);
+        let contested: Vec<_> = rows.filter(|row| row.best_rival().is_some()).collect();
+        let lost = contested.iter().filter_map(|row| loss(row)).count();
+        format!(
+            "A rival is more than 5 % ahead in {lost} of {} measurements.",
+            contested.len()
+        )
+    }
+
+    /// The sections in which a rival is ahead, with a description of each such row.
+    pub(super) fn losses(&self) -> Vec<(&'static Section, Vec<String>)> {
+        let sections = self.sections().map(|(section, comparison)| {
+            let losses = comparison.rows.iter().filter_map(loss);
+            (section, losses.collect::<Vec<_>>())
+        });
+        sections.filter(|(_, losses)| !losses.is_empty()).collect()
+    }
+
+    /// The head of the table of headlines, and the rows that were measured.
+    pub(super) fn headlines(&self) -> (Cells, Vec<Cells>) {
+        let head = [
+            self.machine.processor.as_str(),
+            "Quorate",
+            "best rival",
+            "both with the default profile",
+        ];
+        let rows = HEADLINES.iter().filter_map(|headline| {
+            let rows = &self.find(headline.section)?.rows;
+            let find = |is_untuned| {
+                let mut rows = rows.iter();
+                let row =
+                    rows.find(|row| row.title == headline.row && row.is_untuned == is_untuned)?;
+                let (ours, rival) = (row.systems.first()?, row.best_rival()?);
+                let lead = times(row.lead_over(rival));
+                Some((
+                    format!("{} {}", number(ours.median), row.unit),
+                    &rival.name,
+                    format!("{} ({lead})", number(rival.median)),
+                ))
+            };
+            let (ours, rival, theirs) = find(false)?;
+            let untuned = find(true).map(|(ours, _, theirs)| format!("{ours} against {theirs}"));
+            Some([
+                headline.label.to_owned(),
+                ours,
+                format!("{rival}: {theirs}"),
+                untuned.unwrap_or_default(),
+            ])
+        });
+        (head.map(str::to_owned), rows.collect())
+    }
+}
+
+/// Describes a row in which a rival is ahead.
+fn loss(row: &Row) -> Option<String> {
+    let rival = row.best_rival()?;
+    let lead = 1.0 / row.lead_over(rival);
+    (lead > AHEAD).then(|| format!("{}: {} by {}", row.label(), rival.name, times(lead)))
+}
