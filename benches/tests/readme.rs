@@ -1,4 +1,4 @@
-//! Checks that the Rust code in the README is part of an example, so that it compiles.
+//! Checks that the README copies its Rust code from an example, so that it compiles, and its figures from the comparison.
 #![allow(clippy::disallowed_methods, reason = "reads files")]
 
 use std::fs;
@@ -24,4 +24,27 @@ fn the_code_in_the_readme_is_in_the_example() {
         blocks += 1;
     }
     assert!(blocks > 0, "the README shows no code");
+}
+
+#[test]
+fn the_readme_quotes_at_most_eight_rows_of_the_comparison() {
+    let benches = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let readme = fs::read_to_string(benches.join("../README.md")).unwrap();
+    let comparison = fs::read_to_string(benches.join("README.md")).unwrap();
+    let (_, section) = readme.split_once("\n## Compare\n").unwrap();
+    let section = section.split("\n## ").next().unwrap();
+    let table: Vec<_> = section
+        .lines()
+        .filter(|line| line.starts_with('|'))
+        .collect();
+    let [_head, _rule, rows @ ..] = &table[..] else {
+        panic!("the section Compare of README.md has no table");
+    };
+    assert!(rows.len() <= 8, "README.md quotes {} rows", rows.len());
+    for row in &table {
+        assert!(
+            comparison.lines().any(|line| line == *row),
+            "benches/README.md does not contain this row of README.md:\n{row}"
+        );
+    }
 }
