@@ -17,6 +17,8 @@ pub(super) struct Span {
     pub(super) first: Index,
     pub(super) last: Index,
     pub(super) place: Place,
+    /// The size of the whole frame.
+    pub(super) bytes: usize,
 }
 
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -24,6 +26,7 @@ pub(super) struct Content {
     pub(super) hard_state: HardState,
     pub(super) identity: Bytes,
     pub(super) snapshot: Option<Place>,
+    snapshot_bytes: usize,
     /// Entries up to this one are removed.
     pub(super) purged: Index,
     /// Ascending.
@@ -31,8 +34,8 @@ pub(super) struct Content {
 }
 
 impl Content {
-    /// Adds what a frame at `place` contains. Frames must be added in order.
-    pub(super) fn add(&mut self, frame: &Frame, place: Place) {
+    /// Adds what a frame of `bytes` at `place` contains. Frames must be added in order.
+    pub(super) fn add(&mut self, frame: &Frame, place: Place, bytes: usize) {
         if frame.is_removed {
             *self = Self::default();
             return;
@@ -43,7 +46,7 @@ impl Content {
             self.identity = Bytes::copy_from_slice(identity);
         }
         if frame.snapshot.is_some() {
-            self.snapshot = Some(place);
+            (self.snapshot, self.snapshot_bytes) = (Some(place), bytes);
         }
         if frame.replaces {
             self.spans.clear();
@@ -55,7 +58,12 @@ impl Content {
         };
         let after = self.cut(first);
         if last > self.purged {
-            self.spans.push_back(Span { first, last, place });
+            self.spans.push_back(Span {
+                first,
+                last,
+                place,
+                bytes,
+            });
         }
         if frame.is_copy {
             let after = after.into_iter().filter(|span| span.last > last);
@@ -93,10 +101,16 @@ impl Content {
         }
     }
 
-    /// The oldest frame that is needed.
+    /// The oldest frame that is needed. If a crash has interrupted a copy, it is not that of the first entries.
     pub(super) fn oldest(&self) -> Option<Place> {
-        let entries = self.spans.front().map(|span| span.place);
-        entries.into_iter().chain(self.snapshot).min()
+        let entries = self.spans.iter().map(|span| span.place);
+        entries.chain(self.snapshot).min()
+    }
+
+    /// The size of the frames that are needed.
+    pub(super) fn bytes(&self) -> u64 {
+        let entries = self.spans.iter().map(|span| span.bytes as u64);
+        entries.sum::<u64>() + self.snapshot_bytes as u64
     }
 
     /// Writes what no frame need contain any more.
@@ -113,5 +127,26 @@ impl Content {
             identity: Bytes::copy_from_slice(&take_bytes(bytes)?),
             ..Self::default()
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::entries;
+
+    #[test]
+    fn half_a_copy_still_needs_the_old_frame() {
+        let frame = |last, is_copy| Frame {
+            entries: entries(1, 1..=last).entries,
+            is_copy,
+            ..Frame::default()
+        };
+        let mut content = Content::default();
+        content.add(&frame(8, false), Index(3), 100);
+        content.add(&frame(4, true), Index(90), 50);
+        assert_eq!(content.oldest(), Some(Index(3)));
+        content.add(&frame(8, true), Index(91), 100);
+        assert_eq!((content.oldest(), content.bytes()), (Some(Index(91)), 100));
     }
 }

@@ -154,7 +154,7 @@ impl LogStore for GroupLog {
         if let Some(slot) = self.shared.front().groups.get_mut(&self.group) {
             slot.content.purge(through);
         }
-        self.shared.compact_when_worth()
+        self.shared.compact_when_worth(0)
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {

@@ -1,5 +1,6 @@
 //! One log for many Raft groups.
 
+mod compaction;
 mod content;
 mod frame;
 mod group;
@@ -11,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::{Buf, Bytes, BytesMut};
 use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
-use quorate_raft_core::{Entry, Index, Membership, Payload, Persist, Position, Snapshot, Term};
+use quorate_raft_core::{Entry, Membership, Payload, Persist, Position, Term};
 use thiserror::Error;
 
 use crate::{ClaimError, Log, LogOptions, OpenError, StoreError};
@@ -52,7 +53,7 @@ pub use group::GroupLog;
 ///
 /// * After a failed write or sync, all groups refuse to sync until the whole log is opened again.
 /// * Snapshots are small: a node keeps the bytes of large ones in files of its own.
-/// * While one group reads old entries for a follower, the others cannot sync.
+/// * While one group reads old entries, or the entries of quiet groups are written again to free old files, the others cannot sync.
 #[derive(Clone, Debug)]
 pub struct SharedLog(Arc<Shared>);
 
@@ -87,9 +88,7 @@ struct Back {
     log: Log,
     /// The frames up to this one are durable.
     synced: Place,
-    /// The last frame at the time of the last compactions, the oldest first.
-    compactions: [Place; 3],
-    /// The size of the log after the last compaction.
+    /// The size of the log after the last compaction, without the groups that were removed since.
     compact_bytes: u64,
     /// Frames that were to be written are lost.
     failure: Option<String>,
@@ -143,10 +142,10 @@ impl SharedLog {
                 Err(format!("the shared log lacks entry {next}"))?;
             }
             for frame in frames {
-                let place = frame.position.index;
+                let (place, bytes) = (frame.position.index, frame.payload.len());
                 let (group, frame) = decode(frame)?;
                 let slot: &mut Slot = groups.entry(group).or_default();
-                slot.content.add(&frame, place);
+                slot.content.add(&frame, place, bytes);
                 if frame.is_removed {
                     groups.remove(&group);
                 }
@@ -163,10 +162,9 @@ impl SharedLog {
                 last,
             }),
             back: Mutex::new(Back {
-                compact_bytes: log.stats().log_bytes,
+                compact_bytes: 0,
                 log,
                 synced: last,
-                compactions: [Place::ZERO; 3],
                 failure: None,
             }),
         })))
@@ -198,22 +196,26 @@ impl SharedLog {
     ///
     /// If the log of the group is open, or the disk fails.
     pub fn remove(&self, group: GroupId) -> Result<(), RemoveError> {
-        let place = {
+        let (place, freed_bytes) = {
             let mut front = self.0.front();
-            match front.groups.get(&group) {
+            let freed_bytes = match front.groups.get(&group) {
                 Some(slot) if slot.is_open => return Err(GroupInUse { group }.into()),
-                Some(_) => {}
-                None => return Ok(()),
-            }
-            let removed = Frame {
-                is_removed: true,
-                ..Frame::default()
+                slot => slot.map(|slot| slot.content.bytes()),
             };
-            let place = front.push(group, &removed);
-            front.groups.remove(&group);
-            place
+            if front.groups.remove(&group).is_some() {
+                let removed = Frame {
+                    is_removed: true,
+                    ..Frame::default()
+                };
+                front.push(group, &removed);
+            }
+            // An earlier removal may not be durable.
+            (front.last, freed_bytes.unwrap_or(0))
         };
-        self.0.sync(place).map_err(RemoveError::Store)
+        self.0.sync(place).map_err(RemoveError::Store)?;
+        self.0
+            .compact_when_worth(freed_bytes)
+            .map_err(RemoveError::Store)
     }
 }
 
@@ -242,13 +244,14 @@ impl Front {
     fn push(&mut self, group: GroupId, frame: &Frame) -> Place {
         let place = self.last.next();
         self.last = place;
+        let encoded = frame.encode(group);
+        if let Some(slot) = self.groups.get_mut(&group) {
+            slot.content.add(frame, place, encoded.len());
+        }
         self.pending.push(Entry {
             position: position(place),
-            payload: Payload::Command(frame.encode(group)),
+            payload: Payload::Command(encoded),
         });
-        if let Some(slot) = self.groups.get_mut(&group) {
-            slot.content.add(frame, place);
-        }
         place
     }
 }
@@ -288,102 +291,6 @@ impl Shared {
         let frame = found.into_iter().next();
         let frame = frame.ok_or_else(|| format!("the shared log lacks entry {place}"))?;
         Ok(decode(frame)?.1)
-    }
-
-    /// Removes old files once the log has doubled.
-    fn compact_when_worth(&self) -> Result<(), StoreError> {
-        let mut back = self.back();
-        let stats = back.log.stats();
-        let least = back
-            .compact_bytes
-            .max(stats.log_bytes / stats.segments.max(1));
-        if stats.log_bytes < 2 * least || stats.segments < 3 {
-            return Ok(());
-        }
-        self.copy_old_frames(&mut back)?;
-        // A head must not contain a part of a frame that could still be lost.
-        let (pending, heads, oldest) = {
-            let mut front = self.front();
-            let places = front.groups.values();
-            let oldest = places.filter_map(|slot| slot.content.oldest()).min();
-            let heads = encode_heads(&front.groups);
-            (std::mem::take(&mut front.pending), heads, oldest)
-        };
-        back.write(pending)?;
-        back.sync()?;
-        let last = back.log.last();
-        back.log.save_snapshot(&Snapshot {
-            position: last,
-            membership: Membership::default(),
-            data: heads,
-        })?;
-        let through = oldest.map_or(last.index, Index::prev);
-        back.log.purge(through.min(last.index))?;
-        back.compactions.rotate_left(1);
-        back.compactions[2] = last.index;
-        back.compact_bytes = back.log.stats().log_bytes;
-        Ok(())
-    }
-
-    /// Writes the content of quiet groups again, so that their frames do not keep old files for ever (raft-engine #193).
-    fn copy_old_frames(&self, back: &mut Back) -> Result<(), StoreError> {
-        let old = back.compactions[0];
-        let is_old = |content: &Content| content.oldest().is_some_and(|oldest| oldest <= old);
-        let quiet: Vec<(GroupId, Content)> = {
-            let front = self.front();
-            let groups = front.groups.iter();
-            let quiet = groups.filter(|(_, slot)| is_old(&slot.content));
-            quiet
-                .map(|(group, slot)| (*group, slot.content.clone()))
-                .collect()
-        };
-        for (group, content) in quiet {
-            let copies = self.copy(back, &content)?;
-            let mut front = self.front();
-            // If the group has written meanwhile, the copies are too old.
-            let slot = front.groups.get(&group);
-            if slot.is_some_and(|slot| slot.content == content) {
-                for copy in copies {
-                    front.push(group, &copy);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// The snapshot and the entries that a group needs, in frames of about [`PIECE_BYTES`].
-    fn copy(&self, back: &mut Back, content: &Content) -> Result<Vec<Frame>, StoreError> {
-        let mut copies = Vec::new();
-        if let Some(place) = content.snapshot {
-            copies.push(Frame {
-                snapshot: self.read(back, place)?.snapshot,
-                ..Frame::default()
-            });
-        }
-        let mut entries = Vec::new();
-        let mut bytes = 0;
-        let frame = |entries: &mut Vec<Entry>| Frame {
-            entries: std::mem::take(entries).into(),
-            is_copy: true,
-            ..Frame::default()
-        };
-        for span in &content.spans {
-            for entry in &self.read(back, span.place)?.entries {
-                if !(span.first..=span.last).contains(&entry.position.index) {
-                    continue;
-                }
-                if bytes > PIECE_BYTES {
-                    copies.push(frame(&mut entries));
-                    bytes = 0;
-                }
-                bytes += entry.payload.len();
-                entries.push(entry.to_owned());
-            }
-        }
-        if !entries.is_empty() {
-            copies.push(frame(&mut entries));
-        }
-        Ok(copies)
     }
 }
 

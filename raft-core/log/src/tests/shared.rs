@@ -116,6 +116,37 @@ fn a_removed_group_stays_removed_and_can_begin_again() {
 }
 
 #[test]
+fn the_log_stays_small_although_it_restarts_often_and_groups_are_only_removed() {
+    let mut disk = SimulatedDisk::default();
+    write(&open_shared(&disk).unwrap(), 1, 1, 8);
+    for round in 0..100 {
+        disk = disk.crash(round);
+        let log = open_shared(&disk).unwrap();
+        write(&log, 2, 1, 40);
+        log.remove(GroupId(2)).unwrap();
+        assert!(disk.files().len() < 16, "{} files", disk.files().len());
+    }
+    let log = open_shared(&disk.crash(0)).unwrap();
+    assert_eq!(log.groups(), [GroupId(1)]);
+    let found = log
+        .group(GroupId(1))
+        .unwrap()
+        .entries(Index(1), Index(9), usize::MAX);
+    assert_eq!(found.unwrap(), Vec::from_iter(entries(1, 1..=8).entries));
+}
+
+#[test]
+fn a_removal_that_has_failed_does_not_succeed_by_repetition() {
+    let disk = SimulatedDisk::default();
+    let log = open_shared(&disk).unwrap();
+    write(&log, 1, 1, 8);
+    disk.fail_after(0);
+    assert!(log.remove(GroupId(1)).is_err());
+    disk.heal();
+    assert!(log.remove(GroupId(1)).is_err());
+}
+
+#[test]
 fn groups_share_a_sync() {
     let disk = SimulatedDisk::default();
     let log = open_shared(&disk).unwrap();
