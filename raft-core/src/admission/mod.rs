@@ -34,6 +34,7 @@ use quorate_clocks::{Instant, NodeId};
 
 use self::peers::Peers;
 pub use self::record::{DiskRecord, DiskState};
+use crate::progress::Progress;
 use crate::{DiskId, Event, Index, Membership, Raft, Rejection, Role};
 
 /// What a member tells the others about itself: its disk and its addresses.
@@ -200,13 +201,16 @@ impl Raft {
     }
 
     /// Whether this member has nothing to save, answer or record. It may still want to meet a node that is down, but that one introduces
-    /// itself when it returns.
+    /// itself when it returns. Only a new learner cannot, because it may know no address yet.
     pub(crate) fn is_acquainted(&self) -> bool {
         let Some(own) = &self.acquaintance else {
             return true;
         };
         let has_settled = if self.role == Role::Leader {
-            !own.has_news
+            let is_new_learner = |peer: &Progress| {
+                peer.matched == Index::ZERO && !self.membership().is_voter(peer.id)
+            };
+            !own.has_news && !self.peers.iter().any(is_new_learner)
         } else {
             self.leader.is_some_and(|leader| own.peers.trusts(leader))
         };

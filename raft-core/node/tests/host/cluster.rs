@@ -1,6 +1,6 @@
 //! Hosts in one process, with real logs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -32,33 +32,45 @@ pub(crate) struct Wire {
     pub(crate) beats: AtomicU64,
 }
 
-struct Cable(Memory<Parcel>, Arc<Wire>);
+struct Cable {
+    inner: Memory<Parcel>,
+    wire: Arc<Wire>,
+    /// The hosts whose address this one knows.
+    known: BTreeSet<NodeId>,
+}
 
 impl Transport for Cable {
     type Message = Parcel;
 
     fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>> {
+        if !self.known.contains(&transmit.to) {
+            return Err(Refused::UnknownPeer(transmit));
+        }
         let for_groups = match &transmit.message {
             Parcel::Beats(beats) => {
-                self.1.beats.fetch_add(1, Ordering::Relaxed);
+                self.wire.beats.fetch_add(1, Ordering::Relaxed);
                 // The shared heartbeat and its answer count as one each.
                 beats.len().saturating_sub(2) as u64
             }
             _ => 1,
         };
-        self.1
+        self.wire
             .sent_for_groups
             .fetch_add(for_groups, Ordering::Relaxed);
-        if self.1.is_cut.load(Ordering::Relaxed) {
+        if self.wire.is_cut.load(Ordering::Relaxed) {
             return Ok(());
         }
-        self.0.send(transmit)
+        self.inner.send(transmit)
+    }
+
+    fn connect(&mut self, peer: NodeId, _: &str) {
+        self.known.insert(peer);
     }
 
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Parcel>> {
         loop {
-            let received = std::task::ready!(self.0.poll_recv(cx));
-            if !self.1.is_cut.load(Ordering::Relaxed) {
+            let received = std::task::ready!(self.inner.poll_recv(cx));
+            if !self.wire.is_cut.load(Ordering::Relaxed) {
                 return Poll::Ready(received);
             }
         }
@@ -93,10 +105,15 @@ impl Cluster {
         let mut options = HostOptions::new(id);
         options.groups.raft.election_timeout = ELECTION_TIMEOUT;
         options.groups.raft.heartbeat_interval = ELECTION_TIMEOUT / 6;
+        options.groups.address = id.to_string();
         options.spread_leaders = false;
         (self.adjust)(&mut options);
         let wire = Arc::clone(self.wires.entry(id).or_default());
-        let cable = Cable(self.network.rejoin(id).unwrap(), wire);
+        let cable = Cable {
+            inner: self.network.rejoin(id).unwrap(),
+            wire,
+            known: FOUNDERS.into_iter().filter(|_| id != SPARE).collect(),
+        };
         self.hosts
             .insert(id, Host::open(&self.path(id), options, cable).unwrap());
     }

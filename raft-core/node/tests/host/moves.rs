@@ -8,7 +8,9 @@ use quorate_raft_node::{
     Replicated,
 };
 
-use crate::cluster::{Cluster, FOUNDERS, SPARE, commands, leader, propose, until};
+use crate::cluster::{
+    Cluster, ELECTION_TIMEOUT, FOUNDERS, SPARE, commands, leader, propose, until,
+};
 use crate::common::{Ledger, soon};
 use crate::durable;
 
@@ -59,7 +61,7 @@ async fn a_state_on_disk_moves_away_and_back() {
         members.push(new.clone());
         change(
             &members,
-            |change| change.learner(to),
+            |change| change.learner(to).at(to, to.to_string()),
             |now| now.contains(to),
         )
         .await;
@@ -104,7 +106,7 @@ async fn more_large_states_than_may_travel_at_once_reach_one_host() {
         fill(members, "small").await;
         change(
             members,
-            |change| change.learner(SPARE),
+            |change| change.learner(SPARE).at(SPARE, "n4"),
             |now| now.contains(SPARE),
         )
         .await;
@@ -125,6 +127,25 @@ async fn more_large_states_than_may_travel_at_once_reach_one_host() {
                 .exists()
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_starts_late_joins_an_unused_group() {
+    let mut cluster = Cluster::start(|_| {});
+    cluster.host(SPARE).shutdown().await;
+    let members = cluster.group_of(7, Ledger::default);
+    let last = propose(&members, "x").await;
+    change(
+        &members,
+        |change| change.learner(SPARE).at(SPARE, "n4"),
+        |now| now.contains(SPARE),
+    )
+    .await;
+    // Long enough for any other group to become idle.
+    tokio::time::sleep(5 * ELECTION_TIMEOUT).await;
+    cluster.open(SPARE);
+    let new = cluster.host(SPARE).group(GroupId(7), [], Ledger::default());
+    assert_eq!(commands(&new.unwrap(), &last).await, ["x"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
