@@ -118,7 +118,7 @@ impl Cluster {
             let (cluster, mut random) = (Arc::clone(self), SplitMix64::new(seed));
             running.spawn(async move {
                 let (mut times, mut begin) = (Vec::new(), Instant::now());
-                while begin < end {
+                while begin < end || times.is_empty() {
                     let group = &cluster.groups[random.below(groups as u64) as usize];
                     group.write(&COMMAND).await;
                     let now = Instant::now();

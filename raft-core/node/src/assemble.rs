@@ -126,7 +126,11 @@ where
         seed,
         snapshot: newest.index,
         applied: applied.index,
-        disk: Worker::start(Disk::new(log, inbox.reports()), &crew.disk, inbox.reports()),
+        disk: Worker::start(
+            Disk::new(log, crew.sends.share(), inbox.reports()),
+            &crew.disk,
+            inbox.reports(),
+        ),
         apply: Worker::start(apply, &crew.apply, inbox.reports()),
         save: Worker::start(save, &crew.save, inbox.reports()),
         inbox,

@@ -9,9 +9,9 @@ use quorate_raft_core::{DiskRecord, Entry, Index, Persist, Position, Snapshot};
 use quorate_raft_log::{LogStore, ReadError, WriteError};
 use quorate_transport::{Receipt, Write};
 
-use crate::Fault;
 use crate::inbox::Reports;
 use crate::work::Work;
+use crate::{Fault, Pace};
 
 /// Maximum number of writes in the queue to the disk thread. While it syncs, the core collects further entries into larger writes.
 pub(crate) const MAX_WRITES: usize = 32;
@@ -84,7 +84,11 @@ pub(crate) struct Disk {
     batch: Batch,
     /// Loads of this turn. The sync comes first, because more callers wait for it.
     loads: Vec<DiskJob>,
+    /// Limits the snapshots that are loaded for followers.
+    sends: Pace,
     done: Reports<DiskReport>,
+    /// No more jobs are done. The log stays open until the worker ends, because it locks the files of the other workers.
+    has_failed: bool,
 }
 
 /// Writes for the next sync.
@@ -104,35 +108,42 @@ impl Work for Disk {
     const NAME: &'static str = "disk";
 
     fn take(&mut self, job: DiskJob) -> ControlFlow<()> {
-        let done = self.run(job);
-        self.stop_if_failed(done)
+        self.unless_failed(|disk| disk.run(job))
     }
 
     fn finish(&mut self) -> ControlFlow<()> {
-        let mut loads = std::mem::take(&mut self.loads).into_iter();
-        let synced = self.sync();
-        let done = synced.and_then(|()| loads.try_for_each(|load| self.load(load)));
-        self.stop_if_failed(done)
+        self.unless_failed(|disk| {
+            disk.sync()?;
+            let mut loads = std::mem::take(&mut disk.loads).into_iter();
+            loads.try_for_each(|load| disk.load(load))
+        })
     }
 }
 
 impl Disk {
-    pub(crate) fn new(log: Box<dyn LogStore>, done: Reports<DiskReport>) -> Self {
+    pub(crate) fn new(log: Box<dyn LogStore>, sends: Pace, done: Reports<DiskReport>) -> Self {
         Self {
             log,
             batch: Batch::default(),
             loads: Vec::new(),
+            sends,
             done,
+            has_failed: false,
         }
     }
 
-    fn stop_if_failed(&self, done: Result<(), Fault>) -> ControlFlow<()> {
-        let Err(fault) = done else {
-            return ControlFlow::Continue(());
-        };
-        tracing::warn!(error = %fault, "the log failed, so the node stops");
-        self.done.report(DiskReport::Failed(fault));
-        ControlFlow::Break(())
+    fn unless_failed(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> Result<(), Fault>,
+    ) -> ControlFlow<()> {
+        if !self.has_failed
+            && let Err(fault) = work(self)
+        {
+            tracing::warn!(error = %fault, "the log failed, so the node stops");
+            self.has_failed = true;
+            self.done.report(DiskReport::Failed(fault));
+        }
+        ControlFlow::Continue(())
     }
 
     fn run(&mut self, job: DiskJob) -> Result<(), Fault> {
@@ -239,10 +250,21 @@ impl Disk {
                 }
                 DiskReport::Loaded { from, entries }
             }
+            // The core asks again.
+            DiskJob::LoadSnapshot { to } if self.sends.is_ahead() => {
+                DiskReport::SnapshotLoaded { to, snapshot: None }
+            }
             DiskJob::LoadSnapshot { to } => {
                 let snapshot = self.log.snapshot();
                 match snapshot.map_err(Fault::of_log("read a snapshot")) {
-                    Ok(snapshot) => DiskReport::SnapshotLoaded { to, snapshot },
+                    Ok(snapshot) => {
+                        self.sends.count(
+                            snapshot
+                                .as_ref()
+                                .map_or(0, |loaded| loaded.data.len() as u64),
+                        );
+                        DiskReport::SnapshotLoaded { to, snapshot }
+                    }
                     // The state in memory still has its content, so replace the file now.
                     Err(fault) if is_corrupt(&fault) => {
                         tracing::error!(error = %fault, "a snapshot is damaged, and will be replaced. Check the disk");
@@ -309,7 +331,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let open = || Log::open(directory.path(), LogOptions::default()).unwrap();
         let ((done, reports), (end, ended)) = (channel(), channel());
-        let disk = Disk::new(Box::new(open().0), Arc::new(done));
+        let disk = Disk::new(Box::new(open().0), Pace::new(1), Arc::new(done));
         let jobs = Worker::start(disk, &Pool::start("disk", 1, 1).unwrap(), Arc::new(end));
         let next = || reports.recv().ok();
         let to = NodeId(2);
@@ -334,6 +356,12 @@ mod tests {
             panic!("no snapshot");
         };
         assert_eq!(read.as_ref(), Some(&snapshot));
+        // At a byte per second, the next follower has to wait.
+        jobs.send(DiskJob::LoadSnapshot { to });
+        assert!(matches!(
+            next(),
+            Some(DiskReport::SnapshotLoaded { snapshot: None, .. })
+        ));
         drop(jobs);
         // After the last report, the directory is unlocked.
         assert!(ended.recv().unwrap().panic.is_none());

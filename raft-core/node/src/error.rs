@@ -344,7 +344,7 @@ pub enum StartError {
     /// The group runs on this host.
     #[error(transparent)]
     InUse(#[from] GroupInUse),
-    /// [`Host::shutdown`](crate::Host::shutdown) was called.
+    /// [`Host::shutdown`](crate::Host::shutdown) was called, or the host's runtime has ended.
     #[error("the host has been shut down. Open it again")]
     HostStopped,
 }
@@ -357,7 +357,9 @@ pub enum RemoveFailed {
     #[error(transparent)]
     InUse(#[from] GroupInUse),
     /// The disk has failed. The group may be removed or not.
-    #[error("cannot remove {group}: {error}. Check the disk, and remove the group again")]
+    #[error(
+        "cannot remove {group}: {error}. Check the disk, open the host again, and repeat the removal"
+    )]
     Disk {
         /// The group.
         group: GroupId,

@@ -34,9 +34,9 @@ struct State {
 }
 
 impl Door {
-    /// Drops the request if the task has ended.
-    pub(super) fn request(&self, request: Request) {
-        self.knock(|state| state.requests.push(request));
+    /// Returns false if the task has ended.
+    pub(super) fn request(&self, request: Request) -> bool {
+        self.knock(|state| state.requests.push(request))
     }
 
     /// A waker that gets a group its next turn.
@@ -45,10 +45,10 @@ impl Door {
         Arc::new(GroupWaker { door, group }).into()
     }
 
-    fn knock(&self, add: impl FnOnce(&mut State)) {
+    fn knock(&self, add: impl FnOnce(&mut State)) -> bool {
         let mut state = lock(&self.0);
         if state.is_closed {
-            return;
+            return false;
         }
         add(&mut state);
         let task = state.task.take();
@@ -56,6 +56,7 @@ impl Door {
         if let Some(task) = task {
             task.wake();
         }
+        true
     }
 
     /// Moves the woken groups to `ready`, and returns the requests. The next of either wakes `cx`.

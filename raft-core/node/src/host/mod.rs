@@ -215,12 +215,14 @@ impl Open {
         let (handle, driver) = assemble(member, &self.crew, port, state)?;
         let (raft, driver) = driver.into_hosted();
         let raft = Box::new(raft);
-        self.door.request(Request::Start {
+        let has_started = self.door.request(Request::Start {
             group,
             raft,
             driver,
         });
-        Ok(Node::new(handle))
+        has_started
+            .then(|| Node::new(handle))
+            .ok_or(StartError::HostStopped)
     }
 }
 

@@ -20,7 +20,7 @@ use crate::{NodeOptions, StartError};
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct HostOptions {
-    /// The settings of every group. They must name no founders and no flight recorder. All groups together keep
+    /// The settings of every group. They must name no founders and no flight recorder. The snapshots over 1 MiB of all groups share
     /// [`snapshot_bytes_per_second`](NodeOptions::snapshot_bytes_per_second); the other limits are for each group.
     ///
     /// The defaults are those of [`NodeOptions`], with three exceptions. [`Config::window_bytes`] is 1 MiB. [`Config::election_timeout`]

@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::Message;
 use quorate_raft_core::multi::{GroupId, Parcel};
-use quorate_transport::{Lane, Received, Refused, Transmit, Transport};
+use quorate_transport::{Lane, Received, Refused, Transmit, Transport, Wire};
 
 use crate::work::lock;
 
@@ -20,6 +20,9 @@ pub(super) const GROUP_BYTES: usize = 8;
 
 /// When to try again if the transport has no room.
 const RETRY_AFTER: Duration = Duration::from_millis(1);
+
+/// Maximum bytes of the messages of one kind that wait for one node.
+const MAX_WAITING_BYTES: usize = 32 << 20;
 
 /// A [`Transport`] as a trait object.
 trait Parcels: Send {
@@ -55,7 +58,13 @@ impl<T: Transport<Message = Parcel> + Send> Parcels for T {
 pub(super) struct Switch {
     transport: Box<dyn Parcels>,
     /// No queue is empty.
-    backlog: BTreeMap<(Kind, NodeId), VecDeque<Transmit<Parcel>>>,
+    backlog: BTreeMap<(Kind, NodeId), Waiting>,
+}
+
+#[derive(Default)]
+struct Waiting {
+    messages: VecDeque<Transmit<Parcel>>,
+    bytes: usize,
 }
 
 /// In the order in which they are sent.
@@ -63,11 +72,16 @@ pub(super) struct Switch {
 enum Kind {
     Heartbeats,
     OfGroup(Lane),
+    Transfer,
 }
 
 impl Kind {
     const fn of(transmit: &Transmit<Parcel>) -> Self {
         match transmit.message {
+            Parcel::Group {
+                message: Message::Transfer(_),
+                ..
+            } => Self::Transfer,
             Parcel::Group { .. } => Self::OfGroup(transmit.lane),
             _ => Self::Heartbeats,
         }
@@ -77,9 +91,9 @@ impl Kind {
     const fn limit(self) -> usize {
         match self {
             Self::Heartbeats => 64,
-            // The transfers of snapshots wait by themselves.
-            Self::OfGroup(Lane::Bulk) => 0,
             Self::OfGroup(_) => 65_536,
+            // The driver keeps the message, and waits.
+            Self::Transfer => 0,
         }
     }
 }
@@ -94,8 +108,10 @@ impl Switch {
 
     pub(super) fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>> {
         let (kind, to) = (Kind::of(&transmit), transmit.to);
-        let waiting = self.backlog.get(&(kind, to)).map_or(0, VecDeque::len);
-        let transmit = if waiting > 0 {
+        let waiting = self.backlog.get(&(kind, to));
+        let (count, bytes) =
+            waiting.map_or((0, 0), |waiting| (waiting.messages.len(), waiting.bytes));
+        let transmit = if count > 0 {
             transmit
         } else {
             match self.transport.send(transmit) {
@@ -103,24 +119,25 @@ impl Switch {
                 other => return other,
             }
         };
-        if waiting >= kind.limit() {
+        if count >= kind.limit() || bytes >= MAX_WAITING_BYTES {
             return Err(Refused::Full(transmit));
         }
-        self.backlog
-            .entry((kind, to))
-            .or_default()
-            .push_back(transmit);
+        let waiting = self.backlog.entry((kind, to)).or_default();
+        waiting.bytes += transmit.message.encoded_len();
+        waiting.messages.push_back(transmit);
         Ok(())
     }
 
     /// Sends the waiting messages for which there is room. Those that are refused for another reason are lost.
     pub(super) fn send_backlog(&mut self) {
         self.backlog.retain(|_, waiting| {
-            while let Some(transmit) = waiting.pop_front() {
+            while let Some(transmit) = waiting.messages.pop_front() {
+                let bytes = transmit.message.encoded_len();
                 if let Err(Refused::Full(transmit)) = self.transport.send(transmit) {
-                    waiting.push_front(transmit);
+                    waiting.messages.push_front(transmit);
                     return true;
                 }
+                waiting.bytes -= bytes;
             }
             false
         });
@@ -195,7 +212,7 @@ fn unpack(transmit: Transmit<Parcel>) -> Transmit<Message> {
 mod tests {
     use std::task::Waker;
 
-    use quorate_raft_core::{Commit, Index, Term};
+    use quorate_raft_core::{Commit, Index, ProposeRequest, Term};
     use quorate_transport::Memory;
 
     use super::*;
@@ -211,6 +228,28 @@ mod tests {
             lane,
             message,
         }
+    }
+
+    #[test]
+    fn large_messages_wait_up_to_a_number_of_bytes() {
+        let mut mesh = Memory::mesh([NodeId(1), TO], 1)
+            .into_iter()
+            .map(Switch::new);
+        let (mut sender, _receiver) = (mesh.next().unwrap(), mesh.next().unwrap());
+        let message = Message::ProposeRequest(ProposeRequest {
+            term: Term(1),
+            session: 1,
+            number: 1,
+            command: vec![7; 1 << 20].into(),
+        });
+        let (group, lane) = (GroupId(1), Lane::Log);
+        let large = Transmit {
+            to: TO,
+            lane,
+            message: Parcel::Group { group, message },
+        };
+        let accepted = (0..99).take_while(|_| sender.send(large.clone()).is_ok());
+        assert_eq!(accepted.count(), 1 + (MAX_WAITING_BYTES >> 20));
     }
 
     #[test]

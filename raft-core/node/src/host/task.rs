@@ -1,6 +1,6 @@
 //! The task of a host. It keeps the time and the heartbeats for all groups, and gives a turn to each group that has work.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::future::poll_fn;
 use std::mem;
 use std::sync::{Arc, Mutex};
@@ -31,7 +31,7 @@ pub(super) struct Task {
     clock: SystemClock,
     switch: Arc<Mutex<Switch>>,
     door: Arc<Door>,
-    groups: BTreeMap<GroupId, Running>,
+    groups: HashMap<GroupId, Running>,
     /// The groups that get a turn in this round. A group can be there several times.
     ready: Vec<GroupId>,
     /// When the drivers need a turn. The cores have their own timers.
@@ -65,7 +65,7 @@ impl Task {
             clock,
             switch,
             door,
-            groups: BTreeMap::new(),
+            groups: HashMap::new(),
             ready: Vec::new(),
             deadlines: TimingWheel::new(),
             ending: JoinSet::new(),
@@ -81,11 +81,11 @@ impl Task {
 
     /// Does all work that waits, and then lets other tasks run. Ready when the host has ended.
     fn round(&mut self, cx: &mut Context<'_>, timer: &mut Timer) -> Poll<()> {
-        let now = self.clock.now();
         for request in self.door.take(&mut self.ready, cx) {
-            self.take_request(request, now);
+            self.take_request(request);
         }
-        let has_more = self.take_messages(cx, now);
+        let has_more = self.take_messages(cx);
+        let now = self.clock.now();
         self.take_time(now);
         lock(&self.switch).send_backlog();
         self.send_for_cores(now);
@@ -110,14 +110,14 @@ impl Task {
         Poll::Pending
     }
 
-    fn take_request(&mut self, request: Request, now: Instant) {
+    fn take_request(&mut self, request: Request) {
         match request {
             Request::Start {
                 group,
                 raft,
                 driver,
             } => {
-                let inserted = self.cores.insert(group, *raft, now);
+                let inserted = self.cores.insert(group, *raft, self.clock.now());
                 inserted.expect(
                     "the log is open for one member of a group, and all have the host's settings",
                 );
@@ -142,14 +142,16 @@ impl Task {
     }
 
     /// Returns whether more messages may wait.
-    fn take_messages(&mut self, cx: &mut Context<'_>, now: Instant) -> bool {
+    fn take_messages(&mut self, cx: &mut Context<'_>) -> bool {
         let mut switch = lock(&self.switch);
         for _ in 0..MAX_MESSAGES {
             let Poll::Ready(Received { from, message }) = switch.poll_recv(cx) else {
                 return false;
             };
             let Parcel::Group { group, message } = message else {
-                self.cores.handle_message(from, message, now);
+                // The promise not to vote counts from this time. With one from before the heartbeat arrived, it would end before the
+                // leader's lease.
+                self.cores.handle_message(from, message, self.clock.now());
                 continue;
             };
             // The sender repeats it, in case the group starts later.

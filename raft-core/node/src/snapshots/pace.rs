@@ -47,26 +47,36 @@ impl Pace {
 
     /// Waits after `bytes` were written. Fails if the node stops.
     pub fn wrote(&self, bytes: u64) -> io::Result<()> {
-        let limit = &*self.limit;
-        let nanos = u128::from(bytes) * 1_000_000_000;
-        let nanos = nanos
-            .checked_div(limit.bytes_per_second.into())
-            .unwrap_or(0);
-        let took = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
-        let mut free_at = lock(&limit.free_at);
-        let now = Instant::now();
-        let until = (*free_at).max(now).checked_add(took).unwrap_or(now);
-        *free_at = until;
+        let until = self.count(bytes);
+        let mut free_at = lock(&self.limit.free_at);
         while !self.is_stopped() {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return Ok(());
             }
-            let waited = limit.stopped.wait_timeout(free_at, left);
+            let waited = self.limit.stopped.wait_timeout(free_at, left);
             free_at = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
         // `Write::write_all` would try again after `ErrorKind::Interrupted`.
         Err(io::Error::other("the node is stopping"))
+    }
+
+    /// Counts bytes without waiting. Returns when they would be written at the limit.
+    pub(crate) fn count(&self, bytes: u64) -> Instant {
+        let nanos = u128::from(bytes) * 1_000_000_000;
+        let nanos = nanos
+            .checked_div(self.limit.bytes_per_second.into())
+            .unwrap_or(0);
+        let took = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
+        let mut free_at = lock(&self.limit.free_at);
+        let now = Instant::now();
+        *free_at = (*free_at).max(now).checked_add(took).unwrap_or(now);
+        *free_at
+    }
+
+    /// Whether the counted bytes are more than a second ahead of the limit.
+    pub(crate) fn is_ahead(&self) -> bool {
+        self.count(0) > Instant::now() + Duration::from_secs(1)
     }
 
     pub(super) fn is_stopped(&self) -> bool {

@@ -66,6 +66,7 @@ impl Work for Save {
     type Job = SaveJob;
 
     const NAME: &'static str = "snapshot";
+    const IS_QUICK_TO_DROP: bool = true;
 
     fn take(&mut self, job: SaveJob) -> ControlFlow<()> {
         let Self { folder, pace, done } = self;

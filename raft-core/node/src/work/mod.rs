@@ -18,6 +18,9 @@ pub(crate) use worker::{Ended, Jobs, Work, Worker};
 use crate::snapshots::{Pace, TransferSlots};
 use crate::{NodeOptions, StartError};
 
+/// A leader keeps a small snapshot in memory until it has arrived, and a host that returns may need one of each group.
+const SENT_BYTES_PER_SECOND: u64 = 100_000_000;
+
 /// The threads and the limits that the workers of a node use.
 pub(crate) struct Crew {
     pub(crate) disk: Pool,
@@ -25,6 +28,9 @@ pub(crate) struct Crew {
     pub(crate) save: Pool,
     pub(crate) transfer: Pool,
     pub(crate) pace: Pace,
+    /// For snapshots that travel in messages of Raft.
+    pub(crate) sends: Pace,
+    /// For snapshots that travel as files.
     pub(crate) slots: TransferSlots,
 }
 
@@ -47,6 +53,7 @@ impl Crew {
             save: pool("snapshot", snapshot_threads)?,
             transfer: pool("transfer", snapshot_threads)?,
             pace: Pace::new(options.snapshot_bytes_per_second),
+            sends: Pace::new(SENT_BYTES_PER_SECOND),
             slots: TransferSlots::default(),
         })
     }

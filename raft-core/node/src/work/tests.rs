@@ -18,6 +18,7 @@ impl Work for Speaker {
     type Job = Job;
 
     const NAME: &'static str = "speaker";
+    const IS_QUICK_TO_DROP: bool = true;
 
     fn take(&mut self, job: Job) -> ControlFlow<()> {
         match job {
@@ -76,6 +77,14 @@ fn a_slow_worker_delays_only_its_own_jobs() {
     drop((gate, slow, other));
     let rest: Vec<_> = said.iter().filter(|word| *word != "finish").collect();
     assert_eq!(rest, ["late"]);
+}
+
+#[test]
+fn an_idle_worker_ends_while_its_pool_is_busy() {
+    let ([slow, idle], said, ended) = speakers(&Pool::start("test", 1, 1).unwrap());
+    let _gate = block(&slow, &said);
+    drop(idle);
+    assert!(ended.try_recv().is_ok());
 }
 
 #[test]

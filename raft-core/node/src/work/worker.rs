@@ -16,6 +16,9 @@ pub(crate) trait Work: Send + 'static {
     /// Names the work in errors.
     const NAME: &'static str;
 
+    /// Whether any thread can drop it. Then an idle worker ends at once, even if all threads of its pool are busy.
+    const IS_QUICK_TO_DROP: bool = false;
+
     fn take(&mut self, job: Self::Job) -> ControlFlow<()>;
 
     /// Called after the jobs that waited together, for what they can share, such as a sync.
@@ -124,6 +127,7 @@ impl<W: Work> Queue<W::Job> for Shared<W> {
             return false;
         }
         let was_scheduled = std::mem::replace(&mut waiting.is_scheduled, true);
+        let ends_here = job.is_none() && W::IS_QUICK_TO_DROP;
         let pool = match job {
             Some(job) => {
                 waiting.jobs.push(job);
@@ -135,8 +139,10 @@ impl<W: Work> Queue<W::Job> for Shared<W> {
             None => waiting.pool.take(),
         };
         drop(waiting);
-        if let Some(pool) = pool.filter(|_| !was_scheduled) {
-            pool.schedule(self);
+        match pool.filter(|_| !was_scheduled) {
+            Some(_) if ends_here => self.abandon(),
+            Some(pool) => pool.schedule(self),
+            None => {}
         }
         true
     }

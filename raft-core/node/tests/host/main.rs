@@ -11,7 +11,6 @@ mod kills;
 mod moves;
 mod refusals;
 
-use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -225,9 +224,14 @@ async fn leaders_spread_to_a_host_that_comes_late() {
         FOUNDERS.into_iter().all(|id| led_by(id) >= 15)
     })
     .await;
-    // They stay where they are.
-    cluster.wait_idle().await;
-    assert_eq!(BTreeSet::from_iter(leaders()).len(), 3);
+    // Handing groups back and forth would never end.
+    soon("leaders that stay", async {
+        let mut before = Vec::new();
+        while std::mem::replace(&mut before, leaders()) != before {
+            tokio::time::sleep(12 * ELECTION_TIMEOUT).await;
+        }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

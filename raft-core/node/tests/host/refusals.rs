@@ -99,6 +99,12 @@ async fn a_host_and_a_single_node_refuse_each_others_directories() {
 fn groups_outlive_the_handle_of_their_host_but_not_its_runtime() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = || tokio::runtime::Runtime::new().unwrap();
+    let other = tempfile::tempdir().unwrap();
+    let dead = runtime().block_on(async { open(other.path(), ID).unwrap() });
+    assert_says(
+        dead.group(GroupId(7), [ID], Ledger::default()),
+        "has been shut down",
+    );
     let members = runtime().block_on(async {
         let host = open(directory.path(), ID).unwrap();
         let members = [host.group(GroupId(7), [ID], Ledger::default()).unwrap()];
