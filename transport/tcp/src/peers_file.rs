@@ -115,7 +115,11 @@ impl PeersFile {
             Some(directory) if directory != Path::new("") => directory,
             _ => Path::new("."),
         };
-        File::open(directory)?.sync_all()
+        // Windows cannot sync a directory.
+        if cfg!(unix) {
+            File::open(directory)?.sync_all()?;
+        }
+        Ok(())
     }
 }
 

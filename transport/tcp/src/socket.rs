@@ -1,4 +1,9 @@
 //! The socket options that detect a dead peer.
+// why: some systems lack some of the options
+#![cfg_attr(
+    not(any(target_os = "linux", target_os = "android")),
+    allow(dead_code, unused_variables)
+)]
 
 use std::io;
 use std::time::Duration;
@@ -38,10 +43,6 @@ pub(crate) fn prepare(stream: &TcpStream, limit: Duration) -> io::Result<()> {
 }
 
 /// The kernel reads 0 as its default, and refuses more than `i32::MAX`.
-#[cfg_attr(
-    not(any(target_os = "linux", target_os = "android")),
-    allow(dead_code) // why: other systems lack the option
-)]
 fn user_timeout_ms(limit: Duration) -> u32 {
     let ms = limit.as_millis().clamp(1, i32::MAX as u128);
     u32::try_from(ms).unwrap_or(i32::MAX as u32)

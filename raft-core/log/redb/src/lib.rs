@@ -62,8 +62,10 @@ impl RedbLog {
         }
         let mut builder = Builder::new();
         let database = builder.set_check_integrity_on_open(true).open(&path)?;
-        // A crash can lose a new file if its directory is not synced, and redb syncs only the file.
-        File::open(path.parent().unwrap_or(&path))?.sync_all()?;
+        // A crash can lose a new file if its directory is not synced, and redb syncs only the file. Windows has no such call.
+        if cfg!(unix) {
+            File::open(path.parent().unwrap_or(&path))?.sync_all()?;
+        }
         Self::new(database, &path)
     }
 
