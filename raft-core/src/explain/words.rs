@@ -148,9 +148,11 @@ impl fmt::Display for PeerState {
                 in_flight,
                 is_full,
             } => {
+                let entries = if *behind == 1 { "entry" } else { "entries" };
+                let appends = if *in_flight == 1 { "append" } else { "appends" };
                 write!(
                     f,
-                    "is {behind} entries behind, with {in_flight} unanswered appends"
+                    "is {behind} {entries} behind, with {in_flight} unanswered {appends}"
                 )?;
                 if *is_full {
                     f.write_str(", the maximum")?;
