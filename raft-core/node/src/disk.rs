@@ -108,15 +108,16 @@ impl Work for Disk {
     const NAME: &'static str = "disk";
 
     fn take(&mut self, job: DiskJob) -> ControlFlow<()> {
-        self.unless_failed(|disk| disk.run(job))
+        self.unless_failed(|disk| disk.run(job));
+        ControlFlow::Continue(())
     }
 
-    fn finish(&mut self) -> ControlFlow<()> {
+    fn finish(&mut self) {
         self.unless_failed(|disk| {
             disk.sync()?;
             let mut loads = std::mem::take(&mut disk.loads).into_iter();
             loads.try_for_each(|load| disk.load(load))
-        })
+        });
     }
 }
 
@@ -132,10 +133,7 @@ impl Disk {
         }
     }
 
-    fn unless_failed(
-        &mut self,
-        work: impl FnOnce(&mut Self) -> Result<(), Fault>,
-    ) -> ControlFlow<()> {
+    fn unless_failed(&mut self, work: impl FnOnce(&mut Self) -> Result<(), Fault>) {
         if !self.has_failed
             && let Err(fault) = work(self)
         {
@@ -143,7 +141,6 @@ impl Disk {
             self.has_failed = true;
             self.done.report(DiskReport::Failed(fault));
         }
-        ControlFlow::Continue(())
     }
 
     fn run(&mut self, job: DiskJob) -> Result<(), Fault> {
@@ -258,11 +255,9 @@ impl Disk {
                 let snapshot = self.log.snapshot();
                 match snapshot.map_err(Fault::of_log("read a snapshot")) {
                     Ok(snapshot) => {
-                        self.sends.count(
-                            snapshot
-                                .as_ref()
-                                .map_or(0, |loaded| loaded.data.len() as u64),
-                        );
+                        if let Some(loaded) = &snapshot {
+                            self.sends.count(loaded.data.len() as u64);
+                        }
                         DiskReport::SnapshotLoaded { to, snapshot }
                     }
                     // The state in memory still has its content, so replace the file now.

@@ -105,12 +105,11 @@ impl Work for TransferFiles {
         ControlFlow::Continue(())
     }
 
-    fn finish(&mut self) -> ControlFlow<()> {
+    fn finish(&mut self) {
         if let Some(receipt) = self.written.take() {
             self.sync();
             self.done.report(TransferReport::Written(receipt));
         }
-        ControlFlow::Continue(())
     }
 }
 

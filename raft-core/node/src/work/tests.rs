@@ -32,9 +32,8 @@ impl Work for Speaker {
         ControlFlow::Continue(())
     }
 
-    fn finish(&mut self) -> ControlFlow<()> {
+    fn finish(&mut self) {
         self.0.send("finish").unwrap();
-        ControlFlow::Continue(())
     }
 }
 

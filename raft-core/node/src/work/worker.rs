@@ -22,9 +22,7 @@ pub(crate) trait Work: Send + 'static {
     fn take(&mut self, job: Self::Job) -> ControlFlow<()>;
 
     /// Called after the jobs that waited together, for what they can share, such as a sync.
-    fn finish(&mut self) -> ControlFlow<()> {
-        ControlFlow::Continue(())
-    }
+    fn finish(&mut self) {}
 }
 
 /// The last report of a worker. Its [`Work`] has been dropped.
@@ -155,7 +153,10 @@ impl<W: Work> Run for Shared<W> {
     }
 
     fn finish(&self) -> bool {
-        self.step(W::finish);
+        self.step(|work| {
+            work.finish();
+            ControlFlow::Continue(())
+        });
         let mut waiting = lock(&self.waiting);
         waiting.is_scheduled = !waiting.jobs.is_empty();
         if waiting.is_scheduled || waiting.pool.is_some() {
