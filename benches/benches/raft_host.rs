@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
+use quorate_benches::memory_bytes;
 use quorate_clocks::SplitMix64;
 use quorate_raft_node::{GroupId, Host, Index, Memory, Node, NodeId, RestoreError, StateMachine};
 use tokio::task::JoinSet;
@@ -161,14 +162,6 @@ fn quantiles(sorted: &[Duration]) -> String {
     )
 }
 
-/// The memory of this process that is not backed by files, in bytes. 0 except on Linux.
-fn memory() -> usize {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find(|line| line.starts_with("RssAnon"));
-    let kib = line.and_then(|line| line.split_whitespace().nth(1)?.parse().ok());
-    kib.unwrap_or(0) << 10
-}
-
 /// The processor time of all threads of this process. 0 except on Linux.
 fn processor_time() -> Duration {
     let threads = fs::read_dir("/proc/self/task")
@@ -207,7 +200,7 @@ async fn run(many: usize, time: Duration) {
 }
 
 async fn run_many(directory: &Path, groups: usize, time: Duration) {
-    let (before, begin) = (memory(), Instant::now());
+    let (before, begin) = (memory_bytes(), Instant::now());
     let cluster = Cluster::start(directory, groups).await;
     println!("{groups} groups founded in {:.1?}", begin.elapsed());
     // The leaders spread meanwhile.
@@ -216,7 +209,7 @@ async fn run_many(directory: &Path, groups: usize, time: Duration) {
     sleep(2 * time).await;
     let share = (processor_time() - used).as_secs_f64() / begin.elapsed().as_secs_f64();
     let percent = share * 100.0 / HOSTS.len() as f64;
-    let bytes = memory().saturating_sub(before) / groups / HOSTS.len();
+    let bytes = memory_bytes().saturating_sub(before) / (groups * HOSTS.len()) as u64;
     println!(
         "{groups} idle groups: {percent:.2} % of a core on each host, {bytes} bytes for each member"
     );

@@ -9,7 +9,6 @@
     missing_docs
 )]
 
-use std::fs;
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 use std::sync::Arc;
@@ -150,12 +149,9 @@ fn print(what: &str, latencies: &[u64]) {
     );
 }
 
-/// The memory of this process that is not backed by files, in MiB.
+/// In MiB.
 fn memory() -> u64 {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find(|line| line.starts_with("RssAnon"));
-    let kib = line.and_then(|line| line.split_whitespace().nth(1));
-    kib.and_then(|kib| kib.parse::<u64>().ok()).unwrap_or(0) >> 10
+    quorate_benches::memory_bytes() >> 20
 }
 
 fn main() {

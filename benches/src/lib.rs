@@ -7,11 +7,13 @@ use bytes::Bytes;
 
 mod due;
 mod groups;
+mod memory;
 mod paxos;
 mod raft;
 
 pub use due::Due;
 pub use groups::MultiCluster;
+pub use memory::memory_bytes;
 pub use paxos::PaxosCluster;
 pub use raft::RaftCluster;
 
