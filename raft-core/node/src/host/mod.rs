@@ -140,13 +140,7 @@ impl Host {
     ) -> Result<Node<S>, StartError> {
         let open = self.0.open.read().unwrap_or_else(PoisonError::into_inner);
         let open = open.as_ref().ok_or(StartError::HostStopped)?;
-        let founders: Vec<NodeId> = founders.into_iter().collect();
-        let founders = if founders.is_empty() {
-            Membership::default()
-        } else {
-            Membership::of_voters(founders)?
-        };
-        open.start(group, founders, state)
+        open.start(group, Membership::of_voters(founders)?, state)
     }
 
     /// The groups that run here or have data in the directory, sorted by id. After a restart, call [`group`](Self::group) for each.
@@ -156,7 +150,7 @@ impl Host {
             .map_or_else(Vec::new, |open| open.log.groups())
     }
 
-    /// Deletes this host's member of a group: its log, its snapshots and its state on disk. Does nothing if there is none.
+    /// Deletes this host's member of a group: its log, its snapshots and its state on disk. Succeeds for an unknown group, too.
     ///
     /// First remove the member from its group with [`Node::change_membership`], unless you delete the group on all hosts. Then
     /// [shut it down](Node::shutdown). The call blocks until the files are gone. After a crash, the member is there completely or not at
