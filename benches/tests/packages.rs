@@ -43,3 +43,15 @@ fn every_published_package_is_complete() {
     }
     assert!(published > 0);
 }
+
+#[test]
+fn cargo_run_in_the_workspace_starts_quorate() {
+    let metadata = MetadataCommand::new().no_deps().exec().unwrap();
+    // Cargo chooses the members by the current directory, which is that of this package.
+    let mut in_root = MetadataCommand::new();
+    in_root.current_dir(&metadata.workspace_root).no_deps();
+    let metadata = in_root.exec().unwrap();
+    let members = metadata.workspace_default_packages().into_iter();
+    let programs = members.filter_map(|package| package.default_run.as_deref());
+    assert_eq!(Vec::from_iter(programs), ["quorate"]);
+}
