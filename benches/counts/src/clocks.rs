@@ -6,7 +6,8 @@ use std::time::Duration;
 use quorate_clocks::{
     Actor, AtomicHybridClock, BloomClock, BroadcastLimits, CausalBroadcast, Dot, DottedSet,
     HybridClock, HybridHandle, HybridStamp, Incarnation, Instant, LamportClock, MatrixClock,
-    NodeId, ShardedHybridClock, SplitMix64, TimingWheel, TreeStamp, VersionVector, WallTime,
+    NodeId, ShardedHybridClock, SplitMix64, SystemClock, TimingWheel, TreeStamp, VersionVector,
+    WallTime,
 };
 
 use super::Paths;
@@ -19,6 +20,8 @@ fn actor(node: u64) -> Actor {
 }
 
 pub(crate) fn count(paths: &mut Paths) {
+    // Valgrind can crash programs that read the clock without libc.
+    black_box(SystemClock::new());
     hybrid(paths);
     vectors(paths);
     tree(paths);
