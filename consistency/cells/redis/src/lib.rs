@@ -4,46 +4,41 @@ use std::fmt;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use quorate_cells::{
     BoxFuture, CellError, CellStore, Entry, Seen, Swap, Swapped, Version, check_key,
 };
 use quorate_clocks::WallTime;
 use redis::aio::ConnectionLike;
-use redis::{RedisError, Script, ScriptInvocation, cmd};
+use redis::{Pipeline, RedisError, RedisResult, Script, cmd};
 use thiserror::Error;
 
 /// The value under a key is the write id in 16 bytes, and then the value of the cell. `GETEX` without options reads like
 /// `GET`, but replicas refuse it.
-static LOAD: LazyLock<Script> = LazyLock::new(|| {
-    Script::new(
-        "local time = redis.call('TIME')
-        return {0, time[1], time[2], redis.call('GETEX', KEYS[1]) or ''}",
-    )
-});
+static LOAD: LazyLock<Script> =
+    LazyLock::new(|| Script::new("return {redis.call('TIME'), redis.call('GETEX', KEYS[1])}"));
 
-/// Takes the expected write id or nothing, the new content, and the time to keep it in milliseconds or nothing.
+/// Takes the expected write id or nothing, the new content, and the options of `SET`. Returns one string, which is faster to
+/// parse than a list: the time, and then `y` if it has written, or `n` and the content that it has found.
 ///
 /// Only calls `GETEX` if it writes nothing, because Redis lets a script exceed `maxmemory` after that.
 static SWAP: LazyLock<Script> = LazyLock::new(|| {
     Script::new(
         "local time = redis.call('TIME')
-        local found = string.sub(redis.call('GET', KEYS[1]) or '', 1, 16)
-        if found == string.sub(ARGV[2], 1, 16) then
-            redis.call('GETEX', KEYS[1])
-            return {1, time[1], time[2], ''}
+        time = struct.pack('>I4I4', time[1], time[2])
+        if string.sub(redis.call('GET', KEYS[1]) or '', 1, 16) == ARGV[1] then
+            redis.call('SET', KEYS[1], unpack(ARGV, 2))
+            return time .. 'y'
         end
-        if found ~= ARGV[1] then
-            return {0, time[1], time[2], redis.call('GETEX', KEYS[1]) or ''}
-        end
-        if ARGV[3] == '' then
-            redis.call('SET', KEYS[1], ARGV[2])
-        else
-            redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3])
-        end
-        return {1, time[1], time[2], ''}",
+        return time .. 'n' .. (redis.call('GETEX', KEYS[1]) or '')",
     )
 });
+
+/// The answer to `TIME`: seconds and microseconds.
+type Time = (u64, u64);
+
+/// The value under a key, if there is one.
+type Content = Option<Vec<u8>>;
 
 /// `keep` is limited to this time, because Redis refuses much longer ones.
 const LONGEST_KEEP: Duration = Duration::from_secs(1_000 * 365 * 86_400);
@@ -95,50 +90,59 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
 
     async fn load_cell(&self, key: &[u8]) -> Result<Seen, CellError> {
         check_key(key)?;
-        let (_, seen) = self.run(&LOAD.key(self.key(key))).await?;
-        Ok(seen)
+        let script = LOAD.key(self.key(key));
+        let answer = script.invoke_async(&mut self.connection.clone()).await;
+        let (time, content) = answer.map_err(fate)?;
+        seen(time, content)
     }
 
     async fn swap_cell(&self, swap: &Swap) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
+        if swap.expected.is_none()
+            && let Some(swapped) = self.create(swap).await?
+        {
+            return Ok(swapped);
+        }
         let expected = swap.expected.map(|Version(write)| write.to_be_bytes());
-        let content = [&swap.write.0.to_be_bytes(), &swap.value[..]].concat();
-        let keep = swap.keep.map(|keep| keep.min(LONGEST_KEEP).as_millis() + 1);
         let mut script = SWAP.key(self.key(&swap.key));
         script
             .arg(expected.as_ref().map_or(&[][..], |expected| expected))
-            .arg(content)
-            .arg(keep.map_or_else(String::new, |millis| millis.to_string()));
-        let (done, seen) = self.run(&script).await?;
-        Ok(if done {
-            Swapped::Done {
-                version: Version(swap.write.0),
-                time: seen.time,
-            }
-        } else {
-            Swapped::Conflict(Some(seen))
-        })
+            .arg(content(swap))
+            .arg(expiry(swap));
+        let answer = script.invoke_async(&mut self.connection.clone()).await;
+        let answer: Vec<u8> = answer.map_err(fate)?;
+        let mut answer = &answer[..];
+        let mut number = || answer.try_get_u32().map(u64::from);
+        let (Ok(seconds), Ok(micros)) = (number(), number()) else {
+            return Err(CellError::Unknown("the script returned no time".into()));
+        };
+        match answer.strip_prefix(b"n") {
+            None => Ok(done(swap, (seconds, micros))),
+            Some([]) => refused(swap, (seconds, micros), None),
+            Some(found) => refused(swap, (seconds, micros), Some(found.to_vec())),
+        }
     }
 
-    async fn run(&self, script: &ScriptInvocation<'_>) -> Result<(bool, Seen), CellError> {
-        let answer = script.invoke_async(&mut self.connection.clone()).await;
-        let (done, seconds, micros, content): (bool, u64, u32, Vec<u8>) = answer.map_err(fate)?;
-        let time = Duration::new(seconds, micros * 1_000);
-        let mut content = Bytes::from(content);
-        let entry = if content.is_empty() {
-            None
-        } else if content.len() < 16 {
-            let message = "the key contains something else than a cell; choose another prefix";
-            return Err(CellError::NotDone(message.into()));
-        } else {
-            let write = content.split_to(16);
-            Some(Entry {
-                version: Version(u128::from_be_bytes(write[..].try_into().expect("16 bytes"))),
-                value: content,
-            })
-        };
-        let time = Some(WallTime::from_nanos(0).saturating_add(time));
-        Ok((done, Seen { entry, time }))
+    /// Creates a cell without a script, which would cost the server more than the rest of the call.
+    ///
+    /// Returns `None` if the server refuses the command: Redis 6.2 does not know it, and a full server refuses it even if the cell exists.
+    async fn create(&self, swap: &Swap) -> Result<Option<Swapped>, CellError> {
+        let mut commands = Pipeline::with_capacity(2);
+        commands
+            .ignore_errors()
+            .cmd("SET")
+            .arg(self.key(&swap.key))
+            .arg(content(swap))
+            .arg(("NX", "GET", expiry(swap)))
+            .cmd("TIME");
+        let answers = commands.query_async(&mut self.connection.clone()).await;
+        let (found, time): (RedisResult<Content>, RedisResult<Time>) = answers.map_err(fate)?;
+        let Ok(found) = found else { return Ok(None) };
+        let time = time.map_err(|error| CellError::Unknown(error.into()))?;
+        match found {
+            None => Ok(Some(done(swap, time))),
+            found => refused(swap, time, found).map(Some),
+        }
     }
 }
 
@@ -158,6 +162,55 @@ impl<C> fmt::Debug for RedisCells<C> {
             .field("prefix", &String::from_utf8_lossy(&self.prefix))
             .finish_non_exhaustive()
     }
+}
+
+fn content(swap: &Swap) -> Vec<u8> {
+    [&swap.write.0.to_be_bytes(), &swap.value[..]].concat()
+}
+
+/// The options of `SET` that keep a cell long enough.
+fn expiry(swap: &Swap) -> Option<(&'static str, u64)> {
+    let millis = swap.keep?.min(LONGEST_KEEP).as_millis() as u64;
+    Some(("PX", millis + 1))
+}
+
+fn done(swap: &Swap, time: Time) -> Swapped {
+    Swapped::Done {
+        version: Version(swap.write.0),
+        time: Some(wall_time(time)),
+    }
+}
+
+/// The answer to a write that has found another version. An earlier copy of the same write may have left it.
+fn refused(swap: &Swap, time: Time, found: Content) -> Result<Swapped, CellError> {
+    let seen = seen(time, found)?;
+    Ok(match &seen.entry {
+        Some(entry) if entry.version == Version(swap.write.0) => done(swap, time),
+        _ => Swapped::Conflict(Some(seen)),
+    })
+}
+
+fn seen(time: Time, content: Content) -> Result<Seen, CellError> {
+    Ok(Seen {
+        entry: content.map(entry).transpose()?,
+        time: Some(wall_time(time)),
+    })
+}
+
+fn entry(content: Vec<u8>) -> Result<Entry, CellError> {
+    let Some(write) = content.first_chunk().copied() else {
+        let message = "the key contains something else than a cell; choose another prefix";
+        return Err(CellError::NotDone(message.into()));
+    };
+    Ok(Entry {
+        version: Version(u128::from_be_bytes(write)),
+        value: Bytes::from(content).slice(write.len()..),
+    })
+}
+
+fn wall_time((seconds, micros): Time) -> WallTime {
+    let since_1970 = Duration::from_secs(seconds).saturating_add(Duration::from_micros(micros));
+    WallTime::from_nanos(0).saturating_add(since_1970)
 }
 
 /// The scripts write with their last command, so a script that fails has done nothing.

@@ -71,6 +71,10 @@ async fn servers_that_lose_or_hide_cells_are_refused() -> RedisResult<()> {
     assert!(matches!(refused, Err(CellError::NotDone(_))), "{refused:?}");
     let seen = cells.load(b"key").await.expect("reads work");
     assert_eq!(seen.entry.expect("it exists").value, "other");
+    // A replay of an idempotency key begins with this write.
+    let known = cells.swap(&Swap::new("key", None, "again")).await;
+    let found = matches!(&known, Ok(Swapped::Conflict(Some(seen))) if seen.entry.is_some());
+    assert!(found, "{known:?}");
     command(&mut connection, "CONFIG SET maxmemory 0").await?;
 
     command(&mut connection, "SET cells:other text").await?;
@@ -91,7 +95,29 @@ async fn servers_that_lose_or_hide_cells_are_refused() -> RedisResult<()> {
     assert!(matches!(read, Err(CellError::NotDone(_))), "{read:?}");
     let write = cells.swap(&replaced).await;
     assert!(matches!(write, Err(CellError::NotDone(_))), "{write:?}");
+    let create = cells.swap(&created).await;
+    assert!(matches!(create, Err(CellError::NotDone(_))), "{create:?}");
     drop(server);
+    Ok(())
+}
+
+/// Needs Redis 7 or Valkey.
+#[tokio::test(flavor = "multi_thread")]
+async fn creating_a_cell_needs_no_script_and_is_unknown_without_the_time() -> RedisResult<()> {
+    let Some((_server, mut connection, cells)) = setup().await else {
+        return Ok(());
+    };
+    command(&mut connection, "ACL SETUSER default -@scripting -time").await?;
+    let create = Swap::new("key", None, "value");
+    let written = cells.swap(&create).await;
+    assert!(matches!(written, Err(CellError::Unknown(_))), "{written:?}");
+    command(&mut connection, "ACL SETUSER default +time").await?;
+    done(cells.swap(&create).await);
+    let second = cells.swap(&Swap::new("key", None, "other")).await;
+    let Ok(Swapped::Conflict(Some(seen))) = second else {
+        panic!("expected a conflict, got {second:?}");
+    };
+    assert_eq!(seen.entry.expect("it exists").value, "value");
     Ok(())
 }
 
