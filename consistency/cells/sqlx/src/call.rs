@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use quorate_cells::{Swap, Version};
 
-use crate::sql::{bytes, uuid};
+use crate::sql::bytes;
 
 /// A statement with its arguments.
 pub(crate) struct Call {
     template: &'static Template,
+    /// Literals without a type, which the server reads faster than casts.
     arguments: Vec<String>,
 }
 
@@ -28,12 +29,20 @@ struct Template {
 /// within a transaction.
 macro_rules! clock {
     () => {
-        "(extract(epoch from clock_timestamp()) * 1000000)::bigint::text"
+        "(date_part('epoch', clock_timestamp()) * 1000000)::bigint::text"
+    };
+}
+
+/// When a cell expires that must be kept for `$4` seconds. It gets 2 % more, so that a write soon after can leave this time as it is.
+/// Then no indexed column changes, and PostgreSQL needs no new index entries.
+macro_rules! expiry {
+    () => {
+        "clock_timestamp() + $4::float8 * interval '1.02 s'"
     };
 }
 
 const LOAD: Template = Template {
-    name: "quorate_load_1",
+    name: "quorate_load_2",
     types: "bytea",
     text: concat!(
         "select concat_ws(' ', case when pg_is_in_recovery() then 'standby' else ",
@@ -43,23 +52,24 @@ const LOAD: Template = Template {
 };
 
 const CREATE: Template = Template {
-    name: "quorate_create_1",
+    name: "quorate_create_2",
     types: "bytea, uuid, bytea, float8",
     text: concat!(
-        "insert into quorate_cell (key, write_id, value, keep_until) \
-         values ($1, $2, $3, clock_timestamp() + make_interval(secs => $4)) \
-         on conflict (key) do nothing returning ",
+        "insert into quorate_cell (key, write_id, value, keep_until) values ($1, $2, $3, ",
+        expiry!(),
+        ") on conflict (key) do nothing returning ",
         clock!()
     ),
 };
 
 const REPLACE: Template = Template {
-    name: "quorate_replace_1",
+    name: "quorate_replace_2",
     types: "bytea, uuid, bytea, float8, uuid",
     text: concat!(
-        "update quorate_cell \
-         set write_id = $2, value = $3, keep_until = clock_timestamp() + make_interval(secs => $4) \
-         where key = $1 and write_id = $5 returning ",
+        "update quorate_cell set write_id = $2, value = $3, keep_until = case \
+         when date_part('epoch', keep_until - clock_timestamp()) between $4 and $4::float8 * 1.04 then keep_until else ",
+        expiry!(),
+        " end where key = $1 and write_id = $5 returning ",
         clock!()
     ),
 };
@@ -77,8 +87,8 @@ impl Call {
 
     pub(crate) fn swap(swap: &Swap) -> Self {
         let seconds = swap.keep.map_or_else(
-            || "null::float8".to_owned(),
-            |keep| format!("{}::float8", keep.min(LONGEST_KEEP).as_secs_f64()),
+            || "null".to_owned(),
+            |keep| format!("'{}'", keep.min(LONGEST_KEEP).as_secs_f64()),
         );
         let mut arguments = vec![
             bytes(&swap.key),
@@ -126,4 +136,8 @@ impl Call {
         let Template { name, types, text } = self.template;
         format!("prepare {name}({types}) as {text}; {}", self.execute())
     }
+}
+
+fn uuid(number: u128) -> String {
+    format!("'{number:032x}'")
 }

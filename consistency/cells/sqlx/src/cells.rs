@@ -120,8 +120,8 @@ async fn load(connection: &mut PgConnection, key: &[u8]) -> Result<Seen, CellErr
 async fn run(connection: &mut PgConnection, call: &Call) -> Result<Option<String>, CellError> {
     const INVALID_SQL_STATEMENT_NAME: &str = "26000";
     const DUPLICATE_PREPARED_STATEMENT: &str = "42P05";
-    for statement in [call.execute(), call.prepare_and_execute()] {
-        let answer = first_text(connection, statement).await;
+    for statement in [Call::execute, Call::prepare_and_execute] {
+        let answer = first_text(connection, statement(call)).await;
         let error = answer
             .as_ref()
             .err()

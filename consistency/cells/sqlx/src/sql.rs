@@ -10,8 +10,6 @@
 #![doc = include_str!("../tests/postgres/tokio_postgres.rs")]
 //! ```
 
-use std::fmt::Write;
-
 use bytes::Bytes;
 use quorate_cells::{Entry, Seen, Swap, Swapped, Version};
 use quorate_clocks::WallTime;
@@ -136,17 +134,15 @@ pub fn parse(answer: &str) -> Result<Seen, ParseError> {
 
 /// A literal that does not depend on the settings of the connection.
 pub(crate) fn bytes(bytes: &[u8]) -> String {
-    format!(r"E'\\x{}'::bytea", hex::encode(bytes))
+    // `hex::encode` is slower: it appends one character at a time.
+    let mut digits = vec![0; 2 * bytes.len()];
+    hex::encode_to_slice(bytes, &mut digits).expect("there are two digits for each byte");
+    let digits = str::from_utf8(&digits).expect("digits are ASCII");
+    [r"E'\\x", digits, "'"].concat()
 }
 
 fn text(text: &str) -> String {
     format!("convert_from({}, 'UTF8')", bytes(text.as_bytes()))
-}
-
-pub(crate) fn uuid(number: u128) -> String {
-    let mut literal = String::from("'");
-    write!(literal, "{number:032x}'::uuid").expect("a string takes everything");
-    literal
 }
 
 #[cfg(test)]

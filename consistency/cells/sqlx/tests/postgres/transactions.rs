@@ -138,6 +138,37 @@ async fn only_cells_whose_time_is_over_are_deleted() {
     }
 }
 
+/// An unchanged expiry lets PostgreSQL update the row without its indexes.
+#[tokio::test]
+async fn the_expiry_changes_only_if_it_is_too_early_or_much_too_late() -> sqlx::Result<()> {
+    let Some(cells) = cells().await else {
+        return Ok(());
+    };
+    let pool = pool(&SERVER.as_ref().expect("it runs").url(), &[]).await;
+    let key = create("").key;
+    let (mut version, mut before) = (None, None);
+    for (keep, changes) in [
+        (Some(100_000), true),
+        (Some(100_000), false),
+        (Some(99_000), false),
+        (Some(102_100), true),
+        (Some(90_000), true),
+        (None, true),
+        (Some(90_000), true),
+    ] {
+        let mut swap = Swap::new(key.clone(), version, "value");
+        swap.keep = keep.map(Duration::from_secs);
+        version = Some(done(cells.swap(&swap).await));
+        let read = "select keep_until::text, date_part('epoch', keep_until - now()) from quorate_cell where key = $1";
+        let read = sqlx::query_as(read).bind(&key[..]).fetch_one(&pool);
+        let (until, left): (Option<String>, Option<f64>) = read.await?;
+        assert_eq!(until != before, changes, "{keep:?}");
+        assert!(left >= keep.map(|keep| keep as f64), "{keep:?}: {left:?}");
+        before = until;
+    }
+    Ok(())
+}
+
 /// The future of a write is dropped at different moments. The write may be done or not, and the connection stays usable.
 #[tokio::test]
 async fn a_cancelled_write_can_be_settled() {
