@@ -43,7 +43,7 @@ impl Fingerprint {
     pub fn of<'a>(fields: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> Self {
         let mut builder = Self::builder();
         for (name, value) in fields {
-            builder = builder.field(name, value);
+            builder.add(name, value);
         }
         builder.finish()
     }
@@ -74,11 +74,16 @@ impl FingerprintBuilder {
     /// Adds a field.
     #[must_use]
     pub fn field(mut self, name: &str, value: &[u8]) -> Self {
+        self.add(name, value);
+        self
+    }
+
+    /// Like [`field`](Self::field), without moving the 2 KB of the hasher.
+    fn add(&mut self, name: &str, value: &[u8]) {
         for part in [name.as_bytes(), value] {
             self.hasher.update(&(part.len() as u64).to_le_bytes());
             self.hasher.update(part);
         }
-        self
     }
 
     /// The fingerprint of the fields that were added.

@@ -111,7 +111,8 @@ async fn serve<E: Send + 'static>(
     };
     let request = Request::from_parts(parts, body.followed_by(None));
     let (reply, answer) = oneshot::channel();
-    let task = run(layer.clone(), handler, request, identity, reply);
+    // In a box, so that the wrappers below do not copy it.
+    let task = Box::pin(run(layer.clone(), handler, request, identity, reply));
     let task = async move {
         task.await;
         drop(place);
@@ -169,15 +170,17 @@ impl IdempotencyLayer {
             .extensions
             .get::<axum::extract::OriginalUri>()
             .map_or(uri, |original| &original.0);
-        let all = Fingerprint::builder()
-            .field("method", request.method.as_str().as_bytes())
-            .field("path", uri.path().as_bytes())
-            .field("query", uri.query().unwrap_or_default().as_bytes());
-        match &self.fingerprint_of {
-            Some(of) => all.field("chosen", &of(request, body).0.to_le_bytes()),
-            None => all.field("body", body),
-        }
-        .finish()
+        let chosen = self.fingerprint_of.as_ref();
+        let chosen = chosen.map(|of| of(request, body).0.to_le_bytes());
+        Fingerprint::of([
+            ("method", request.method.as_str().as_bytes()),
+            ("path", uri.path().as_bytes()),
+            ("query", uri.query().unwrap_or_default().as_bytes()),
+            match &chosen {
+                Some(chosen) => ("chosen", chosen),
+                None => ("body", body),
+            },
+        ])
     }
 }
 

@@ -103,7 +103,8 @@ impl KeyStore {
     /// Use this for many small stores, such as one for each row of a database. Read it with
     /// [`restore_with`](Self::restore_with).
     pub fn snapshot_without_settings(&self) -> Bytes {
-        let mut out = Vec::new();
+        // Enough for a row with one key and a short response.
+        let mut out = Vec::with_capacity(512);
         out.push(WITHOUT_SETTINGS);
         self.put_contents(&mut out);
         out.into()

@@ -23,6 +23,9 @@ struct Arguments {
     /// Approximate duration of each run, in milliseconds
     #[arg(long, default_value_t = 300)]
     millis: u64,
+    /// Measure only the tables whose title contains this text
+    #[arg(long, default_value = "", hide_default_value = true)]
+    only: String,
     /// Print each result as a line of JSON
     #[arg(long)]
     json: bool,
@@ -32,7 +35,12 @@ struct Arguments {
 // call of a store would cross threads twice.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result {
-    let Arguments { runs, millis, json } = Arguments::parse();
+    let Arguments {
+        runs,
+        millis,
+        only,
+        json,
+    } = Arguments::parse();
     if !json {
         println!("One client. The median of {runs} runs, and the fastest and the slowest one.");
     }
@@ -43,6 +51,7 @@ async fn main() -> Result {
     tables.extend(redis::tables(&redis).await?);
     let etcd = quorate_test_servers::Etcd::start().ok_or("install etcd-server")?;
     tables.extend(etcd::tables(&etcd).await?);
+    tables.retain(|table| table.title.contains(&only));
     for table in tables {
         table
             .report(runs.max(1), Duration::from_millis(millis), json)

@@ -10,7 +10,7 @@ type Operation = Box<dyn FnMut() -> Pin<Box<dyn Future<Output = ()>>>>;
 
 /// The same operation in several systems.
 pub(crate) struct Table {
-    title: &'static str,
+    pub(crate) title: &'static str,
     systems: Vec<(&'static str, Operation)>,
 }
 
