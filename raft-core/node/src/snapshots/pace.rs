@@ -61,6 +61,19 @@ impl Pace {
         Err(io::Error::other("the node is stopping"))
     }
 
+    /// How many bytes to write between two syncs. A sync of the log on the same disk can wait for all of them, so they are what the limit
+    /// allows in 2.5 ms.
+    pub(super) fn sync_bytes(&self) -> usize {
+        const FEWEST: u64 = 64 << 10;
+        const MOST: u64 = 4 << 20;
+        let bytes = match self.limit.bytes_per_second {
+            0 => MOST,
+            limit => (limit / 400).clamp(FEWEST, MOST),
+        };
+        // Whole pages, so that none is written twice.
+        bytes.next_multiple_of(FEWEST) as usize
+    }
+
     /// Counts bytes without waiting. Returns when they would be written at the limit.
     pub(crate) fn count(&self, bytes: u64) -> Instant {
         let nanos = u128::from(bytes) * 1_000_000_000;
@@ -106,6 +119,13 @@ mod tests {
         }
         assert!(begin.elapsed() >= Duration::from_millis(20));
         Pace::new(0).wrote(u64::MAX).unwrap();
+    }
+
+    #[test]
+    fn a_lower_limit_syncs_smaller_pieces() {
+        let limits = [1, 100_000_000, 400_000_000, u64::MAX, 0];
+        let kib = limits.map(|limit| Pace::new(limit).sync_bytes() >> 10);
+        assert_eq!(kib, [64, 256, 1_024, 4_096, 4_096]);
     }
 
     #[test]

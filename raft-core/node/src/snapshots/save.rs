@@ -17,11 +17,8 @@ use crate::inbox::Reports;
 use crate::work::Work;
 use crate::{Fault, Frozen, Rest};
 
-/// A state up to this size is stored in its record in the log. It is also the size of writes to a file.
+/// A state up to this size is stored in its record in the log.
 const MAX_HERE_BYTES: usize = 1 << 20;
-
-/// Bytes between two syncs. The next sync of the log, on the same disk, has to wait for at most this much.
-const SYNC_BYTES: u64 = 4 << 20;
 
 const STATE: &str = "state";
 
@@ -195,7 +192,7 @@ struct StateWriter {
     file: File,
     crc: crc32fast::Hasher,
     bytes: u64,
-    sync_at: u64,
+    unsynced_bytes: usize,
 }
 
 impl StateWriter {
@@ -205,18 +202,22 @@ impl StateWriter {
             folder,
             crc: crc32fast::Hasher::new(),
             bytes: 0,
-            sync_at: SYNC_BYTES,
+            unsynced_bytes: 0,
         })
     }
 
-    fn write(&mut self, bytes: &[u8], pace: &Pace) -> io::Result<()> {
-        self.file.write_all(bytes)?;
+    fn write(&mut self, mut bytes: &[u8], pace: &Pace) -> io::Result<()> {
         self.crc.update(bytes);
         self.bytes += bytes.len() as u64;
-        if self.bytes >= self.sync_at {
+        let sync_bytes = pace.sync_bytes();
+        while let Some((piece, rest)) = bytes.split_at_checked(sync_bytes - self.unsynced_bytes) {
+            self.file.write_all(piece)?;
             self.file.sync_data()?;
-            self.sync_at = self.bytes + SYNC_BYTES;
+            pace.wrote(piece.len() as u64)?;
+            (bytes, self.unsynced_bytes) = (rest, 0);
         }
+        self.unsynced_bytes += bytes.len();
+        self.file.write_all(bytes)?;
         pace.wrote(bytes.len() as u64)
     }
 

@@ -185,6 +185,10 @@ impl TransferFiles {
             TransferJob::Write(write) => {
                 self.write(&write.what);
                 self.written = Some(write.receipt);
+                let unsynced: u64 = self.incoming.values().map(Incoming::unsynced).sum();
+                if unsynced >= self.pace.sync_bytes() as u64 {
+                    self.finish();
+                }
             }
         }
     }
