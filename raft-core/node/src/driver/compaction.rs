@@ -7,6 +7,9 @@ use super::Driver;
 use crate::Replicated;
 use crate::disk::DiskJob;
 
+/// The log removes about this much at once. It writes nothing meanwhile, and a gigabyte can take half a second.
+const PURGE_BYTES: u64 = 8 << 20;
+
 impl<S, T> Driver<S, T>
 where
     S: Replicated,
@@ -56,8 +59,19 @@ where
     }
 
     fn remove_through(&mut self, through: Index) {
-        self.snapshots.sizes.forget(through);
         self.raft.compact(through);
-        self.ask_disk(DiskJob::Purge { through });
+        self.snapshots.purges = self.snapshots.sizes.forget(through, PURGE_BYTES);
+        self.purge_next();
+    }
+
+    /// Lets the log remove the next part of the old entries, or ends the snapshot.
+    pub(super) fn purge_next(&mut self) {
+        if let Some(through) = self.snapshots.purges.pop_front() {
+            self.ask_disk(DiskJob::Purge { through });
+        } else {
+            self.snapshots.busy = false;
+            // Another snapshot may be due. Check now, because no further entry may come.
+            self.snapshot_when_due();
+        }
     }
 }

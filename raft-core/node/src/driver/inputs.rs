@@ -148,11 +148,7 @@ where
                 self.transfers.clean(position);
                 self.compact_behind(position.index);
             }
-            DiskReport::Purged => {
-                self.snapshots.busy = false;
-                // Another snapshot may be due. Check now, because no further entry may come.
-                self.snapshot_when_due();
-            }
+            DiskReport::Purged => self.purge_next(),
             DiskReport::Remembered { number } => {
                 self.raft.remembered(number, self.now);
                 self.remember_next();

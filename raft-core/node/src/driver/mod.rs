@@ -25,7 +25,7 @@ mod transfers;
 mod uncommitted;
 mod witness;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use quorate_clocks::{Instant, NodeId, SystemClock};
@@ -162,6 +162,8 @@ struct Snapshots {
     /// The log is kept from here on only because of these followers.
     kept_until_passed: Option<Index>,
     sizes: Sizes,
+    /// The remaining steps in which the log removes old entries.
+    purges: VecDeque<Index>,
 }
 
 /// States above this size are saved less often.
@@ -234,6 +236,7 @@ where
                 followers: BTreeSet::new(),
                 kept_until_passed: None,
                 sizes: Sizes::new(parts.options.snapshot_every_bytes.max(1)),
+                purges: VecDeque::new(),
             },
             transfers: parts.transfers,
             copies: Copies::default(),

@@ -53,10 +53,19 @@ impl Sizes {
             .map_or(Index::ZERO, |last| self.marks[last].0)
     }
 
-    pub(super) fn forget(&mut self, through: Index) {
-        while self.marks.front().is_some_and(|(mark, _)| *mark < through) {
-            self.marks.pop_front();
+    /// Forgets the entries up to `through`. Returns the ends of steps of about `step_bytes` through them; the last one is `through`.
+    pub(super) fn forget(&mut self, through: Index, step_bytes: u64) -> VecDeque<Index> {
+        let mut steps = VecDeque::new();
+        let mut next_at = 0;
+        let before = self.marks.partition_point(|(mark, _)| *mark < through);
+        for (mark, bytes) in self.marks.drain(..before) {
+            if bytes >= next_at {
+                steps.push_back(mark);
+                next_at = bytes + step_bytes;
+            }
         }
+        steps.push_back(through);
+        steps
     }
 }
 
@@ -89,7 +98,7 @@ mod tests {
         assert_eq!(sizes.before(101), Index(3));
         assert_eq!(sizes.before(240), Index(1));
         assert_eq!(sizes.before(241), Index(0));
-        sizes.forget(Index(4));
+        assert_eq!(sizes.forget(Index(4), 100), [1, 3, 4].map(Index));
         assert_eq!(sizes.before(120), Index(0));
         assert_eq!(sizes.after(Index(4)), 0);
         assert_eq!(sizes.before(100), Index(4));
