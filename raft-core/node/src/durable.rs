@@ -36,7 +36,7 @@ pub trait DurableStateMachine: Send + 'static {
     /// Applies a batch, and returns one response for each command. The batch need not be durable yet.
     fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<Self::Response>, StoreError>;
 
-    /// Makes everything durable that was applied. The node calls it about every 4 MiB of commands.
+    /// Makes everything durable that was applied. [`Durable::sync_every_bytes`] says how often the node calls it.
     fn sync(&mut self) -> Result<(), StoreError>;
 
     /// Copies the state into an empty directory, for a member that is too far behind. [`Durable`] can open the directory.
@@ -84,6 +84,7 @@ type Open<D> = dyn Fn(&Path) -> Result<D, StoreError> + Send;
 /// A [`DurableStateMachine`] as the state of a [`Node`](crate::Node).
 pub struct Durable<D> {
     open: Box<Open<D>>,
+    sync_every_bytes: usize,
 }
 
 impl<D: DurableStateMachine> Durable<D> {
@@ -91,7 +92,18 @@ impl<D: DurableStateMachine> Durable<D> {
     pub fn new(open: impl Fn(&Path) -> Result<D, StoreError> + Send + 'static) -> Self {
         Self {
             open: Box::new(open),
+            sync_every_bytes: 4 << 20,
         }
+    }
+
+    /// [Syncs](DurableStateMachine::sync) the state after this many bytes of commands, besides for each snapshot. The default is 4 MiB.
+    ///
+    /// No command is applied during a sync. A B-tree such as redb writes a page for each changed value then, so fewer bytes make the
+    /// pauses shorter, and more frequent.
+    #[must_use]
+    pub const fn sync_every_bytes(mut self, bytes: usize) -> Self {
+        self.sync_every_bytes = bytes;
+        self
     }
 }
 
@@ -111,7 +123,7 @@ impl<D: DurableStateMachine> Replicated for Durable<D> {
             directory: folder.states(),
             error,
         };
-        OnDisk::start(self.open, folder, newest).map_err(failed)
+        OnDisk::start(self, folder, newest).map_err(failed)
     }
 }
 
@@ -122,9 +134,6 @@ fn open_in<D>(open: &Open<D>, directory: &Path) -> Result<D, StoreError> {
     Ok(state)
 }
 
-/// Bytes of commands between two syncs. The state machine applies nothing while it syncs.
-const SYNC_BYTES: usize = 4 << 20;
-
 /// An open state.
 #[doc(hidden)]
 pub struct OnDisk<D> {
@@ -133,17 +142,17 @@ pub struct OnDisk<D> {
     /// The snapshot from which the state began. It names its directory.
     origin: Position,
     unsynced_bytes: usize,
-    open: Box<Open<D>>,
+    durable: Durable<D>,
 }
 
 impl<D: DurableStateMachine> OnDisk<D> {
     fn start(
-        open: Box<Open<D>>,
+        durable: Durable<D>,
         folder: &Folder,
         newest: Option<&Snapshot>,
     ) -> Result<Self, StoreError> {
         let Some(snapshot) = newest else {
-            return Self::open(open, &folder.new_state()?, Position::ZERO);
+            return Self::open(durable, &folder.new_state()?, Position::ZERO);
         };
         let (origin, directory) = match Stored::decode(&snapshot.data)? {
             Stored::Alive { origin } => (origin, folder.state(origin)?),
@@ -158,7 +167,7 @@ impl<D: DurableStateMachine> OnDisk<D> {
                 );
             }
         };
-        let state = Self::open(open, &directory, origin)?;
+        let state = Self::open(durable, &directory, origin)?;
         let (applied, needed) = (state.applied, snapshot.position);
         if applied.index < needed.index {
             return Err(format!(
@@ -172,14 +181,14 @@ impl<D: DurableStateMachine> OnDisk<D> {
         Ok(state)
     }
 
-    fn open(open: Box<Open<D>>, directory: &Path, origin: Position) -> Result<Self, StoreError> {
-        let state = open_in(&*open, directory)?;
+    fn open(durable: Durable<D>, directory: &Path, origin: Position) -> Result<Self, StoreError> {
+        let state = open_in(&*durable.open, directory)?;
         Ok(Self {
             applied: state.applied()?,
             state,
             origin,
             unsynced_bytes: 0,
-            open,
+            durable,
         })
     }
 
@@ -189,7 +198,7 @@ impl<D: DurableStateMachine> OnDisk<D> {
             return Err("the snapshot is not from a durable state machine".into());
         };
         let directory = folder.adopt(position, &files)?;
-        let state = open_in(&*self.open, &directory)?;
+        let state = open_in(&*self.durable.open, &directory)?;
         let applied = state.applied()?;
         if applied != position {
             return Err(format!("the snapshot at {position} contains a state that ends at {applied}: `DurableStateMachine::apply` \
@@ -228,7 +237,7 @@ impl<D: DurableStateMachine> Running for OnDisk<D> {
             .commands()
             .map(|(_, command)| command.len())
             .sum::<usize>();
-        if self.unsynced_bytes >= SYNC_BYTES {
+        if self.unsynced_bytes >= self.durable.sync_every_bytes {
             self.sync()?;
         }
         Ok((batch.len(), responses))

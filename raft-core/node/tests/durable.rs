@@ -226,3 +226,41 @@ async fn a_lost_state_is_refused() {
     assert!(error.contains("states"), "{error}");
     assert!(error.contains("replace this member"), "{error}");
 }
+
+/// Only counts its syncs.
+struct Syncs(usize);
+
+impl DurableStateMachine for Syncs {
+    /// The number of syncs before the command.
+    type Response = usize;
+
+    fn applied(&self) -> Result<Position, StoreError> {
+        Ok(Position::ZERO)
+    }
+
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<usize>, StoreError> {
+        Ok(batch.commands().map(|_| self.0).collect())
+    }
+
+    fn sync(&mut self) -> Result<(), StoreError> {
+        self.0 += 1;
+        Ok(())
+    }
+
+    fn copy(&mut self, _: &Path) -> Result<Rest, StoreError> {
+        Ok(Rest::none())
+    }
+}
+
+#[tokio::test]
+async fn a_state_is_synced_after_the_chosen_number_of_bytes() {
+    let (directory, id) = (tempfile::tempdir().unwrap(), NodeId(1));
+    let transport = Memory::mesh([id], 1).remove(0);
+    let state = Durable::new(|_| Ok(Syncs(0))).sync_every_bytes(10);
+    let node = Node::open(directory.path(), Config::new(id, [id]), transport, state).unwrap();
+    node.leader().await.unwrap();
+    for syncs in [0, 0, 0, 1, 1, 1, 2] {
+        assert_eq!(node.propose("four".into()).await.unwrap().response, syncs);
+    }
+    node.shutdown().await.unwrap();
+}

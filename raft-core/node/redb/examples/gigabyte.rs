@@ -88,7 +88,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let id = NodeId(1);
     let options = NodeOptions::new(Config::new(id, [id]));
     let transport = Memory::mesh([id], 1_024).remove(0);
-    let state = Durable::new(Values::open);
+    // With the default, a sync takes ten times as long.
+    let state = Durable::new(Values::open).sync_every_bytes(128 << 10);
     let node = Node::open(directory.path(), options, transport, state)?;
     node.leader().await?;
 

@@ -124,7 +124,9 @@ fn start(
     // Small numbers, so that this example needs a copy. The defaults are right for most programs.
     options.snapshot_every = 100;
     options.keep_entries = 0;
-    Node::open(&directory, options, transport, Durable::new(Counts::open))
+    // A sync writes a page for each changed word, and commands wait meanwhile.
+    let state = Durable::new(Counts::open).sync_every_bytes(128 << 10);
+    Node::open(&directory, options, transport, state)
 }
 
 #[tokio::main]
