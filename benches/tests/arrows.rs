@@ -154,6 +154,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-raft-node",
             "quorate-raft-sim",
             "quorate-sim",
+            "quorate-tcp",
         ],
     ),
     (
