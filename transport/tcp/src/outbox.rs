@@ -11,7 +11,7 @@ use quorate_transport::{Lane, Pieces, Refused, Transmit, Wire};
 use crate::stats::{Counters, count};
 
 /// A batch with this many bytes is full. An urgent frame waits for at most one batch that is being written.
-pub(crate) const BATCH_BYTES: usize = 256 << 10;
+pub(crate) const BATCH_BYTES: usize = 512 << 10;
 
 /// The bounded queues between [`Transport::send`](quorate_transport::Transport::send) and the task that writes to the socket.
 ///
