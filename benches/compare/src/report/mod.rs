@@ -117,11 +117,12 @@ fn measure(sections: &[&Section], is_quick: bool) -> Vec<Comparison> {
 }
 
 fn build(section: &Section) -> Result<(), String> {
-    if section.name == "services" {
-        programs::build_service()?;
-    }
-    let mut builds = section.builds.iter();
-    builds.try_for_each(|&build| programs::build(section.program, build))
+    section.builds.iter().try_for_each(|&build| {
+        if section.name == "services" {
+            programs::build_service(build)?;
+        }
+        programs::build(section.program, build)
+    })
 }
 
 fn read(file: &Path) -> Result<Results, Box<dyn Error>> {

@@ -25,13 +25,19 @@ pub(super) enum Build {
     Counting,
 }
 
+impl Build {
+    /// The options of cargo, separated by spaces.
+    const fn options(self) -> &'static str {
+        match self {
+            Self::Tuned => "--profile bench",
+            Self::Untuned => "--profile untuned",
+            Self::Counting => "--profile untuned --features bytes",
+        }
+    }
+}
+
 /// The options of `cargo run`, separated by spaces.
 fn options(program: Program, build: Build) -> String {
-    let build = match build {
-        Build::Tuned => "--profile bench",
-        Build::Untuned => "--profile untuned",
-        Build::Counting => "--profile untuned --features bytes",
-    };
     // `idempotent` asks for a newer Rust than it needs.
     let program = match program {
         Program::Compare => "-p quorate-compare",
@@ -41,7 +47,7 @@ fn options(program: Program, build: Build) -> String {
         }
         Program::Cells => "-p quorate-compare-cells --features idempotent --ignore-rust-version",
     };
-    format!("{build} {program}")
+    format!("{} {program}", build.options())
 }
 
 /// The command that prints the results of a section as text.
@@ -51,8 +57,12 @@ pub(super) fn command_line(section: &Section, build: Build) -> String {
 }
 
 /// Builds `quorate`, which the comparison of services starts.
-pub(super) fn build_service() -> Result<(), String> {
-    cargo("build --profile bench -p quorate --bin quorate").map(drop)
+pub(super) fn build_service(build: Build) -> Result<(), String> {
+    cargo(&format!(
+        "build {} -p quorate --bin quorate",
+        build.options()
+    ))
+    .map(drop)
 }
 
 pub(super) fn build(program: Program, build: Build) -> Result<(), String> {

@@ -46,7 +46,9 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Raft core",
         about: "The time of an entry, from its proposal until all members have applied it. The cores share one thread, and messages and \
                 disks take no time. omnipaxos stores commands in an `Arc<[u8]>`, which is faster than `Vec` or `Bytes`. raft-rs keeps its \
-                log in memory without a lock. Each core has one driver in this program, as in yours.",
+                log in memory without a lock. Each core has one driver in this program, as in yours. A loop that only passes the six \
+                messages of an entry takes less than half of Quorate's time. The rest is spread over the rules of Raft, such as terms, \
+                quorums and flow control.",
         program: Program::RaftCores,
         arguments: "--payload 256 --batch 1,4,16,64,256 --millis 80",
         builds: BOTH_PROFILES,
@@ -111,6 +113,7 @@ pub(super) const SECTIONS: &[Section] = &[
                    thread of its log, and by default to that of its state machine.",
         program: Program::LargeRivals,
         arguments: "openraft --millis 200",
+        builds: BOTH_PROFILES,
         ..USUAL
     },
     Section {
@@ -121,6 +124,7 @@ pub(super) const SECTIONS: &[Section] = &[
                 The range of a latency is p50 to p99.",
         arguments: "services --keys 1000 --runs 5 --seconds 1",
         quick: "--runs 1",
+        builds: BOTH_PROFILES,
         in_markdown: &["writes", "latency"],
         ..USUAL
     },
@@ -138,8 +142,9 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Transport",
         about: "The time of a round, in which messages go to another thread and back over loopback TCP. The rivals are echo programs on \
                 plain tokio. The floors echo raw bytes and know no messages.",
-        obstacle: "The echo programs use their socket directly. Quorate also checks a CRC-32, and passes each message through bounded \
-                   queues between the caller and the task of its connection.",
+        obstacle: "The echo programs use their socket directly, and read each message into the same buffer. Quorate returns messages that \
+                   the receiver owns, as tokio-util does. It also checks a CRC-32, which takes a sixth of its time, and passes each message \
+                   through bounded queues.",
         arguments: "transport",
         quick: "--runs 5",
         ..USUAL
@@ -175,7 +180,8 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Idempotency keys in memory",
         about: "Each store holds a million keys. dashmap and moka only store entries: they neither fence off slow attempts nor refuse keys \
                 when memory is full. idempotent's store is a task, which runs on the caller's thread here.",
-        obstacle: "dashmap only stores entries. Quorate also keeps deadlines, quotas and attempt tokens.",
+        obstacle: "Cache misses take most of the time. dashmap has its entries in its table. Quorate has them behind an index, in pages that \
+                   a snapshot can share, and also keeps deadlines, quotas and attempt tokens.",
         program: Program::LargeRivals,
         arguments: "keys --runs 3",
         quick: "--runs 1 --millis 20",
@@ -191,7 +197,9 @@ pub(super) const SECTIONS: &[Section] = &[
                    PostgreSQL, it also keeps an index of expiry times, and sends SQL as text, which works behind PgBouncer. The statements \
                    by hand have no fencing and no HTTP, and etcd's keep-alive writes nothing to the disk.",
         program: Program::Cells,
-        arguments: "--runs 15 --millis 100",
+        arguments: "--runs 41 --millis 30",
+        quick: "--runs 3",
+        builds: BOTH_PROFILES,
         ..USUAL
     },
     Section {
