@@ -229,14 +229,8 @@ impl Clock {
     }
 
     fn observe(&self, cell: &Bytes, version: Version, machine: &KeyStore) {
-        let (own, mut cells) = (self.own(), self.cells());
-        // Every request has another cell, so remember only those for which the store's clock cannot count.
-        if cells
-            .store_time(own)
-            .is_none_or(|time| time < machine.now())
-        {
-            cells.observe(cell, version, machine.now(), own);
-        }
+        let own = self.own();
+        self.cells().observe(cell, version, machine.now(), own);
     }
 }
 
