@@ -111,15 +111,18 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
             .arg(expiry(swap));
         let answer = script.invoke_async(&mut self.connection.clone()).await;
         let answer: Vec<u8> = answer.map_err(fate)?;
-        let mut answer = &answer[..];
-        let mut number = || answer.try_get_u32().map(u64::from);
-        let (Ok(seconds), Ok(micros)) = (number(), number()) else {
-            return Err(CellError::Unknown("the script returned no time".into()));
-        };
-        match answer.strip_prefix(b"n") {
-            None => Ok(done(swap, (seconds, micros))),
-            Some([]) => refused(swap, (seconds, micros), None),
-            Some(found) => refused(swap, (seconds, micros), Some(found.to_vec())),
+        let mut rest = &answer[..];
+        let mut number = || rest.try_get_u32().map(u64::from);
+        match (number(), number(), rest) {
+            (Ok(seconds), Ok(micros), b"y") => Ok(done(swap, (seconds, micros))),
+            (Ok(seconds), Ok(micros), [b'n', found @ ..]) => {
+                let found = (!found.is_empty()).then(|| found.to_vec());
+                refused(swap, (seconds, micros), found)
+            }
+            _ => {
+                let message = format!("cannot read the script's answer of {} bytes", answer.len());
+                Err(CellError::Unknown(message.into()))
+            }
         }
     }
 
@@ -213,7 +216,8 @@ fn wall_time((seconds, micros): Time) -> WallTime {
     WallTime::from_nanos(0).saturating_add(since_1970)
 }
 
-/// The scripts write with their last command, so a script that fails has done nothing.
+/// The scripts write with their last command, so a script that fails has done nothing. The commands of a pipeline return their
+/// own errors, which do not come here.
 fn fate(error: RedisError) -> CellError {
     if error.code().is_some() || error.is_connection_refusal() {
         CellError::NotDone(error.into())

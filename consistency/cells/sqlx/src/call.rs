@@ -62,6 +62,7 @@ const CREATE: Template = Template {
     ),
 };
 
+/// Leaves the expiry as it is if that keeps the cell long enough, and at most 4 % longer.
 const REPLACE: Template = Template {
     name: "quorate_replace_2",
     types: "bytea, uuid, bytea, float8, uuid",
