@@ -68,9 +68,7 @@ impl Incoming {
     }
 
     pub(super) fn sync(&mut self) -> io::Result<()> {
-        if std::mem::take(&mut self.unsynced) == 0 {
-            return Ok(());
-        }
+        self.unsynced = 0;
         self.file.sync_data()
     }
 

@@ -22,6 +22,7 @@ struct Limit {
     /// When everything that was written so far would be written at the limit.
     free_at: Mutex<Instant>,
     stopped: Condvar,
+    fastest_sync: Mutex<Option<Duration>>,
 }
 
 impl Pace {
@@ -32,6 +33,7 @@ impl Pace {
                 bytes_per_second,
                 free_at: Mutex::new(Instant::now()),
                 stopped: Condvar::new(),
+                fastest_sync: Mutex::new(None),
             }),
             is_stopped: AtomicBool::new(false),
         }
@@ -61,17 +63,31 @@ impl Pace {
         Err(io::Error::other("the node is stopping"))
     }
 
-    /// How many bytes to write between two syncs. A sync of the log on the same disk can wait for all of them, so they are what the limit
-    /// allows in 2.5 ms.
+    /// The bytes to write between two syncs, from 64 KiB to 4 MiB.
+    ///
+    /// A sync of the log on the same disk can wait for all these bytes. So the limit allows them in 2.5 ms. A slow disk gets the bytes of
+    /// two of its fastest syncs, or it could not reach the limit.
     pub(super) fn sync_bytes(&self) -> usize {
         const FEWEST: u64 = 64 << 10;
         const MOST: u64 = 4 << 20;
+        let fastest = lock(&self.limit.fastest_sync).unwrap_or_default();
+        let time = (2 * fastest).max(Duration::from_micros(2_500));
         let bytes = match self.limit.bytes_per_second {
             0 => MOST,
-            limit => (limit / 400).clamp(FEWEST, MOST),
+            limit => (limit as f64 * time.as_secs_f64()) as u64,
         };
         // Whole pages, so that none is written twice.
-        bytes.next_multiple_of(FEWEST) as usize
+        bytes.clamp(FEWEST, MOST).next_multiple_of(FEWEST) as usize
+    }
+
+    /// Runs a sync, and notes its time for [`sync_bytes`](Self::sync_bytes).
+    pub(super) fn time_sync(&self, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        let begin = Instant::now();
+        sync()?;
+        let took = begin.elapsed();
+        let mut fastest = lock(&self.limit.fastest_sync);
+        *fastest = Some(fastest.map_or(took, |fastest| fastest.min(took)));
+        Ok(())
     }
 
     /// Counts bytes without waiting. Returns when they would be written at the limit.
@@ -83,7 +99,9 @@ impl Pace {
         let took = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
         let mut free_at = lock(&self.limit.free_at);
         let now = Instant::now();
-        *free_at = (*free_at).max(now).checked_add(took).unwrap_or(now);
+        // The time that the writing took counts towards the wait.
+        let begin = now.checked_sub(took).unwrap_or(now);
+        *free_at = (*free_at).max(begin).checked_add(took).unwrap_or(now);
         *free_at
     }
 
@@ -126,6 +144,29 @@ mod tests {
         let limits = [1, 100_000_000, 400_000_000, u64::MAX, 0];
         let kib = limits.map(|limit| Pace::new(limit).sync_bytes() >> 10);
         assert_eq!(kib, [64, 256, 1_024, 4_096, 4_096]);
+    }
+
+    #[test]
+    fn only_a_disk_whose_syncs_are_all_slow_gets_larger_pieces() {
+        let pace = Pace::new(100_000_000);
+        let slow = || {
+            thread::sleep(Duration::from_millis(10));
+            Ok(())
+        };
+        pace.time_sync(slow).unwrap();
+        assert!(pace.sync_bytes() >= 2_000_000);
+        while pace.sync_bytes() > 256 << 10 {
+            pace.time_sync(|| Ok(())).unwrap();
+        }
+        pace.time_sync(slow).unwrap();
+        assert_eq!(pace.sync_bytes(), 256 << 10);
+    }
+
+    #[test]
+    fn a_slow_write_is_not_delayed_further() {
+        let pace = Pace::new(1_000_000);
+        thread::sleep(Duration::from_millis(10));
+        assert!(pace.count(10_000) <= Instant::now());
     }
 
     #[test]

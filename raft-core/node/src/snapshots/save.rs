@@ -165,7 +165,7 @@ impl Output<'_> {
         let Some(file) = self.file else {
             return Ok(Stored::Files(Vec::new()));
         };
-        let (folder, written) = file.finish()?;
+        let (folder, written) = file.finish(self.pace)?;
         self.folder.finish(&folder, self.position)?;
         Ok(Stored::Files(vec![written]))
     }
@@ -209,21 +209,23 @@ impl StateWriter {
     fn write(&mut self, mut bytes: &[u8], pace: &Pace) -> io::Result<()> {
         self.crc.update(bytes);
         self.bytes += bytes.len() as u64;
-        let sync_bytes = pace.sync_bytes();
-        while let Some((piece, rest)) = bytes.split_at_checked(sync_bytes - self.unsynced_bytes) {
+        loop {
+            let room = pace.sync_bytes().saturating_sub(self.unsynced_bytes);
+            let Some((piece, rest)) = bytes.split_at_checked(room) else {
+                self.unsynced_bytes += bytes.len();
+                return self.file.write_all(bytes);
+            };
             self.file.write_all(piece)?;
-            self.file.sync_data()?;
-            pace.wrote(piece.len() as u64)?;
+            pace.time_sync(|| self.file.sync_data())?;
+            pace.wrote((self.unsynced_bytes + piece.len()) as u64)?;
             (bytes, self.unsynced_bytes) = (rest, 0);
         }
-        self.unsynced_bytes += bytes.len();
-        self.file.write_all(bytes)?;
-        pace.wrote(bytes.len() as u64)
     }
 
     /// Also returns the folder of the file.
-    fn finish(self) -> io::Result<(PathBuf, StateFile)> {
+    fn finish(self, pace: &Pace) -> io::Result<(PathBuf, StateFile)> {
         self.file.sync_all()?;
+        pace.wrote(self.unsynced_bytes as u64)?;
         let written = StateFile {
             name: STATE.to_owned(),
             bytes: self.bytes,

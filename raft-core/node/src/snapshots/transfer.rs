@@ -219,9 +219,11 @@ impl TransferFiles {
     fn sync(&mut self) {
         let mut bytes = 0;
         for from in self.incoming.keys().copied().collect::<Vec<_>>() {
-            if let Some(incoming) = self.incoming.get_mut(&from) {
+            if let Some(incoming) = self.incoming.get_mut(&from)
+                && incoming.unsynced() > 0
+            {
                 bytes += incoming.unsynced();
-                let synced = incoming.sync();
+                let synced = self.pace.time_sync(|| incoming.sync());
                 self.check_written(from, synced);
             }
         }
