@@ -322,6 +322,23 @@ mod tests {
     }
 
     #[test]
+    fn a_failed_log_stays_locked_until_its_worker_ends() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = || Log::open(directory.path(), LogOptions::default());
+        let ((done, reports), (end, ended)) = (channel(), channel());
+        let disk = Disk::new(Box::new(open().unwrap().0), Pace::new(0), Arc::new(done));
+        let jobs = Worker::start(disk, &Pool::start("disk", 1, 1).unwrap(), Arc::new(end));
+        // The log refuses a gap.
+        jobs.send(write(2));
+        assert!(matches!(reports.recv(), Ok(DiskReport::Failed(_))));
+        assert!(jobs.send(write(1)));
+        assert!(open().is_err());
+        drop(jobs);
+        ended.recv().unwrap();
+        assert_eq!(open().unwrap().0.last(), Position::ZERO);
+    }
+
+    #[test]
     fn the_newest_snapshot_is_saved_after_earlier_writes() {
         let directory = tempfile::tempdir().unwrap();
         let open = || Log::open(directory.path(), LogOptions::default()).unwrap();

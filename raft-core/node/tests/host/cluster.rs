@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_raft_node::{
     Applied, GroupId, Host, HostOptions, Memory, Node, NodeId, Parcel, ReadLevel, Replicated, Role,
@@ -13,6 +13,7 @@ use quorate_raft_node::{
 };
 use quorate_transport::{Received, Refused, Transmit};
 use tempfile::TempDir;
+use tokio::sync::oneshot;
 
 use crate::common::{Ledger, soon};
 
@@ -30,6 +31,8 @@ pub(crate) struct Wire {
     pub(crate) sent_for_groups: AtomicU64,
     /// Sent messages with shared heartbeats.
     pub(crate) beats: AtomicU64,
+    /// If set, the host stands still before it gets the next shared heartbeats, and is cut off after them. Gets the time of their arrival.
+    pub(crate) last_beats: Mutex<Option<oneshot::Sender<Instant>>>,
 }
 
 struct Cable {
@@ -70,9 +73,17 @@ impl Transport for Cable {
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Parcel>> {
         loop {
             let received = std::task::ready!(self.inner.poll_recv(cx));
-            if !self.wire.is_cut.load(Ordering::Relaxed) {
-                return Poll::Ready(received);
+            if self.wire.is_cut.load(Ordering::Relaxed) {
+                continue;
             }
+            if matches!(received.message, Parcel::Beats(_))
+                && let Some(arrived) = self.wire.last_beats.lock().unwrap().take()
+            {
+                std::thread::sleep(ELECTION_TIMEOUT / 6);
+                self.wire.is_cut.store(true, Ordering::Relaxed);
+                arrived.send(Instant::now()).unwrap();
+            }
+            return Poll::Ready(received);
         }
     }
 }

@@ -17,9 +17,11 @@ use std::time::Duration;
 
 use cluster::{Cluster, ELECTION_TIMEOUT, FOUNDERS, commands, leader, propose, until};
 use common::{Ledger, soon};
+use quorate_raft_core::Leadership;
 use quorate_raft_node::{
     Bytes, Fault, GroupId, Index, Node, ReadLevel, RestoreError, Role, StateMachine,
 };
+use tokio::sync::oneshot;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_are_apart_and_survive_a_restart() {
@@ -71,6 +73,33 @@ async fn idle_groups_share_one_heartbeat_and_stay_ready() {
             if is_fresh && lease == Ok(ReadLevel::Lease) {
                 return;
             }
+        }
+    })
+    .await;
+}
+
+/// The follower's promise not to vote counts from this time. With an earlier one, it would end before the leader's lease.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_heartbeat_counts_from_its_arrival_also_if_the_host_stood_still_before() {
+    let cluster = Cluster::start(|_| {});
+    let members = cluster.group_of(0, Ledger::default);
+    // On a busy machine, an election can come in between.
+    soon("a follower that has heard its leader in time", async {
+        loop {
+            propose(&members, "x").await;
+            cluster.wait_idle().await;
+            let leader = leader(&members).await.id();
+            let follower = members.iter().find(|node| node.id() != leader).unwrap();
+            let (tell, arrived) = oneshot::channel();
+            *cluster.wires[&follower.id()].last_beats.lock().unwrap() = Some(tell);
+            let arrived = arrived.await.unwrap();
+            let leadership = follower.explain().await.unwrap().leadership;
+            if let Leadership::There { heard_ago, .. } = leadership
+                && heard_ago.is_some_and(|ago| ago <= arrived.elapsed())
+            {
+                return;
+            }
+            cluster.cut(follower.id(), false);
         }
     })
     .await;
