@@ -82,6 +82,12 @@ pub trait LogStore: Send + 'static {
         usize::MAX
     }
 
+    /// About how many bytes of entries one [`purge`](Self::purge) should remove. New entries wait during a purge, so a node removes more in
+    /// several calls. The default is 8 MiB.
+    fn purge_step_bytes(&self) -> u64 {
+        8 << 20
+    }
+
     /// The directory or file of the log, for error messages. The default is "the log".
     fn location(&self) -> PathBuf {
         PathBuf::from("the log")

@@ -96,7 +96,8 @@ impl<D: DurableStateMachine> Durable<D> {
         }
     }
 
-    /// [Syncs](DurableStateMachine::sync) the state after this many bytes of commands, besides for each snapshot. The default is 4 MiB.
+    /// [Syncs](DurableStateMachine::sync) the state after this many bytes of commands, and for each snapshot. 0 syncs after each batch.
+    /// The default is 4 MiB.
     ///
     /// No command is applied during a sync. A B-tree such as redb writes a page for each changed value then, so fewer bytes make the
     /// pauses shorter, and more frequent.

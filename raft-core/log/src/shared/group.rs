@@ -165,6 +165,11 @@ impl LogStore for GroupLog {
         self.shared.max_frame_bytes
     }
 
+    /// One step. The files are compacted only after they have grown, so a second step would free nothing.
+    fn purge_step_bytes(&self) -> u64 {
+        u64::MAX
+    }
+
     fn location(&self) -> PathBuf {
         self.shared.directory.clone()
     }

@@ -7,9 +7,6 @@ use super::Driver;
 use crate::Replicated;
 use crate::disk::DiskJob;
 
-/// The log removes about this much at once. It writes nothing meanwhile, and a gigabyte can take half a second.
-const PURGE_BYTES: u64 = 8 << 20;
-
 impl<S, T> Driver<S, T>
 where
     S: Replicated,
@@ -60,7 +57,7 @@ where
 
     fn remove_through(&mut self, through: Index) {
         self.raft.compact(through);
-        self.snapshots.purges = self.snapshots.sizes.forget(through, PURGE_BYTES);
+        self.snapshots.purges = self.snapshots.sizes.forget(through);
         self.purge_next();
     }
 

@@ -64,6 +64,7 @@ pub(crate) struct Parts<S: Replicated, T> {
     pub(crate) snapshot: Index,
     /// The last entry that the state contains.
     pub(crate) applied: Index,
+    pub(crate) purge_step_bytes: u64,
     pub(crate) inbox: Inbox<S>,
     pub(crate) disk: Worker<DiskJob>,
     pub(crate) apply: Worker<ApplyJob<S>>,
@@ -235,7 +236,7 @@ where
                 due: Due::new(parts.seed),
                 followers: BTreeSet::new(),
                 kept_until_passed: None,
-                sizes: Sizes::new(parts.options.snapshot_every_bytes.max(1)),
+                sizes: Sizes::new(parts.options.snapshot_every_bytes, parts.purge_step_bytes),
                 purges: VecDeque::new(),
             },
             transfers: parts.transfers,

@@ -13,15 +13,17 @@ pub(super) struct Sizes {
     /// The total size up to an index, for one index in each grain. Ascending.
     marks: VecDeque<(Index, u64)>,
     grain: u64,
+    step_bytes: u64,
 }
 
 impl Sizes {
-    /// `bound` is the size that callers compare with.
-    pub(super) fn new(bound: u64) -> Self {
+    /// `bound` is the size that callers compare with. The log removes about `step_bytes` at once.
+    pub(super) fn new(bound: u64, step_bytes: u64) -> Self {
         Self {
             total: 0,
             marks: VecDeque::new(),
-            grain: (bound / GRAINS).max(1),
+            grain: (bound / GRAINS).min(step_bytes).max(1),
+            step_bytes,
         }
     }
 
@@ -53,15 +55,16 @@ impl Sizes {
             .map_or(Index::ZERO, |last| self.marks[last].0)
     }
 
-    /// Forgets the entries up to `through`. Returns the ends of steps of about `step_bytes` through them; the last one is `through`.
-    pub(super) fn forget(&mut self, through: Index, step_bytes: u64) -> VecDeque<Index> {
+    /// Forgets the entries up to `through`. Divides them into steps for the log, and returns the last index of each step.
+    pub(super) fn forget(&mut self, through: Index) -> VecDeque<Index> {
         let mut steps = VecDeque::new();
-        let mut next_at = 0;
+        let first = self.marks.front();
+        let mut step_begin = first.map_or(0, |(_, bytes)| bytes - self.grain);
         let before = self.marks.partition_point(|(mark, _)| *mark < through);
         for (mark, bytes) in self.marks.drain(..before) {
-            if bytes >= next_at {
+            if bytes - step_begin >= self.step_bytes {
                 steps.push_back(mark);
-                next_at = bytes + step_bytes;
+                step_begin = bytes;
             }
         }
         steps.push_back(through);
@@ -74,7 +77,7 @@ mod tests {
     use super::*;
 
     fn sizes(entries: &[u64]) -> Sizes {
-        let mut sizes = Sizes::new(320);
+        let mut sizes = Sizes::new(320, 100);
         for (index, bytes) in (1..).zip(entries) {
             sizes.note(Index(index), *bytes);
         }
@@ -98,7 +101,7 @@ mod tests {
         assert_eq!(sizes.before(101), Index(3));
         assert_eq!(sizes.before(240), Index(1));
         assert_eq!(sizes.before(241), Index(0));
-        assert_eq!(sizes.forget(Index(4), 100), [1, 3, 4].map(Index));
+        assert_eq!(sizes.forget(Index(4)), [3, 4].map(Index));
         assert_eq!(sizes.before(120), Index(0));
         assert_eq!(sizes.after(Index(4)), 0);
         assert_eq!(sizes.before(100), Index(4));

@@ -192,6 +192,25 @@ async fn a_removal_that_a_crash_has_interrupted_is_finished() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn one_snapshot_frees_all_files_before_it() {
+    let cluster = Cluster::start(|options| {
+        options.groups.snapshot_every = 40;
+        options.groups.keep_entries = 0;
+        options.log.segment_bytes = 1 << 20;
+    });
+    let group = cluster
+        .host(SPARE)
+        .group(GroupId(1), [SPARE], Ledger::default());
+    let group = [group.unwrap()];
+    for _ in 0..40 {
+        propose(&group, &"x".repeat(1 << 20)).await;
+    }
+    // The snapshot comes after at least 30 entries, and each fills a file.
+    let old = cluster.path(SPARE).join("segment-00000000000000000025.log");
+    until("the old files to go", || !old.exists()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_idle_group_does_not_keep_the_files_of_a_busy_one() {
     let mut cluster = Cluster::start(|options| {
         short_logs(options);

@@ -1,0 +1,101 @@
+//! How a node lets its log remove old entries.
+
+mod common;
+
+use std::sync::mpsc::{Sender, channel};
+
+use common::soon;
+use quorate_raft_core::{HardState, Persist, Snapshot};
+use quorate_raft_node::{
+    Bytes, Config, Entry, Index, Log, LogOptions, LogStore, Memory, Node, NodeId, NodeOptions,
+    RestoreError, StateMachine, StoreError,
+};
+
+/// A log that tells its purges.
+struct Watched(Box<dyn LogStore>, Sender<Index>);
+
+impl LogStore for Watched {
+    fn hard_state(&mut self) -> Result<HardState, StoreError> {
+        self.0.hard_state()
+    }
+
+    fn snapshot(&mut self) -> Result<Option<Snapshot>, StoreError> {
+        self.0.snapshot()
+    }
+
+    fn identity(&mut self) -> Result<Bytes, StoreError> {
+        self.0.identity()
+    }
+
+    fn entries(&mut self, from: Index, to: Index, bytes: usize) -> Result<Vec<Entry>, StoreError> {
+        self.0.entries(from, to, bytes)
+    }
+
+    fn write(&mut self, persist: &Persist) -> Result<(), StoreError> {
+        self.0.write(persist)
+    }
+
+    fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), StoreError> {
+        self.0.save_snapshot(snapshot)
+    }
+
+    fn save_identity(&mut self, identity: &Bytes) -> Result<(), StoreError> {
+        self.0.save_identity(identity)
+    }
+
+    fn purge(&mut self, through: Index) -> Result<(), StoreError> {
+        self.1.send(through)?;
+        self.0.purge(through)
+    }
+
+    fn sync(&mut self) -> Result<(), StoreError> {
+        self.0.sync()
+    }
+}
+
+struct Nothing;
+
+impl StateMachine for Nothing {
+    type Response = ();
+
+    fn apply(&mut self, _: Index, _: &Bytes) {}
+
+    fn snapshot(&self) -> Bytes {
+        Bytes::new()
+    }
+
+    fn restore(&mut self, _: &Bytes) -> Result<(), RestoreError> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn old_entries_are_removed_in_steps_and_a_shutdown_waits_for_the_last() {
+    let (directory, id) = (tempfile::tempdir().unwrap(), NodeId(1));
+    let mut options = NodeOptions::new(Config::new(id, [id]));
+    options.snapshot_every = 48;
+    options.keep_entries = 0;
+    let (log, _) = Log::open(directory.path(), LogOptions::default()).unwrap();
+    let (tell, purges) = channel();
+    let (log, transport) = (
+        Watched(Box::new(log), tell),
+        Memory::mesh([id], 1).remove(0),
+    );
+    let node = Node::open_with_store(directory.path(), options, log, transport, Nothing).unwrap();
+    soon("a leader", node.leader()).await.unwrap();
+    let mebibyte = Bytes::from(vec![7; 1 << 20]);
+    for _ in 0..48 {
+        node.propose(mebibyte.clone()).await.unwrap();
+    }
+    let mut status = node.subscribe();
+    let saved = status.wait_for(|status| status.snapshot > Index(0));
+    let snapshot = soon("a snapshot", saved).await.unwrap().snapshot;
+    node.shutdown().await.unwrap();
+
+    let mut removed = Index(0);
+    for through in purges {
+        assert!(through.0 - removed.0 <= 12, "from {removed} to {through}");
+        removed = through;
+    }
+    assert_eq!(removed, snapshot);
+}
