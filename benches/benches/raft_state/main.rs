@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 
 use quorate_benches::memory_bytes;
 use quorate_raft_node::{Config, Node, NodeId};
+use tokio::time::timeout;
 
 use member::{FAST, FOUNDERS, PACED};
 use values::{LONGEST_PAUSE, VALUE_BYTES, Values, WRITING, command};
@@ -70,7 +71,9 @@ fn main() {
     // `cargo test` and `cargo bench` pass other arguments, and expect a quick end from the former.
     let is_bench = arguments.iter().any(|argument| argument == "--bench");
     let megabytes = if is_bench { 1_000 } else { 4 };
-    runtime.block_on(run(megabytes * 1_000_000 / VALUE_BYTES as u64));
+    let run = run(megabytes * 1_000_000 / VALUE_BYTES as u64);
+    let ended = runtime.block_on(async { timeout(Duration::from_secs(600), run).await });
+    ended.expect("all snapshots are saved and transferred within ten minutes");
 }
 
 async fn run(values: u64) {
@@ -120,9 +123,9 @@ async fn take_snapshots(clients: &mut Clients, nodes: &[Node<Values>]) {
     let has_saved = |node: &Node<Values>| node.status().counters.snapshots_saved > 0;
     while !nodes.iter().all(has_saved) {
         let took = clients.round().await;
-        if is_writing() || !during.is_empty() {
+        if is_writing() {
             during.push(took);
-        } else {
+        } else if during.is_empty() {
             usual.push(took);
         }
     }
@@ -147,7 +150,11 @@ async fn add_member(
     for (what, state_bytes) in [("travels", 0), ("is loaded", state_bytes)] {
         let (mut rounds, mut most) = (Vec::new(), before);
         let its_bytes = loop {
-            rounds.push(clients.round().await);
+            let took = clients.round().await;
+            // Only the cost of the new member counts.
+            if !is_writing() {
+                rounds.push(took);
+            }
             most = most.max(memory_bytes());
             match its_memory.try_recv() {
                 Err(TryRecvError::Empty) => {}

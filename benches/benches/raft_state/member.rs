@@ -30,7 +30,7 @@ pub(crate) fn listen() -> (TcpListener, String) {
     (listener, address)
 }
 
-/// `founders` are their addresses.
+/// Starts a member in this process. `founders` has the addresses of [`FOUNDERS`].
 pub(crate) async fn start(
     config: Config,
     listener: TcpListener,
