@@ -8,8 +8,8 @@ use crate::Lane;
 /// The free space for each read, unless a frame needs more.
 const READ_BYTES: usize = 64 << 10;
 
-/// The free space for each read after a frame that nearly fills [`READ_BYTES`] or more, but not this. It fits eight
-/// frames of 64 KiB, or two of 256 KiB, with their headers.
+/// The free space for each read after a frame of at least half of [`READ_BYTES`]. Eight frames of 64 KiB fit with their headers,
+/// or two of 256 KiB. After a frame that does not fit, [`READ_BYTES`] applies.
 const LARGE_READ_BYTES: usize = 520 << 10;
 
 /// With less free space than this, [`FrameDecoder::read_buffer`] allocates.
