@@ -33,7 +33,7 @@ use clap::{Parser, Subcommand};
 
 /// Compares the speed of Quorate with that of other crates that do the same work.
 ///
-/// Without a command, it runs all comparisons, which takes about six minutes after they are built, and writes a report. All systems take
+/// Without a command, it runs all comparisons, which takes about ten minutes after they are built, and writes a report. All systems take
 /// turns, so that other load on the machine slows them equally. Measure with the profile `bench`:
 /// cargo run --profile bench -p quorate-compare
 #[derive(Debug, Parser)]
