@@ -46,9 +46,8 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Raft core",
         about: "The time of an entry, from its proposal until all members have applied it. The cores share one thread, and messages and \
                 disks take no time. omnipaxos stores commands in an `Arc<[u8]>`, which is faster than `Vec` or `Bytes`. raft-rs keeps its \
-                log in memory without a lock. Each core has one driver in this program, as in yours. A loop that only passes the six \
-                messages of an entry takes less than half of Quorate's time. The rest is spread over the rules of Raft, such as terms, \
-                quorums and flow control.",
+                log in memory without a lock. Each core has one driver in this program, as in yours. An entry alone needs six \
+                messages and three writes. No single function takes a large part of that time.",
         program: Program::RaftCores,
         arguments: "--payload 256 --batch 1,4,16,64,256 --millis 80",
         builds: BOTH_PROFILES,
@@ -180,8 +179,8 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Idempotency keys in memory",
         about: "Each store holds a million keys. dashmap and moka only store entries: they neither fence off slow attempts nor refuse keys \
                 when memory is full. idempotent's store is a task, which runs on the caller's thread here.",
-        obstacle: "Cache misses take most of the time. dashmap has its entries in its table. Quorate has them behind an index, in pages that \
-                   a snapshot can share, and also keeps deadlines, quotas and attempt tokens.",
+        obstacle: "Cache misses take most of the time. dashmap has its entries in its table. Quorate has them behind an index, in pages \
+                   that a snapshot can share, and also keeps deadlines, quotas and attempt tokens.",
         program: Program::LargeRivals,
         arguments: "keys --runs 3",
         quick: "--runs 1 --millis 20",

@@ -206,7 +206,7 @@ async fn one_snapshot_frees_all_files_before_it() {
         propose(&group, &"x".repeat(1 << 20)).await;
     }
     // The snapshot comes after at least 30 entries, and each fills a file.
-    let old = cluster.path(SPARE).join("segment-00000000000000000025.log");
+    let old = cluster.path(SPARE).join("segment-00000000000000000020.log");
     until("the old files to go", || !old.exists()).await;
 }
 
