@@ -4,11 +4,11 @@ mod common;
 
 use std::sync::mpsc::{Sender, channel};
 
-use common::soon;
+use common::{Ledger, soon};
 use quorate_raft_core::{HardState, Persist, Snapshot};
 use quorate_raft_node::{
     Bytes, Config, Entry, Index, Log, LogOptions, LogStore, Memory, Node, NodeId, NodeOptions,
-    RestoreError, StateMachine, StoreError,
+    StoreError,
 };
 
 /// A log that tells its purges.
@@ -53,22 +53,6 @@ impl LogStore for Watched {
     }
 }
 
-struct Nothing;
-
-impl StateMachine for Nothing {
-    type Response = ();
-
-    fn apply(&mut self, _: Index, _: &Bytes) {}
-
-    fn snapshot(&self) -> Bytes {
-        Bytes::new()
-    }
-
-    fn restore(&mut self, _: &Bytes) -> Result<(), RestoreError> {
-        Ok(())
-    }
-}
-
 #[tokio::test]
 async fn old_entries_are_removed_in_steps_and_a_shutdown_waits_for_the_last() {
     let (directory, id) = (tempfile::tempdir().unwrap(), NodeId(1));
@@ -81,7 +65,8 @@ async fn old_entries_are_removed_in_steps_and_a_shutdown_waits_for_the_last() {
         Watched(Box::new(log), tell),
         Memory::mesh([id], 1).remove(0),
     );
-    let node = Node::open_with_store(directory.path(), options, log, transport, Nothing).unwrap();
+    let state = Ledger::default();
+    let node = Node::open_with_store(directory.path(), options, log, transport, state).unwrap();
     soon("a leader", node.leader()).await.unwrap();
     let mebibyte = Bytes::from(vec![7; 1 << 20]);
     for _ in 0..48 {
