@@ -22,7 +22,7 @@ use quorate_raft_node::{Config, Node, NodeId};
 use tokio::time::timeout;
 
 use member::{FAST, FOUNDERS, PACED};
-use values::{LONGEST_PAUSE, VALUE_BYTES, Values, WRITING, command};
+use values::{LONGEST_PAUSE, VALUE_BYTES, Values, command, is_writing};
 
 const CALLERS: u64 = 64;
 
@@ -112,10 +112,6 @@ fn memory_of_state(values: u64) -> u64 {
     let (before, mut state) = (memory_bytes(), Values::default());
     (0..values).for_each(|number| state.set(&command(number)));
     memory_bytes().saturating_sub(before)
-}
-
-fn is_writing() -> bool {
-    WRITING.load(Ordering::Relaxed) > 0
 }
 
 async fn take_snapshots(clients: &mut Clients, nodes: &[Node<Values>]) {

@@ -11,7 +11,7 @@ use quorate_raft_node::{Frozen, Index, RestoreError, StateMachine};
 pub(crate) const VALUE_BYTES: usize = 1_000;
 
 /// The number of snapshots that members of this process are writing.
-pub(crate) static WRITING: AtomicU64 = AtomicU64::new(0);
+static WRITING: AtomicU64 = AtomicU64::new(0);
 /// Whether a member of this process has begun to load a snapshot.
 pub(crate) static IS_LOADING: AtomicBool = AtomicBool::new(false);
 /// The longest time in microseconds for which a freeze, or a command after one, stopped the commands.
@@ -42,7 +42,7 @@ impl StateMachine for Values {
     fn apply(&mut self, _: Index, command: &Bytes) {
         let begin = Instant::now();
         self.set(command);
-        if WRITING.load(Ordering::Relaxed) > 0 {
+        if is_writing() {
             note_pause(begin);
         }
     }
@@ -82,6 +82,11 @@ impl StateMachine for Values {
         }
         Ok(())
     }
+}
+
+/// Whether a member of this process is writing a snapshot.
+pub(crate) fn is_writing() -> bool {
+    WRITING.load(Ordering::Relaxed) > 0
 }
 
 fn note_pause(begin: Instant) {
