@@ -102,6 +102,7 @@ impl Host {
             clock,
             Arc::clone(&switch),
             Arc::clone(&door),
+            [crew.disk.clone(), crew.apply.clone()],
             spreads,
         );
         runtime.spawn(async move {

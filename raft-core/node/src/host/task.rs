@@ -18,7 +18,7 @@ use super::spread::Spread;
 use super::switch::Switch;
 use crate::driver::{Hosted, Turn};
 use crate::timer::Timer;
-use crate::work::lock;
+use crate::work::{Pool, lock};
 
 /// Maximum number of messages in one round, so that they do not delay other inputs.
 const MAX_MESSAGES: usize = 4_096;
@@ -26,11 +26,16 @@ const MAX_MESSAGES: usize = 4_096;
 /// Maximum number of groups that begin an election in one round. A busy host has long rounds, so it begins no more than it can finish.
 const MAX_TIMEOUTS: usize = 32;
 
+/// The turns whose jobs go to the threads together.
+const TURNS_AT_ONCE: usize = 256;
+
 pub(super) struct Task {
     cores: MultiRaft,
     clock: SystemClock,
     switch: Arc<Mutex<Switch>>,
     door: Arc<Door>,
+    /// For the log and for the state machines.
+    pools: Arc<[Pool; 2]>,
     groups: HashMap<GroupId, Running>,
     /// The groups that get a turn in this round. A group can be there several times.
     ready: Vec<GroupId>,
@@ -57,6 +62,7 @@ impl Task {
         clock: SystemClock,
         switch: Arc<Mutex<Switch>>,
         door: Arc<Door>,
+        pools: [Pool; 2],
         spreads_leaders: bool,
     ) -> Self {
         Self {
@@ -65,6 +71,7 @@ impl Task {
             clock,
             switch,
             door,
+            pools: Arc::new(pools),
             groups: HashMap::new(),
             ready: Vec::new(),
             deadlines: TimingWheel::new(),
@@ -92,8 +99,6 @@ impl Task {
         self.ready
             .extend(std::iter::from_fn(|| self.cores.poll_busy()));
         self.give_turns(now);
-        // Groups that `poll_busy` names after their turn wait for their disk or their state machine. The report starts the next round.
-        self.send_for_cores(now);
         while let Poll::Ready(Some(_)) = self.ending.poll_join_next(cx) {}
         if self.ends_with_last_group && self.groups.is_empty() && self.ending.is_empty() {
             return Poll::Ready(());
@@ -195,9 +200,15 @@ impl Task {
         let mut ready = mem::take(&mut self.ready);
         ready.sort_unstable();
         ready.dedup();
-        for group in ready.drain(..) {
-            self.give_turn(group, now);
+        let pools = Arc::clone(&self.pools);
+        for groups in ready.chunks(TURNS_AT_ONCE) {
+            let _held = pools.each_ref().map(Pool::hold);
+            for &group in groups {
+                self.give_turn(group, now);
+            }
+            self.send_for_cores(now);
         }
+        ready.clear();
         self.ready = ready;
     }
 

@@ -40,6 +40,8 @@ struct Queue {
 #[derive(Default)]
 struct State {
     ready: VecDeque<Arc<dyn Run>>,
+    /// Workers that become ready when the [`Hold`] ends. `None` without one.
+    held: Option<Vec<Arc<dyn Run>>>,
     idle_threads: usize,
     /// An idle thread was notified, and does not run yet. It will wake the next one if necessary.
     is_waking: bool,
@@ -67,16 +69,42 @@ impl Pool {
         Self(Place::Runtime(runtime))
     }
 
+    /// Lets workers that get jobs wait until the result is dropped. A thread then wakes once for all of them, and their logs share a sync.
+    pub(crate) fn hold(&self) -> Hold<'_> {
+        let Place::Threads(threads) = &self.0 else {
+            return Hold(None);
+        };
+        lock(&threads.0.state).held.get_or_insert_default();
+        Hold(Some(&threads.0))
+    }
+
     pub(super) fn schedule(&self, worker: Arc<dyn Run>) {
         match &self.0 {
             Place::Threads(threads) => {
                 let mut state = lock(&threads.0.state);
+                if let Some(held) = &mut state.held {
+                    return held.push(worker);
+                }
                 state.ready.push_back(worker);
                 threads.0.wake_one(state);
             }
             Place::Runtime(runtime) => {
                 runtime.spawn(Task(Some(worker)).run());
             }
+        }
+    }
+}
+
+/// See [`Pool::hold`]. A pool on the runtime has no queue to hold.
+pub(crate) struct Hold<'a>(Option<&'a Queue>);
+
+impl Drop for Hold<'_> {
+    fn drop(&mut self) {
+        if let Some(queue) = self.0 {
+            let mut state = lock(&queue.state);
+            let held = state.held.take();
+            state.ready.extend(held.into_iter().flatten());
+            queue.wake_one(state);
         }
     }
 }
