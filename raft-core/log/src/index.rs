@@ -28,16 +28,23 @@ pub(crate) struct LogIndex {
     memberships: VecDeque<(Index, Membership)>,
     /// Ascending by first entry, segment and offset.
     spans: VecDeque<Span>,
+    span_bytes: u64,
 }
 
 impl LogIndex {
-    /// An empty log that starts after `start`.
-    pub(crate) fn new(start: Position) -> Self {
+    /// An empty log that starts after `start`. See [`SPAN_BYTES`] for `span_bytes`.
+    pub(crate) fn new(start: Position, span_bytes: u64) -> Self {
         Self {
             start,
             last: start.index,
+            span_bytes,
             ..Self::default()
         }
+    }
+
+    /// Removes all entries. The log then starts after `start`.
+    pub(crate) fn restart(&mut self, start: Position) {
+        *self = Self::new(start, self.span_bytes);
     }
 
     pub(crate) const fn start(&self) -> Position {
@@ -105,7 +112,7 @@ impl LogIndex {
         self.truncate(first.position.index);
         let goes_on = !replaces
             && self.spans.back().is_some_and(|span| {
-                span.segment == segment && offset.saturating_sub(span.offset) < SPAN_BYTES
+                span.segment == segment && offset.saturating_sub(span.offset) < self.span_bytes
             });
         if !goes_on {
             self.spans.push_back(Span {
@@ -145,17 +152,19 @@ impl LogIndex {
 
     /// Returns the spans with entries from `from` on, each with the first index after it.
     pub(crate) fn spans_from(&self, from: Index) -> impl Iterator<Item = (Span, Index)> + '_ {
-        let at = self
-            .spans
-            .partition_point(|span| span.first <= from)
-            .saturating_sub(1);
-        let ends = self
-            .spans
-            .iter()
-            .skip(at + 1)
-            .map(|span| span.first)
-            .chain([self.last.next()]);
+        let at = self.spans_until(from).saturating_sub(1);
+        let ends = self.spans.iter().skip(at + 1).map(|span| span.first);
+        let ends = ends.chain([self.last.next()]);
         self.spans.iter().skip(at).copied().zip(ends)
+    }
+
+    /// The first span that begins after `index`.
+    pub(crate) fn span_after(&self, index: Index) -> Option<Span> {
+        self.spans.get(self.spans_until(index)).copied()
+    }
+
+    fn spans_until(&self, index: Index) -> usize {
+        self.spans.partition_point(|span| span.first <= index)
     }
 
     /// The last entry in the segments up to `segment`.

@@ -12,7 +12,7 @@ use quorate_raft_core::{DiskRecord, HardState, Index, Persist, Position, Recover
 use crate::directories;
 use crate::disk::{Disk, LockedDirectory};
 use crate::format::{UNFINISHED_SUFFIX, segment_name, spare_name};
-use crate::index::{LogIndex, follow};
+use crate::index::{LogIndex, SPAN_BYTES, follow};
 use crate::owner::Owner;
 use crate::record::Draft;
 use crate::recovered::recovered;
@@ -87,21 +87,33 @@ impl Log {
     /// Reads and checks the whole log. A torn end is removed and reported. Damage before the end is an error, and leaves the
     /// files unchanged.
     pub fn open(directory: &Path, options: LogOptions) -> Result<(Self, Opened), OpenError> {
+        Self::open_on(Self::lock(directory, &options)?, options)
+    }
+
+    pub(crate) fn lock(directory: &Path, options: &LogOptions) -> Result<Box<dyn Disk>, OpenError> {
         if options.must_exist && directories::is_bare(directory) {
             // Check this before the directory and its lock file are created.
             let path = directory.to_path_buf();
             return Err(OpenError::Missing { path });
         }
-        let disk = LockedDirectory::open(directory)?;
-        Self::open_on(Box::new(disk), options)
+        Ok(Box::new(LockedDirectory::open(directory)?))
     }
 
     pub(crate) fn open_on(
         disk: Box<dyn Disk>,
         options: LogOptions,
     ) -> Result<(Self, Opened), OpenError> {
+        Self::open_with_spans(disk, options, SPAN_BYTES)
+    }
+
+    /// `span_bytes` replaces [`SPAN_BYTES`].
+    pub(crate) fn open_with_spans(
+        disk: Box<dyn Disk>,
+        options: LogOptions,
+        span_bytes: u64,
+    ) -> Result<(Self, Opened), OpenError> {
         let options = options.bounded();
-        let recovery = recover(&*disk, &options)?;
+        let recovery = recover(&*disk, &options, span_bytes)?;
         let snapshot = recovery.snapshot.as_ref().map(|found| found.position);
         let opened = Opened {
             recovered: recovered(
@@ -165,7 +177,7 @@ impl Log {
         if let Some(taken) = &persist.snapshot {
             self.write_snapshot(taken, Origin::Installed)?;
             self.buffered_snapshot = Some(taken.position);
-            self.index = LogIndex::new(taken.position);
+            self.index.restart(taken.position);
         }
         let segment = self.segment();
         let offset = segment.end + self.buffer.len() as u64;
@@ -316,33 +328,38 @@ impl Log {
     pub fn purge(&mut self, through: Index) -> Result<(), WriteError> {
         // The replacement of an entry must be durable before the entry is removed.
         self.sync()?;
-        let through = through.min(self.snapshot_index());
-        while self.segments.len() > 1 {
-            let Some(oldest) = self.segments.front().copied() else {
-                break;
-            };
-            if self.index.last_in(oldest.number) > through {
-                break;
-            }
-            let name = segment_name(oldest.number);
-            let reuse = self.spares.len() < MAX_SPARES
-                && oldest.end <= self.options.segment_bytes.saturating_mul(2);
-            if reuse {
-                let spare = spare_name(oldest.number);
-                let renamed = self.disk.rename(&name, &spare);
-                self.done("rename", &name, renamed)?;
-                self.spares.push(spare);
-            } else {
-                let removed = self.disk.remove(&name);
-                self.done("remove", &name, removed)?;
-            }
-            // Sync after each segment, so that a crash cannot leave a gap in the numbers.
-            let synced = self.disk.sync_names();
-            self.done("sync the directory of", &name, synced)?;
-            self.index.forget(oldest.number);
-            self.segments.pop_front();
-        }
+        while self.remove_oldest_segment(through)? {}
         Ok(())
+    }
+
+    /// Returns false if the segment is in use, or has entries after `through` or after the newest durable snapshot.
+    pub(crate) fn remove_oldest_segment(&mut self, through: Index) -> Result<bool, WriteError> {
+        let through = through.min(self.snapshot.unwrap_or_default().index);
+        let oldest = self.segments.front().copied();
+        let Some(oldest) = oldest.filter(|_| self.segments.len() > 1) else {
+            return Ok(false);
+        };
+        if self.index.last_in(oldest.number) > through {
+            return Ok(false);
+        }
+        let name = segment_name(oldest.number);
+        let reuse = self.spares.len() < MAX_SPARES
+            && oldest.end <= self.options.segment_bytes.saturating_mul(2);
+        if reuse {
+            let spare = spare_name(oldest.number);
+            let renamed = self.disk.rename(&name, &spare);
+            self.done("rename", &name, renamed)?;
+            self.spares.push(spare);
+        } else {
+            let removed = self.disk.remove(&name);
+            self.done("remove", &name, removed)?;
+        }
+        // Sync after each segment, so that a crash cannot leave a gap in the numbers.
+        let synced = self.disk.sync_names();
+        self.done("sync the directory of", &name, synced)?;
+        self.index.forget(oldest.number);
+        self.segments.pop_front();
+        Ok(true)
     }
 
     /// The term and the vote, durable or buffered.

@@ -5,7 +5,7 @@ use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Entry, EntryRef, Index};
 
 use crate::format::{RECORD_HEADER_BYTES, RecordHeader, segment_name};
-use crate::index::{SPAN_BYTES, Span};
+use crate::index::Span;
 use crate::record::Record;
 use crate::scan::{Found, Scanner};
 use crate::segment::Segment;
@@ -62,17 +62,25 @@ impl Log {
             bytes_left: max_bytes,
             found: Vec::new(),
         };
-        for (span, after) in self.index.spans_from(from) {
-            if !self.read_span(span, after, &mut wanted)? {
+        let mut spans = self.index.spans_from(from).peekable();
+        while let Some(&(first, _)) = spans.peek() {
+            let is_in_segment = |(span, _): &(Span, Index)| span.segment == first.segment;
+            let spans = std::iter::from_fn(|| spans.next_if(is_in_segment));
+            if !self.read_segment(first, spans, &mut wanted)? {
                 break;
             }
         }
         Ok(wanted.found)
     }
 
-    /// Reads the entries of a span, up to the one before `after`. Returns whether more entries are wanted.
-    fn read_span(&self, span: Span, after: Index, wanted: &mut Wanted) -> Result<bool, ReadError> {
-        let name = segment_name(span.segment);
+    /// Reads the spans of one segment, each up to the entry before its index. Returns whether more entries are wanted.
+    fn read_segment(
+        &self,
+        first: Span,
+        spans: impl Iterator<Item = (Span, Index)>,
+        wanted: &mut Wanted,
+    ) -> Result<bool, ReadError> {
+        let name = segment_name(first.segment);
         let failed = |doing| {
             let path = self.disk.path(&name);
             move |source| ReadError::Io {
@@ -88,9 +96,9 @@ impl Log {
         };
         let at = self
             .segments
-            .binary_search_by_key(&span.segment, |segment| segment.number);
+            .binary_search_by_key(&first.segment, |segment| segment.number);
         let Some(&segment) = at.ok().and_then(|at| self.segments.get(at)) else {
-            return Err(corrupt(span.offset, "the segment is missing".to_owned()));
+            return Err(corrupt(first.offset, "the segment is missing".to_owned()));
         };
         let opened;
         let file = if self.is_active(segment) {
@@ -100,36 +108,41 @@ impl Log {
             &*opened
         };
         let scanner = Scanner::new(file, segment.end).map_err(failed("read"))?;
-        let mut scanner = scanner.with_window(SPAN_BYTES as usize);
-        let (mut offset, mut expected) = (span.offset, span.first);
-        while expected < after {
-            let buffered = self.is_active(segment) && offset >= segment.end;
-            let found = if buffered {
-                self.buffered(offset - segment.end)
-            } else {
-                scanner
-                    .record(offset, segment.salt)
-                    .map_err(failed("read"))?
-            };
-            let Found::Record(header, body) = found else {
-                let what = "the record does not match its checksum";
-                return Err(corrupt(offset, what.to_owned()));
-            };
-            let record = Record::decode(body).map_err(|what| corrupt(offset, what))?;
-            for entry in &record.entries {
-                if expected >= after {
-                    break;
+        let unwanted = self.index.span_after(wanted.to);
+        let unwanted = unwanted.filter(|span| span.segment == first.segment);
+        let end = unwanted.map_or(segment.end, |span| span.offset);
+        let mut scanner = scanner.expecting(end.saturating_sub(first.offset));
+        for (span, after) in spans {
+            let (mut offset, mut expected) = (span.offset, span.first);
+            while expected < after {
+                let buffered = self.is_active(segment) && offset >= segment.end;
+                let found = if buffered {
+                    self.buffered(offset - segment.end)
+                } else {
+                    scanner
+                        .record(offset, segment.salt)
+                        .map_err(failed("read"))?
+                };
+                let Found::Record(header, body) = found else {
+                    let what = "the record does not match its checksum";
+                    return Err(corrupt(offset, what.to_owned()));
+                };
+                let record = Record::decode(body).map_err(|what| corrupt(offset, what))?;
+                for entry in &record.entries {
+                    if expected >= after {
+                        break;
+                    }
+                    if entry.position.index != expected {
+                        let what = format!("found entry {} instead of {expected}", entry.position);
+                        return Err(corrupt(offset, what));
+                    }
+                    expected = expected.next();
+                    if !wanted.take(entry) {
+                        return Ok(false);
+                    }
                 }
-                if entry.position.index != expected {
-                    let what = format!("found entry {} instead of {expected}", entry.position);
-                    return Err(corrupt(offset, what));
-                }
-                expected = expected.next();
-                if !wanted.take(entry) {
-                    return Ok(false);
-                }
+                offset += header.record_len();
             }
-            offset += header.record_len();
         }
         Ok(true)
     }

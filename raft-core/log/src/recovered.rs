@@ -2,7 +2,7 @@
 
 use quorate_raft_core::{Entries, HardState, Index, Position, Recovered, Snapshot};
 
-use crate::index::{LogIndex, follow};
+use crate::index::{LogIndex, SPAN_BYTES, follow};
 use crate::tail::Tail;
 use crate::{LogOptions, LogStore, Opened, StoreError};
 
@@ -47,7 +47,7 @@ impl dyn LogStore {
             Some(first) if first.index <= newest.index => first,
             _ => newest,
         };
-        let mut index = LogIndex::new(start);
+        let mut index = LogIndex::new(start, SPAN_BYTES);
         let mut tail = Tail::new(LogOptions::default().tail_bytes);
         loop {
             let last = index.last();

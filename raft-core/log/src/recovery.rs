@@ -40,16 +40,20 @@ pub(crate) struct Recovery {
     pub(crate) damaged_snapshots: Vec<PathBuf>,
 }
 
-pub(crate) fn recover(disk: &dyn Disk, options: &LogOptions) -> Result<Recovery, OpenError> {
+pub(crate) fn recover(
+    disk: &dyn Disk,
+    options: &LogOptions,
+    span_bytes: u64,
+) -> Result<Recovery, OpenError> {
     let reader = Reader { disk };
     let names = disk
         .names()
         .map_err(reader.failed("list the directory", ""))?;
     let headers = reader.segment_headers(&names)?;
     if headers.is_empty() {
-        return reader.begin(&names, options);
+        return reader.begin(&names, options, span_bytes);
     }
-    let mut replay = Replay::new(options.tail_bytes);
+    let mut replay = Replay::new(options.tail_bytes, span_bytes);
     let mut segments = VecDeque::new();
     let mut last = None;
     for (at, header) in headers.iter().enumerate() {
@@ -69,7 +73,7 @@ pub(crate) fn recover(disk: &dyn Disk, options: &LogOptions) -> Result<Recovery,
         room,
     }) = last
     else {
-        return reader.begin(&names, options);
+        return reader.begin(&names, options, span_bytes);
     };
     // There is no damage. Only from here on, files are changed.
     let end = segments.back().map_or(0, |segment| segment.end);
@@ -197,7 +201,12 @@ impl Reader<'_> {
     }
 
     /// Creates a log in a directory without segments.
-    fn begin(&self, names: &[String], options: &LogOptions) -> Result<Recovery, OpenError> {
+    fn begin(
+        &self,
+        names: &[String],
+        options: &LogOptions,
+        span_bytes: u64,
+    ) -> Result<Recovery, OpenError> {
         let name = segment_name(1);
         // The first segment is durable before any of these files is written.
         let rest = names.iter().find(|name| {
@@ -228,7 +237,7 @@ impl Reader<'_> {
             owner: None,
             disk_record: None,
             hard_state: opening.hard_state,
-            index: LogIndex::new(opening.last),
+            index: LogIndex::new(opening.last, span_bytes),
             tail: Entries::new(),
             sequence: 2,
             segments: VecDeque::from([segment]),

@@ -20,11 +20,11 @@ pub(crate) struct Replay {
 }
 
 impl Replay {
-    /// `tail_limit` is the limit of the [`Tail`].
-    pub(crate) fn new(tail_limit: usize) -> Self {
+    /// `tail_limit` is the limit of the [`Tail`], and `span_bytes` is for the [`LogIndex`].
+    pub(crate) fn new(tail_limit: usize, span_bytes: u64) -> Self {
         Self {
             hard_state: HardState::default(),
-            index: LogIndex::new(Position::ZERO),
+            index: LogIndex::new(Position::ZERO, span_bytes),
             opened: false,
             starts_at_segment: false,
             sequence: 0,
@@ -110,7 +110,7 @@ impl Replay {
     }
 
     fn restart(&mut self, after: Position) {
-        self.index = LogIndex::new(after);
+        self.index.restart(after);
         self.tail.clear();
     }
 }

@@ -41,9 +41,10 @@ impl<'a> Scanner<'a> {
         })
     }
 
-    /// Reads fewer bytes at once, for a caller that needs only some records.
-    pub(crate) const fn with_window(mut self, bytes: usize) -> Self {
-        self.window_bytes = bytes;
+    /// Reads no more at once than the caller needs.
+    pub(crate) fn expecting(mut self, bytes: u64) -> Self {
+        self.window_bytes =
+            usize::try_from(bytes).map_or(WINDOW_BYTES, |bytes| bytes.min(WINDOW_BYTES));
         self
     }
 

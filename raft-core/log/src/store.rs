@@ -72,6 +72,8 @@ pub trait LogStore: Send + 'static {
     fn save_identity(&mut self, identity: &Bytes) -> Result<(), StoreError>;
 
     /// Removes the entries up to `through`, which the newest snapshot contains. Some or all of them may be gone already.
+    ///
+    /// New entries wait meanwhile, so a node removes about 8 MiB with each call.
     fn purge(&mut self, through: Index) -> Result<(), StoreError>;
 
     /// Makes everything durable that was written.
@@ -82,10 +84,11 @@ pub trait LogStore: Send + 'static {
         usize::MAX
     }
 
-    /// About how many bytes of entries one [`purge`](Self::purge) should remove. New entries wait during a purge, so a node removes more in
-    /// several calls. The default is 8 MiB.
-    fn purge_step_bytes(&self) -> u64 {
-        8 << 20
+    /// Does a small part of the work that purges have left, such as a compaction of files. Returns whether more is left.
+    ///
+    /// A node calls it after its purges until it returns `false`, and writes new entries in between. The default does nothing.
+    fn free_space(&mut self) -> Result<bool, StoreError> {
+        Ok(false)
     }
 
     /// The directory or file of the log, for error messages. The default is "the log".

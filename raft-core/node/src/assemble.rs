@@ -126,7 +126,6 @@ where
         seed,
         snapshot: newest.index,
         applied: applied.index,
-        purge_step_bytes: log.purge_step_bytes(),
         disk: Worker::start(
             Disk::new(log, crew.sends.share(), inbox.reports()),
             &crew.disk,

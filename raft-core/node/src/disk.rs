@@ -40,6 +40,8 @@ pub(crate) enum DiskJob {
     Purge {
         through: Index,
     },
+    /// Do a part of the work that the purges have left.
+    FreeSpace,
 }
 
 #[derive(Debug)]
@@ -72,6 +74,9 @@ pub(crate) enum DiskReport {
         bytes: u64,
     },
     Purged,
+    Freed {
+        has_more: bool,
+    },
     Remembered {
         number: u64,
     },
@@ -158,6 +163,12 @@ impl Disk {
                     .purge(through)
                     .map_err(Fault::of_log("remove old entries"))?;
                 self.done.report(DiskReport::Purged);
+            }
+            DiskJob::FreeSpace => {
+                self.sync()?;
+                let has_more = self.log.free_space();
+                let has_more = has_more.map_err(Fault::of_log("remove old entries"))?;
+                self.done.report(DiskReport::Freed { has_more });
             }
             DiskJob::Remember { record, number } => {
                 // Each record gets its own report.

@@ -34,7 +34,7 @@ const ONLY_IN_TURNS: &str = "a driver uses its core only in a turn";
 /// The Raft core with an optional recorder.
 pub(crate) struct Core {
     /// A group has its core only during a turn. The host keeps it in between.
-    raft: Option<Box<RecordedRaft>>,
+    raft: Option<RecordedRaft>,
     path: Option<PathBuf>,
 }
 
@@ -42,14 +42,19 @@ impl Core {
     pub(crate) fn new(raft: Raft, recorder: Option<&FlightRecorder>) -> Self {
         let max_bytes = recorder.map_or(0, |recorder| recorder.max_bytes);
         Self {
-            raft: Some(Box::new(RecordedRaft::new(raft, max_bytes))),
+            raft: Some(RecordedRaft::new(raft, max_bytes)),
             path: recorder.map(|recorder| recorder.path.clone()),
         }
     }
 
+    /// Takes the core of a group from its host.
+    pub(crate) fn take_over(&mut self, raft: Box<Raft>) {
+        self.raft = Some(raft.into());
+    }
+
     /// Returns the core of a group to its host.
-    pub(crate) fn give_back(&mut self) -> Raft {
-        self.raft.take().expect(ONLY_IN_TURNS).into_inner()
+    pub(crate) fn give_back(&mut self) -> Box<Raft> {
+        self.raft.take().expect(ONLY_IN_TURNS).into_box()
     }
 
     /// Writes the recording after a failure.
@@ -87,13 +92,13 @@ impl Deref for Core {
     type Target = RecordedRaft;
 
     fn deref(&self) -> &RecordedRaft {
-        self.raft.as_deref().expect(ONLY_IN_TURNS)
+        self.raft.as_ref().expect(ONLY_IN_TURNS)
     }
 }
 
 impl DerefMut for Core {
     fn deref_mut(&mut self) -> &mut RecordedRaft {
-        self.raft.as_deref_mut().expect(ONLY_IN_TURNS)
+        self.raft.as_mut().expect(ONLY_IN_TURNS)
     }
 }
 

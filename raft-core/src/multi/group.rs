@@ -40,7 +40,8 @@ pub(super) enum State {
 /// A member that can handle everything.
 #[derive(Clone, Debug)]
 pub(super) struct Awake {
-    pub(super) raft: Raft,
+    /// In a box of its own, so that a loan moves only a pointer.
+    pub(super) raft: Box<Raft>,
     /// May fire too early.
     pub(super) timer: Option<(TimerId, Instant)>,
     /// Its position in `MultiRaft::led`.
@@ -69,7 +70,7 @@ pub(super) enum SleepRequest {
 impl Awake {
     pub(super) fn new(raft: Raft, used_at: Instant) -> Box<Self> {
         Box::new(Self {
-            raft,
+            raft: Box::new(raft),
             timer: None,
             led_at: NOWHERE,
             used_at,

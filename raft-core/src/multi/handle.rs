@@ -110,7 +110,7 @@ impl MultiRaft {
         if group.has_command {
             self.wake(place);
             if let Some(awake) = self.groups.awake(place) {
-                awake.raft = raft;
+                *awake.raft = raft;
                 awake.note_use(self.now);
             }
             self.schedule(place);

@@ -262,7 +262,7 @@ impl MultiRaft {
         for id in watched(&awake.raft) {
             self.peers.watch(id, self.now);
         }
-        slot.state = State::Asleep(Frozen::new(awake.raft));
+        slot.state = State::Asleep(Frozen::new(*awake.raft));
         self.counters.asleep += 1;
         self.counters.slept += 1;
         self.free_idle_memory();

@@ -1,5 +1,7 @@
 //! Groups for a driver that works with a [`Raft`] itself.
 
+use alloc::boxed::Box;
+
 use quorate_clocks::{Instant, NodeId};
 
 use super::group::{EVENT, State, WRITE};
@@ -68,7 +70,7 @@ impl MultiRaft {
         &mut self,
         group: GroupId,
         now: Instant,
-        turn: impl FnOnce(Raft) -> (Raft, R),
+        turn: impl FnOnce(Box<Raft>) -> (Box<Raft>, R),
     ) -> Result<R, UnknownGroup> {
         self.advance(now);
         let unknown = UnknownGroup { group };
@@ -178,7 +180,7 @@ mod tests {
             node.handle_timeout(now);
             while node.poll_transmit().is_some() {}
             while let Some(group) = node.poll_busy() {
-                let drain = |mut raft| {
+                let drain = |mut raft: Box<Raft>| {
                     super::super::frozen::tests::drain(&mut raft, now);
                     (raft, ())
                 };

@@ -222,7 +222,7 @@ impl MultiRaft {
         self.leave_led(place);
         self.cancel_timer(place);
         match self.groups.remove(group) {
-            Some(State::Awake(awake)) => Ok(awake.raft),
+            Some(State::Awake(awake)) => Ok(*awake.raft),
             _ => Err(UnknownGroup { group }),
         }
     }

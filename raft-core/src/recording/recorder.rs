@@ -40,7 +40,7 @@ use crate::{
 /// ```
 #[derive(Clone, Debug)]
 pub struct RecordedRaft {
-    pub(super) raft: Raft,
+    pub(super) raft: Box<Raft>,
     recorder: Option<Box<Recorder>>,
 }
 
@@ -109,6 +109,7 @@ impl RecordedRaft {
                 },
             })
         });
+        let raft = Box::new(raft);
         Self { raft, recorder }
     }
 
@@ -135,6 +136,11 @@ impl RecordedRaft {
 
     /// Ends the recording.
     pub fn into_inner(self) -> Raft {
+        *self.raft
+    }
+
+    /// Like [`into_inner`](Self::into_inner), without moving the member in memory.
+    pub fn into_box(self) -> Box<Raft> {
         self.raft
     }
 
@@ -144,6 +150,14 @@ impl RecordedRaft {
         if let Some(recorder) = &mut self.recorder {
             recorder.note(&self.raft, &call(), now);
         }
+    }
+}
+
+/// Does not record, and does not move the member in memory.
+impl From<Box<Raft>> for RecordedRaft {
+    fn from(raft: Box<Raft>) -> Self {
+        let recorder = None;
+        Self { raft, recorder }
     }
 }
 

@@ -88,7 +88,11 @@ impl Step {
             Self::Write(persist) => store.write(persist),
             Self::SaveSnapshot(snapshot) => store.save_snapshot(snapshot),
             Self::Remember(disk) => store.remember(disk),
-            Self::Purge(through) => store.purge(*through),
+            Self::Purge(through) => {
+                store.purge(*through)?;
+                while store.free_space()? {}
+                Ok(())
+            }
             Self::Sync => store.sync(),
         }
     }
@@ -114,7 +118,7 @@ impl fmt::Display for Step {
             }
             Self::SaveSnapshot(taken) => write!(f, "save_snapshot({})", taken.position),
             Self::Remember(_) => f.write_str("save_identity and sync"),
-            Self::Purge(through) => write!(f, "purge({through})"),
+            Self::Purge(through) => write!(f, "purge({through}) and free_space"),
             Self::Sync => f.write_str("sync"),
         }
     }

@@ -2,49 +2,166 @@
 //!
 //! A file can go when no group needs a frame in it. A quiet group would keep its file for ever, and all later ones (raft-engine #193).
 //! So while less than half of the log is needed, the groups with the oldest frames are written again at its end.
+//!
+//! No group can sync during a step of a compaction, so each step is small. Several compactions can take turns: a step checks what it
+//! changes, and a frame that is not needed never becomes needed again.
 
+use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, Index, Membership, Snapshot};
 
-use super::content::Content;
+use super::content::{Piece, Place};
 use super::frame::Frame;
-use super::{Back, PIECE_BYTES, Shared, encode_heads};
+use super::{Back, Front, Shared, encode_heads};
 use crate::StoreError;
 
-/// A compaction is due when the log has grown by this many segments.
+/// A compaction is due when the groups have written or removed this many segments.
 const EVERY_SEGMENTS: u64 = 2;
 
-/// One compaction copies as much as the log has grown, up to this many segments. No group can sync meanwhile.
+/// One compaction copies as much as that, up to this many segments.
 const MAX_COPIED_SEGMENTS: u64 = 4;
 
+/// A step copies this much, or as much as the groups have written since the last step.
+// Unit tests use a small limit, to reach it.
+const STEP_BYTES: u64 = if cfg!(test) { 1 << 10 } else { 64 << 10 };
+
+/// The remaining steps of a compaction.
+#[derive(Debug)]
+pub(super) enum Compaction {
+    Copy(Copying),
+    /// Removes the files with the frames up to this one.
+    Remove(Place),
+}
+
+#[derive(Debug)]
+pub(super) struct Copying {
+    /// The group with the oldest frame is the last.
+    groups: Vec<GroupId>,
+    /// Later frames were written during the compaction, and stay.
+    through: Place,
+    left_bytes: u64,
+    /// [`Front::changed_bytes`] at the last step.
+    changed_bytes: u64,
+}
+
 impl Shared {
-    /// `freed_bytes` are those of a group that was just removed.
-    pub(super) fn compact_when_worth(&self, freed_bytes: u64) -> Result<(), StoreError> {
+    pub(super) fn compaction_if_due(&self) -> Option<Compaction> {
         let mut back = self.back();
-        back.compact_bytes = back.compact_bytes.saturating_sub(freed_bytes);
         let stats = back.log.stats();
         let segment_bytes = stats.log_bytes / stats.segments.max(1);
-        let grown_bytes = stats.log_bytes.saturating_sub(back.compact_bytes);
-        if grown_bytes < EVERY_SEGMENTS * segment_bytes || stats.segments <= EVERY_SEGMENTS {
-            return Ok(());
+        let changed_bytes = self.front().changed_bytes;
+        let new_bytes = changed_bytes - back.compacted_at;
+        if new_bytes < EVERY_SEGMENTS * segment_bytes || stats.segments <= EVERY_SEGMENTS {
+            return None;
         }
-        let needed_bytes: u64 = self
-            .front()
-            .groups
-            .values()
-            .map(|slot| slot.content.bytes())
-            .sum();
-        if needed_bytes < stats.log_bytes / 2 {
-            self.copy_oldest(
-                &mut back,
-                grown_bytes.min(MAX_COPIED_SEGMENTS * segment_bytes),
-            )?;
-        }
-        self.remove_old_files(&mut back)?;
-        back.compact_bytes = back.log.stats().log_bytes;
-        Ok(())
+        back.compacted_at = changed_bytes;
+        Some(Compaction::Copy(Copying {
+            groups: self.groups_to_copy(&back),
+            through: back.log.last().index,
+            left_bytes: new_bytes.min(MAX_COPIED_SEGMENTS * segment_bytes),
+            changed_bytes,
+        }))
     }
 
-    fn remove_old_files(&self, back: &mut Back) -> Result<(), StoreError> {
+    /// The groups with a frame in the older half of the log, if less than half of the log is needed.
+    fn groups_to_copy(&self, back: &Back) -> Vec<GroupId> {
+        let front = self.front();
+        let sizes = front.groups.values().map(|slot| slot.content.bytes());
+        if sizes.sum::<u64>() >= back.log.stats().log_bytes / 2 {
+            return Vec::new();
+        }
+        let middle = Index(back.log.start().index.0.midpoint(back.log.last().index.0));
+        let groups = front.groups.iter();
+        let oldest = groups.filter_map(|(group, slot)| Some((slot.content.oldest()?, *group)));
+        let mut old: Vec<_> = oldest.filter(|(oldest, _)| *oldest <= middle).collect();
+        old.sort_unstable();
+        old.into_iter().rev().map(|(_, group)| group).collect()
+    }
+
+    /// Does one step, and returns the remaining ones.
+    pub(super) fn step(&self, compaction: Compaction) -> Result<Option<Compaction>, StoreError> {
+        let back = &mut *self.back();
+        back.check()?;
+        Ok(match compaction {
+            Compaction::Copy(copying) if copying.groups.is_empty() => {
+                Some(Compaction::Remove(self.save_heads(back)?))
+            }
+            Compaction::Copy(mut copying) => {
+                self.copy_some(back, &mut copying)?;
+                Some(Compaction::Copy(copying))
+            }
+            Compaction::Remove(through) => {
+                let has_removed = back.log.remove_oldest_segment(through)?;
+                has_removed.then_some(compaction)
+            }
+        })
+    }
+
+    fn copy_some(&self, back: &mut Back, copying: &mut Copying) -> Result<(), StoreError> {
+        let changed_bytes = self.front().changed_bytes;
+        let step_bytes = STEP_BYTES.max(changed_bytes - copying.changed_bytes);
+        let mut copied_bytes = 0;
+        while copied_bytes < step_bytes
+            && let Some(&group) = copying.groups.last()
+        {
+            let max_bytes = (step_bytes - copied_bytes).min(self.max_frame_bytes as u64);
+            if let Some(bytes) = self.copy_piece(back, group, copying.through, max_bytes)? {
+                copied_bytes += bytes;
+            } else if copied_bytes >= copying.left_bytes {
+                copying.groups.clear();
+            } else {
+                copying.groups.pop();
+            }
+        }
+        copying.left_bytes = copying.left_bytes.saturating_sub(copied_bytes);
+        copying.changed_bytes = changed_bytes;
+        self.flush(back)?;
+        back.sync()
+    }
+
+    /// Writes the next frames of a group again, as one frame. Returns their size, or `None` if the group has no more up to `through`.
+    fn copy_piece(
+        &self,
+        back: &mut Back,
+        group: GroupId,
+        through: Place,
+        max_bytes: u64,
+    ) -> Result<Option<u64>, StoreError> {
+        let next = |front: &Front| {
+            let slot = front.groups.get(&group)?;
+            slot.content.piece(through, max_bytes)
+        };
+        let Some(piece) = next(&self.front()) else {
+            return Ok(None);
+        };
+        let copy = self.read_piece(back, &piece)?;
+        let mut front = self.front();
+        // The group may have replaced or purged these entries meanwhile.
+        if next(&front).as_ref() == Some(&piece) {
+            front.push_copy(group, &copy);
+        }
+        Ok(Some(piece.bytes()))
+    }
+
+    fn read_piece(&self, back: &mut Back, piece: &Piece) -> Result<Frame, StoreError> {
+        let mut copy = Frame::default();
+        match piece {
+            Piece::Snapshot { place, .. } => copy.snapshot = self.read(back, *place)?.snapshot,
+            Piece::Entries(spans) => {
+                let mut entries = Vec::new();
+                for span in spans {
+                    let frame = self.read(back, span.place)?;
+                    let is_needed =
+                        |entry: &Entry| (span.first..=span.last).contains(&entry.position.index);
+                    entries.extend(frame.entries.into_iter().filter(is_needed));
+                }
+                (copy.entries, copy.is_copy) = (entries.into(), true);
+            }
+        }
+        Ok(copy)
+    }
+
+    /// Saves what the groups need besides their frames. Returns the frame before the oldest one that is needed.
+    fn save_heads(&self, back: &mut Back) -> Result<Place, StoreError> {
         // A head must not contain a part of a frame that could still be lost.
         let (pending, heads, oldest) = {
             let mut front = self.front();
@@ -61,79 +178,6 @@ impl Shared {
             membership: Membership::default(),
             data: heads,
         })?;
-        let through = oldest.map_or(last.index, Index::prev);
-        Ok(back.log.purge(through.min(last.index))?)
-    }
-
-    /// Writes groups again that have a frame in the older half of the log, the oldest first, until `max_bytes` are reached.
-    fn copy_oldest(&self, back: &mut Back, max_bytes: u64) -> Result<(), StoreError> {
-        let middle = Index(back.log.start().index.0.midpoint(back.log.last().index.0));
-        let mut old: Vec<_> = {
-            let front = self.front();
-            let groups = front.groups.iter();
-            let oldest = groups.filter_map(|(group, slot)| Some((slot.content.oldest()?, *group)));
-            oldest.filter(|(oldest, _)| *oldest <= middle).collect()
-        };
-        old.sort_unstable();
-        let mut copied_bytes = 0;
-        for (_, group) in old {
-            let content = self
-                .front()
-                .groups
-                .get(&group)
-                .map(|slot| slot.content.clone());
-            let Some(content) = content else {
-                continue;
-            };
-            let copies = self.copy(back, &content)?;
-            let mut front = self.front();
-            // If the group has written meanwhile, the copies are too old.
-            let slot = front.groups.get(&group);
-            if slot.is_some_and(|slot| slot.content == content) {
-                for copy in copies {
-                    front.push(group, &copy);
-                }
-            }
-            copied_bytes += content.bytes();
-            if copied_bytes >= max_bytes {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// The snapshot and the entries that a group needs, in frames of about [`PIECE_BYTES`].
-    fn copy(&self, back: &mut Back, content: &Content) -> Result<Vec<Frame>, StoreError> {
-        let mut copies = Vec::new();
-        if let Some(place) = content.snapshot {
-            copies.push(Frame {
-                snapshot: self.read(back, place)?.snapshot,
-                ..Frame::default()
-            });
-        }
-        let mut entries = Vec::new();
-        let mut bytes = 0;
-        let frame = |entries: &mut Vec<Entry>| Frame {
-            entries: std::mem::take(entries).into(),
-            is_copy: true,
-            ..Frame::default()
-        };
-        for span in &content.spans {
-            for entry in &self.read(back, span.place)?.entries {
-                if !(span.first..=span.last).contains(&entry.position.index) {
-                    continue;
-                }
-                if bytes > PIECE_BYTES {
-                    copies.push(frame(&mut entries));
-                    bytes = 0;
-                }
-                bytes += entry.payload.len();
-                entries.push(entry.to_owned());
-            }
-        }
-        if !entries.is_empty() {
-            copies.push(frame(&mut entries));
-        }
-        Ok(copies)
+        Ok(oldest.map_or(last.index, Index::prev))
     }
 }

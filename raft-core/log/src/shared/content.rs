@@ -21,7 +21,23 @@ pub(super) struct Span {
     pub(super) bytes: usize,
 }
 
-#[derive(Clone, Debug, Default, Eq, PartialEq)]
+/// Frames that a compaction writes again as one.
+#[derive(Debug, Eq, PartialEq)]
+pub(super) enum Piece {
+    Snapshot { place: Place, bytes: usize },
+    Entries(Vec<Span>),
+}
+
+impl Piece {
+    pub(super) fn bytes(&self) -> u64 {
+        match self {
+            Self::Snapshot { bytes, .. } => *bytes as u64,
+            Self::Entries(spans) => spans.iter().map(|span| span.bytes as u64).sum(),
+        }
+    }
+}
+
+#[derive(Debug, Default, Eq, PartialEq)]
 pub(super) struct Content {
     pub(super) hard_state: HardState,
     pub(super) identity: Bytes,
@@ -76,6 +92,9 @@ impl Content {
 
     /// Removes and returns everything from `first` on.
     fn cut(&mut self, first: Index) -> Vec<Span> {
+        if self.spans.back().is_none_or(|span| span.last < first) {
+            return Vec::new();
+        }
         let at = self.spans.partition_point(|span| span.last < first);
         let mut after: Vec<_> = self.spans.drain(at..).collect();
         if let Some(span) = after.first_mut()
@@ -111,6 +130,23 @@ impl Content {
     pub(super) fn bytes(&self) -> u64 {
         let entries = self.spans.iter().map(|span| span.bytes as u64);
         entries.sum::<u64>() + self.snapshot_bytes as u64
+    }
+
+    /// The snapshot if it is in a frame up to `through`. Otherwise, the first entries in such frames, of at most `max_bytes` or one frame.
+    pub(super) fn piece(&self, through: Place, max_bytes: u64) -> Option<Piece> {
+        if let Some(place) = self.snapshot.filter(|place| *place <= through) {
+            let bytes = self.snapshot_bytes;
+            return Some(Piece::Snapshot { place, bytes });
+        }
+        let (mut spans, mut bytes) = (Vec::new(), 0);
+        for span in self.spans.iter().skip_while(|span| span.place > through) {
+            bytes += span.bytes as u64;
+            if span.place > through || bytes > max_bytes && !spans.is_empty() {
+                break;
+            }
+            spans.push(*span);
+        }
+        (!spans.is_empty()).then_some(Piece::Entries(spans))
     }
 
     /// Writes what no frame need contain any more.

@@ -9,6 +9,7 @@ use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Entry, HardState, Index, Persist, Snapshot};
 
 use super::Shared;
+use super::compaction::Compaction;
 use super::content::{Content, Place};
 use super::frame::Frame;
 use crate::{LogStore, StoreError};
@@ -20,6 +21,7 @@ pub struct GroupLog {
     group: GroupId,
     /// The last frame of this group.
     written: Place,
+    compaction: Option<Compaction>,
 }
 
 impl GroupLog {
@@ -29,6 +31,7 @@ impl GroupLog {
             shared,
             group,
             written,
+            compaction: None,
         }
     }
 
@@ -154,7 +157,16 @@ impl LogStore for GroupLog {
         if let Some(slot) = self.shared.front().groups.get_mut(&self.group) {
             slot.content.purge(through);
         }
-        self.shared.compact_when_worth(0)
+        Ok(())
+    }
+
+    /// Only this call removes files, so make it after a purge.
+    fn free_space(&mut self) -> Result<bool, StoreError> {
+        self.compaction = match self.compaction.take() {
+            Some(compaction) => self.shared.step(compaction)?,
+            None => self.shared.compaction_if_due(),
+        };
+        Ok(self.compaction.is_some())
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
@@ -163,11 +175,6 @@ impl LogStore for GroupLog {
 
     fn max_record_bytes(&self) -> usize {
         self.shared.max_frame_bytes
-    }
-
-    /// One step. The files are compacted only after they have grown, so a second step would free nothing.
-    fn purge_step_bytes(&self) -> u64 {
-        u64::MAX
     }
 
     fn location(&self) -> PathBuf {

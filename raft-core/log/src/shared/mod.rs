@@ -15,6 +15,7 @@ use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, Membership, Payload, Persist, Position, Term};
 use thiserror::Error;
 
+use crate::disk::Disk;
 use crate::{ClaimError, Log, LogOptions, OpenError, StoreError};
 use content::{Content, Place};
 use frame::{Frame, put_bytes, take_bytes};
@@ -53,7 +54,7 @@ pub use group::GroupLog;
 ///
 /// * After a failed write or sync, all groups refuse to sync until the whole log is opened again.
 /// * Snapshots are small: a node keeps the bytes of large ones in files of its own.
-/// * While one group reads old entries, or the entries of quiet groups are written again to free old files, the others cannot sync.
+/// * While one group reads old entries, or takes a step in [freeing space](crate::LogStore::free_space), the others cannot sync.
 #[derive(Clone, Debug)]
 pub struct SharedLog(Arc<Shared>);
 
@@ -74,6 +75,8 @@ struct Front {
     pending: Vec<Entry>,
     /// The last frame, in the log or pending.
     last: Place,
+    /// The size of the log at the start, and of all that the groups have written or removed since. Copies do not count.
+    changed_bytes: u64,
 }
 
 #[derive(Debug, Default)]
@@ -88,8 +91,8 @@ struct Back {
     log: Log,
     /// The frames up to this one are durable.
     synced: Place,
-    /// The size of the log after the last compaction, without the groups that were removed since.
-    compact_bytes: u64,
+    /// [`Front::changed_bytes`] when the last compaction began.
+    compacted_at: u64,
     /// Frames that were to be written are lost.
     failure: Option<String>,
 }
@@ -100,7 +103,10 @@ pub(crate) const OWNER: NodeId = NodeId(u64::MAX);
 /// Frames that are written in one record. To read one of them, the whole record is read and decoded.
 const RECORD_BYTES: usize = 2 << 10;
 
-/// Entries that are copied into one frame, and frames that are read at once at the start.
+/// The frames of a group are far apart, so the log must find almost every record without reading others.
+const SPAN_BYTES: u64 = 1 << 10;
+
+/// Frames that are read at once at the start.
 // Unit tests use a small limit, to reach it.
 const PIECE_BYTES: usize = if cfg!(test) { 2 << 10 } else { 4 << 20 };
 
@@ -111,11 +117,16 @@ impl SharedLog {
     ///
     /// Those of [`Log::open`]. Like there, damage before the end leaves the files unchanged.
     pub fn open(directory: &Path, options: LogOptions) -> Result<Self, OpenError> {
-        let (log, _) = Log::open(directory, options)?;
-        Self::of(log)
+        Self::open_on(Log::lock(directory, &options)?, options)
     }
 
-    pub(crate) fn of(log: Log) -> Result<Self, OpenError> {
+    pub(crate) fn open_on(disk: Box<dyn Disk>, options: LogOptions) -> Result<Self, OpenError> {
+        // Each group recovers its own newest entries.
+        let options = LogOptions {
+            tail_bytes: 0,
+            ..options
+        };
+        let (log, _) = Log::open_with_spans(disk, options, SPAN_BYTES)?;
         let path = log.directory();
         Self::read(log).map_err(|error| OpenError::NotShared {
             path,
@@ -160,9 +171,10 @@ impl SharedLog {
                 groups,
                 pending: Vec::new(),
                 last,
+                changed_bytes: log.stats().log_bytes,
             }),
             back: Mutex::new(Back {
-                compact_bytes: 0,
+                compacted_at: 0,
                 log,
                 synced: last,
                 failure: None,
@@ -196,13 +208,13 @@ impl SharedLog {
     ///
     /// If the log of the group is open, or the disk fails.
     pub fn remove(&self, group: GroupId) -> Result<(), RemoveError> {
-        let (place, freed_bytes) = {
+        let place = {
             let mut front = self.0.front();
-            let freed_bytes = match front.groups.get(&group) {
-                Some(slot) if slot.is_open => return Err(GroupInUse { group }.into()),
-                slot => slot.map(|slot| slot.content.bytes()),
-            };
-            if front.groups.remove(&group).is_some() {
+            if front.groups.get(&group).is_some_and(|slot| slot.is_open) {
+                return Err(GroupInUse { group }.into());
+            }
+            if let Some(slot) = front.groups.remove(&group) {
+                front.changed_bytes += slot.content.bytes();
                 let removed = Frame {
                     is_removed: true,
                     ..Frame::default()
@@ -210,12 +222,14 @@ impl SharedLog {
                 front.push(group, &removed);
             }
             // An earlier removal may not be durable.
-            (front.last, freed_bytes.unwrap_or(0))
+            front.last
         };
         self.0.sync(place).map_err(RemoveError::Store)?;
-        self.0
-            .compact_when_worth(freed_bytes)
-            .map_err(RemoveError::Store)
+        let mut compaction = self.0.compaction_if_due();
+        while let Some(next) = compaction {
+            compaction = self.0.step(next).map_err(RemoveError::Store)?;
+        }
+        Ok(())
     }
 }
 
@@ -242,17 +256,24 @@ pub enum RemoveError {
 impl Front {
     /// Adds a frame for the next sync.
     fn push(&mut self, group: GroupId, frame: &Frame) -> Place {
+        self.changed_bytes += self.push_copy(group, frame);
+        self.last
+    }
+
+    /// Like `push`, but brings no compaction nearer. Returns the size of the frame.
+    fn push_copy(&mut self, group: GroupId, frame: &Frame) -> u64 {
         let place = self.last.next();
         self.last = place;
         let encoded = frame.encode(group);
+        let bytes = encoded.len();
         if let Some(slot) = self.groups.get_mut(&group) {
-            slot.content.add(frame, place, encoded.len());
+            slot.content.add(frame, place, bytes);
         }
         self.pending.push(Entry {
             position: position(place),
             payload: Payload::Command(encoded),
         });
-        place
+        bytes as u64
     }
 }
 
@@ -289,7 +310,13 @@ impl Shared {
         }
         let found = back.log.entries(place, place, usize::MAX)?;
         let frame = found.into_iter().next();
-        let frame = frame.ok_or_else(|| format!("the shared log lacks entry {place}"))?;
+        let mut frame = frame.ok_or_else(|| format!("the shared log lacks entry {place}"))?;
+        if let Payload::Command(bytes) = &mut frame.payload
+            && bytes.len() < RECORD_BYTES
+        {
+            // A slice would keep the frames of other groups in memory.
+            *bytes = Bytes::copy_from_slice(bytes);
+        }
         Ok(decode(frame)?.1)
     }
 }

@@ -1,5 +1,6 @@
 //! The log on a simulated disk that crashes, fails and is damaged.
 
+mod compaction;
 mod contract;
 mod crash;
 mod damage;

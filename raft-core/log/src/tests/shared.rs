@@ -3,14 +3,14 @@
 use std::cell::{Cell, RefCell};
 
 use quorate_raft_core::multi::GroupId;
-use quorate_raft_core::{Index, Persist};
+use quorate_raft_core::{Entry, Index, Persist};
 
-use super::{SimulatedDisk, at, entries, hard_state, open, snapshot};
+use super::{SimulatedDisk, at, entries, hard_state, options, snapshot};
 use crate::contract::{check, check_failures};
-use crate::{LogStore, OpenError, SharedLog, StoreError};
+use crate::{GroupLog, LogOptions, LogStore, OpenError, SharedLog, StoreError};
 
-fn open_shared(disk: &SimulatedDisk) -> Result<SharedLog, OpenError> {
-    SharedLog::of(open(disk)?.0)
+pub(super) fn open_shared(disk: &SimulatedDisk) -> Result<SharedLog, OpenError> {
+    SharedLog::open_on(Box::new(disk.clone()), options())
 }
 
 /// Every write of another group, so that the frames of both alternate.
@@ -72,6 +72,7 @@ fn a_quiet_group_neither_keeps_old_files_nor_loses_anything() {
         busy.write(&entries(1, first..=first + 7)).unwrap();
         busy.save_snapshot(&snapshot(at(1, first + 6), 50)).unwrap();
         busy.purge(Index(first + 5)).unwrap();
+        while busy.free_space().unwrap() {}
         most = most.max(disk.files().len());
 
         if round % 7 != 0 {
@@ -146,6 +147,42 @@ fn a_removal_that_has_failed_does_not_succeed_by_repetition() {
     assert!(log.remove(GroupId(1)).is_err());
 }
 
+/// Each group writes `count` entries, one at a time and in turn.
+pub(super) fn interleave(log: &SharedLog, groups: u64, count: u64) -> Vec<GroupLog> {
+    let open = |id| log.group(GroupId(id)).unwrap();
+    let mut groups: Vec<_> = (0..groups).map(open).collect();
+    for index in 1..=count {
+        for group in &mut groups {
+            group.write(&entries(1, index..=index)).unwrap();
+        }
+        groups[0].sync().unwrap();
+    }
+    groups
+}
+
+pub(super) fn all_of(group: &mut GroupLog) -> Vec<Entry> {
+    group
+        .entries(Index(1), Index(u64::MAX), usize::MAX)
+        .unwrap()
+}
+
+#[test]
+fn a_group_reads_and_keeps_little_of_the_others() {
+    let disk = SimulatedDisk::default();
+    let open = |disk| SharedLog::open_on(Box::new(disk), LogOptions::default()).unwrap();
+    drop(interleave(&open(disk.clone()), 500, 10));
+    let mut group = open(disk.clone()).group(GroupId(250)).unwrap();
+    let before = disk.read_bytes();
+    let found = all_of(&mut group);
+    let read_bytes = disk.read_bytes() - before;
+    assert_eq!(found, Vec::from_iter(entries(1, 1..=10).entries));
+    assert!(read_bytes < 10 * 3_000, "{read_bytes} bytes");
+
+    let mut one = None;
+    let memory = allocation_counter::measure(|| one = all_of(&mut group).pop());
+    assert!(one.is_some() && memory.bytes_current < 400, "{memory:?}");
+}
+
 #[test]
 fn groups_share_a_sync() {
     let disk = SimulatedDisk::default();
@@ -177,6 +214,7 @@ fn threads_write_at_the_same_time() {
                         let taken = snapshot(at(1, index - 5), 50);
                         group.save_snapshot(&taken).unwrap();
                         group.purge(Index(index - 10)).unwrap();
+                        while group.free_space().unwrap() {}
                     }
                 }
             });

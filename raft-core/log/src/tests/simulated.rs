@@ -74,6 +74,7 @@ struct State {
     forgets: bool,
     syncs: u64,
     writes: u64,
+    read_bytes: u64,
 }
 
 /// The disk. Clones are the same disk.
@@ -109,6 +110,10 @@ impl SimulatedDisk {
     pub(crate) fn writes_and_syncs(&self) -> (u64, u64) {
         let state = self.state();
         (state.writes, state.syncs)
+    }
+
+    pub(crate) fn read_bytes(&self) -> u64 {
+        self.state().read_bytes
     }
 
     /// The disk after a power failure: all synced data, and random parts of the other writes and renames.
@@ -278,7 +283,8 @@ impl DiskFile for SimulatedFile {
     }
 
     fn read_exact_at(&self, bytes: &mut [u8], offset: u64) -> io::Result<()> {
-        let state = self.disk.state();
+        let mut state = self.disk.state();
+        state.read_bytes += bytes.len() as u64;
         let current = &state.inodes[self.inode].current;
         let offset = usize::try_from(offset).unwrap();
         let found = offset

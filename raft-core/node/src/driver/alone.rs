@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::task::{Context, Poll};
 
 use quorate_raft_core::Message;
-use quorate_transport::Transport;
+use quorate_transport::{Received, Transport};
 use tokio::sync::watch;
 use tokio::task::coop::consume_budget;
 
@@ -33,14 +33,15 @@ where
     /// Runs the node until it stops. `proofs` are for local reads.
     pub(crate) async fn run(mut self, proofs: watch::Sender<Option<Proof>>) {
         let mut timer = Timer::new(self.clock);
+        let mut received = Vec::new();
         self.connect_first();
         while !self.has_to_stop() {
             self.drain();
             self.publish_proof(&proofs);
             self.publish_when_due();
             timer.set([self.raft.poll_timeout(), self.due()]);
-            let arrived = poll_fn(|cx| self.poll_inputs(cx, &mut timer)).await;
-            self.take_inputs(arrived);
+            let arrived = poll_fn(|cx| self.poll_inputs(cx, &mut timer, &mut received)).await;
+            self.take_inputs(arrived, received.drain(..));
             if self.raft.poll_timeout().is_some_and(|due| due <= self.now) {
                 self.raft.handle_timeout(self.now);
                 self.publish_role(Cause::Timeout);
@@ -53,16 +54,21 @@ where
     }
 
     /// Collects all inputs that have arrived. Ready if there is at least one.
-    fn poll_inputs(&mut self, cx: &mut Context<'_>, timer: &mut Timer) -> Poll<Arrived<S>> {
+    fn poll_inputs(
+        &mut self,
+        cx: &mut Context<'_>,
+        timer: &mut Timer,
+        received: &mut Vec<Received<Message>>,
+    ) -> Poll<Arrived<S>> {
         let arrived = self.inbox.take(cx);
         // Poll the messages last. tokio limits how much a task can receive in one turn, and busy peers must not use up the limit.
         let is_due = timer.is_due(cx);
-        while self.received.len() < MAX_MESSAGES
-            && let Poll::Ready(received) = self.transport.poll_recv(cx)
+        while received.len() < MAX_MESSAGES
+            && let Poll::Ready(next) = self.transport.poll_recv(cx)
         {
-            self.received.push(received);
+            received.push(next);
         }
-        if is_due || !arrived.is_empty() || !self.received.is_empty() {
+        if is_due || !arrived.is_empty() || !received.is_empty() {
             Poll::Ready(arrived)
         } else {
             Poll::Pending

@@ -61,14 +61,12 @@ where
         self.purge_next();
     }
 
-    /// Lets the log remove the next part of the old entries, or ends the snapshot.
+    /// Lets the log remove the next part of the old entries, and after the last part free their space.
     pub(super) fn purge_next(&mut self) {
-        if let Some(through) = self.snapshots.purges.pop_front() {
-            self.ask_disk(DiskJob::Purge { through });
-        } else {
-            self.snapshots.busy = false;
-            // Another snapshot may be due. Check now, because no further entry may come.
-            self.snapshot_when_due();
-        }
+        let job = match self.snapshots.purges.pop_front() {
+            Some(through) => DiskJob::Purge { through },
+            None => DiskJob::FreeSpace,
+        };
+        self.ask_disk(job);
     }
 }

@@ -10,15 +10,16 @@ use quorate_transport::{Received, Transport};
 use super::Driver;
 use super::publish::{Cause, PUBLISH_EVERY};
 use crate::Replicated;
-use crate::recorder::Core;
 
 /// The driver of a group, whatever its state machine.
 pub(crate) trait Hosted: Send {
-    /// Adds a message for the next turn.
-    fn receive(&mut self, received: Received<Message>);
-
-    /// Handles all inputs and outputs. The next command or report wakes `cx`.
-    fn turn(&mut self, raft: Raft, cx: &Context<'_>) -> (Raft, Turn);
+    /// Handles `received`, all other inputs, and the outputs. The next command or report wakes `cx`.
+    fn turn(
+        &mut self,
+        raft: Box<Raft>,
+        received: &mut dyn Iterator<Item = Received<Message>>,
+        cx: &Context<'_>,
+    ) -> (Box<Raft>, Turn);
 
     /// Lets the next turn begin a shutdown.
     fn shut_down(&self);
@@ -39,7 +40,7 @@ where
     T: Transport<Message = Message> + Send + 'static,
 {
     /// Separates the core from its driver.
-    pub(crate) fn into_hosted(mut self) -> (Raft, Box<dyn Hosted>) {
+    pub(crate) fn into_hosted(mut self) -> (Box<Raft>, Box<dyn Hosted>) {
         self.connect_first();
         (self.raft.give_back(), Box::new(self))
     }
@@ -50,30 +51,30 @@ where
     S: Replicated,
     T: Transport<Message = Message> + Send + 'static,
 {
-    fn receive(&mut self, received: Received<Message>) {
-        self.received.push(received);
-    }
-
-    fn turn(&mut self, raft: Raft, cx: &Context<'_>) -> (Raft, Turn) {
-        self.raft = Core::new(raft, None);
+    fn turn(
+        &mut self,
+        raft: Box<Raft>,
+        received: &mut dyn Iterator<Item = Received<Message>>,
+        cx: &Context<'_>,
+    ) -> (Box<Raft>, Turn) {
+        self.raft.take_over(raft);
         self.publish_role(Cause::TimeoutOrHeartbeat);
-        self.take_inputs(self.inbox.take(cx));
+        self.take_inputs(self.inbox.take(cx), received);
         // One status for all turns of a command, and not one after the first turn and another after the last.
         self.publish_at.get_or_insert(self.now + PUBLISH_EVERY);
         self.follow_up();
         if !self.has_to_stop() {
             self.drain();
+            // This turn is probably the last. By the time of another one, the group would have left the processor's cache.
+            if self.apply.applied >= self.raft.last().index {
+                self.publish_at = Some(self.published_at + PUBLISH_EVERY);
+            }
             self.publish_when_due();
-        }
-        let due = self.due();
-        if due.is_none() {
-            // The group may stay idle for long.
-            self.received = Vec::new();
         }
         let turn = if self.has_to_stop() {
             Turn::Last
         } else {
-            Turn::Next(due)
+            Turn::Next(self.due())
         };
         (self.raft.give_back(), turn)
     }
@@ -83,7 +84,7 @@ where
     }
 
     fn end(mut self: Box<Self>, raft: Raft) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        self.raft = Core::new(raft, None);
+        self.raft.take_over(Box::new(raft));
         Box::pin(self.finish())
     }
 }

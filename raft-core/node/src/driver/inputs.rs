@@ -1,7 +1,7 @@
 //! Inputs of the Raft core: messages, commands and reports of the workers.
 
 use quorate_raft_core::{Message, Position};
-use quorate_transport::Transport;
+use quorate_transport::{Received, Transport};
 
 use super::Driver;
 use super::publish::Cause;
@@ -20,11 +20,15 @@ where
     T: Transport<Message = Message>,
 {
     /// Begins a turn.
-    pub(super) fn take_inputs(&mut self, arrived: Arrived<S>) {
+    pub(super) fn take_inputs(
+        &mut self,
+        arrived: Arrived<S>,
+        received: impl Iterator<Item = Received<Message>>,
+    ) {
         self.now = self.clock.now();
         self.stopping |= arrived.is_abandoned;
         self.take_reports(arrived.reports);
-        self.take_messages();
+        self.take_messages(received);
         self.take_commands(arrived.commands);
     }
 
@@ -54,11 +58,9 @@ where
         }
     }
 
-    fn take_messages(&mut self) {
-        let mut received = std::mem::take(&mut self.received);
-        self.counters.messages_received += received.len() as u64;
-        for received in received.drain(..) {
-            let (from, message) = (received.from, received.message);
+    fn take_messages(&mut self, received: impl Iterator<Item = Received<Message>>) {
+        for Received { from, message } in received {
+            self.counters.messages_received += 1;
             if let Message::Transfer(message) = message {
                 self.handle_transfer(from, *message);
                 continue;
@@ -71,7 +73,6 @@ where
             self.raft.handle_message(from, message, self.now);
             self.publish_role(Cause::Message { kind, from });
         }
-        self.received = received;
     }
 
     fn take_commands(&mut self, commands: Vec<Queued<S>>) {
@@ -148,7 +149,12 @@ where
                 self.transfers.clean(position);
                 self.compact_behind(position.index);
             }
-            DiskReport::Purged => self.purge_next(),
+            DiskReport::Purged | DiskReport::Freed { has_more: true } => self.purge_next(),
+            DiskReport::Freed { has_more: false } => {
+                self.snapshots.busy = false;
+                // Another snapshot may be due. Check now, because no further entry may come.
+                self.snapshot_when_due();
+            }
             DiskReport::Remembered { number } => {
                 self.raft.remembered(number, self.now);
                 self.remember_next();

@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 use quorate_clocks::{Instant, NodeId, SystemClock};
 use quorate_raft_core::{Index, Message, Position, ProposeTicket, ReadTicket, Role, Term};
-use quorate_transport::{Received, Transport};
+use quorate_transport::Transport;
 use tokio::sync::watch;
 
 use crate::apply::{ApplyJob, Read, Reply};
@@ -64,7 +64,6 @@ pub(crate) struct Parts<S: Replicated, T> {
     pub(crate) snapshot: Index,
     /// The last entry that the state contains.
     pub(crate) applied: Index,
-    pub(crate) purge_step_bytes: u64,
     pub(crate) inbox: Inbox<S>,
     pub(crate) disk: Worker<DiskJob>,
     pub(crate) apply: Worker<ApplyJob<S>>,
@@ -87,8 +86,6 @@ pub(crate) struct Driver<S: Replicated, T> {
     fault: Option<Fault>,
 
     inbox: Inbox<S>,
-    /// The messages for the next turn.
-    received: Vec<Received<Message>>,
     /// The names of the workers that have ended.
     ended: Vec<&'static str>,
 
@@ -167,6 +164,9 @@ struct Snapshots {
     purges: VecDeque<Index>,
 }
 
+/// About how many bytes of entries the log removes at once. New entries wait meanwhile.
+const PURGE_STEP_BYTES: u64 = 8 << 20;
+
 /// States above this size are saved less often.
 const LARGE_STATE_BYTES: u64 = 64 << 20;
 
@@ -212,7 +212,6 @@ where
             stopping: false,
             fault: None,
             inbox: parts.inbox,
-            received: Vec::new(),
             ended: Vec::new(),
             disk: DiskSide {
                 jobs: parts.disk,
@@ -236,7 +235,7 @@ where
                 due: Due::new(parts.seed),
                 followers: BTreeSet::new(),
                 kept_until_passed: None,
-                sizes: Sizes::new(parts.options.snapshot_every_bytes, parts.purge_step_bytes),
+                sizes: Sizes::new(parts.options.snapshot_every_bytes, PURGE_STEP_BYTES),
                 purges: VecDeque::new(),
             },
             transfers: parts.transfers,

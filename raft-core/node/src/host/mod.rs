@@ -209,7 +209,6 @@ impl Open {
         let port = Port::new(Arc::clone(&self.switch), group);
         let (handle, driver) = assemble(member, &self.crew, port, state)?;
         let (raft, driver) = driver.into_hosted();
-        let raft = Box::new(raft);
         let has_started = self.door.request(Request::Start {
             group,
             raft,

@@ -2,13 +2,13 @@
 
 use std::collections::HashMap;
 use std::future::poll_fn;
-use std::mem;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
+use std::{iter, mem};
 
 use quorate_clocks::{Instant, SystemClock, TimerId, TimingWheel};
-use quorate_raft_core::Role;
 use quorate_raft_core::multi::{GroupId, MultiRaft, Parcel};
+use quorate_raft_core::{Message, Role};
 use quorate_transport::{Received, Refused, Transmit};
 use tokio::task::JoinSet;
 use tracing::{Instrument, Span};
@@ -26,7 +26,7 @@ const MAX_MESSAGES: usize = 4_096;
 /// Maximum number of groups that begin an election in one round. A busy host has long rounds, so it begins no more than it can finish.
 const MAX_TIMEOUTS: usize = 32;
 
-/// The turns whose jobs go to the threads together.
+/// Maximum number of turns whose jobs go to the threads together. More would keep the threads idle for longer.
 const TURNS_AT_ONCE: usize = 256;
 
 pub(super) struct Task {
@@ -35,10 +35,12 @@ pub(super) struct Task {
     switch: Arc<Mutex<Switch>>,
     door: Arc<Door>,
     /// For the log and for the state machines.
-    pools: Arc<[Pool; 2]>,
+    pools: [Pool; 2],
     groups: HashMap<GroupId, Running>,
     /// The groups that get a turn in this round. A group can be there several times.
     ready: Vec<GroupId>,
+    /// The messages of this round.
+    received: Vec<(GroupId, Received<Message>)>,
     /// When the drivers need a turn. The cores have their own timers.
     deadlines: TimingWheel<GroupId>,
     spread: Option<Spread>,
@@ -71,9 +73,10 @@ impl Task {
             clock,
             switch,
             door,
-            pools: Arc::new(pools),
+            pools,
             groups: HashMap::new(),
             ready: Vec::new(),
+            received: Vec::new(),
             deadlines: TimingWheel::new(),
             ending: JoinSet::new(),
             ends_with_last_group: false,
@@ -96,8 +99,8 @@ impl Task {
         self.take_time(now);
         lock(&self.switch).send_backlog();
         self.send_for_cores(now);
-        self.ready
-            .extend(std::iter::from_fn(|| self.cores.poll_busy()));
+        self.ready.extend(iter::from_fn(|| self.cores.poll_busy()));
+        // Groups that `poll_busy` names after their turn wait for their disk or their state machine. The report starts the next round.
         self.give_turns(now);
         while let Poll::Ready(Some(_)) = self.ending.poll_join_next(cx) {}
         if self.ends_with_last_group && self.groups.is_empty() && self.ending.is_empty() {
@@ -159,11 +162,8 @@ impl Task {
                 self.cores.handle_message(from, message, self.clock.now());
                 continue;
             };
-            // The sender repeats it, in case the group starts later.
-            if let Some(running) = self.groups.get_mut(&group) {
-                running.driver.receive(Received { from, message });
-                self.ready.push(group);
-            }
+            self.received.push((group, Received { from, message }));
+            self.ready.push(group);
         }
         true
     }
@@ -197,29 +197,36 @@ impl Task {
     }
 
     fn give_turns(&mut self, now: Instant) {
-        let mut ready = mem::take(&mut self.ready);
+        let (mut ready, mut received) = (mem::take(&mut self.ready), mem::take(&mut self.received));
         ready.sort_unstable();
         ready.dedup();
-        let pools = Arc::clone(&self.pools);
+        // Stable, so that the messages of a group stay in order.
+        received.sort_by_key(|(group, _)| *group);
+        let mut received = received.into_iter().peekable();
         for groups in ready.chunks(TURNS_AT_ONCE) {
-            let _held = pools.each_ref().map(Pool::hold);
+            let _held = self.pools.each_ref().map(Pool::hold);
             for &group in groups {
-                self.give_turn(group, now);
+                let own = iter::from_fn(|| Some(received.next_if(|(of, _)| *of == group)?.1));
+                self.give_turn(group, own, now);
             }
             self.send_for_cores(now);
         }
-        ready.clear();
-        self.ready = ready;
     }
 
-    fn give_turn(&mut self, group: GroupId, now: Instant) {
+    fn give_turn(
+        &mut self,
+        group: GroupId,
+        mut received: impl Iterator<Item = Received<Message>>,
+        now: Instant,
+    ) {
         let Some(running) = self.groups.get_mut(&group) else {
-            return;
+            // The senders repeat their messages, in case the group starts later.
+            return received.for_each(drop);
         };
         let lent = self.cores.lend(group, now, |raft| {
             let _entered = running.span.enter();
             let cx = Context::from_waker(&running.waker);
-            let (raft, turn) = running.driver.turn(raft, &cx);
+            let (raft, turn) = running.driver.turn(raft, &mut received, &cx);
             let leads = raft.role() == Role::Leader;
             (raft, (turn, leads))
         });

@@ -70,12 +70,13 @@ impl Pool {
     }
 
     /// Lets workers that get jobs wait until the result is dropped. A thread then wakes once for all of them, and their logs share a sync.
-    pub(crate) fn hold(&self) -> Hold<'_> {
+    #[must_use]
+    pub(crate) fn hold(&self) -> Hold {
         let Place::Threads(threads) = &self.0 else {
             return Hold(None);
         };
         lock(&threads.0.state).held.get_or_insert_default();
-        Hold(Some(&threads.0))
+        Hold(Some(Arc::clone(threads)))
     }
 
     pub(super) fn schedule(&self, worker: Arc<dyn Run>) {
@@ -96,11 +97,11 @@ impl Pool {
 }
 
 /// See [`Pool::hold`]. A pool on the runtime has no queue to hold.
-pub(crate) struct Hold<'a>(Option<&'a Queue>);
+pub(crate) struct Hold(Option<Arc<Threads>>);
 
-impl Drop for Hold<'_> {
+impl Drop for Hold {
     fn drop(&mut self) {
-        if let Some(queue) = self.0 {
+        if let Some(Threads(queue)) = self.0.as_deref() {
             let mut state = lock(&queue.state);
             let held = state.held.take();
             state.ready.extend(held.into_iter().flatten());

@@ -67,6 +67,23 @@ fn a_single_thread_lets_all_work_before_one_finishes() {
 }
 
 #[test]
+fn held_workers_begin_together_and_the_others_go_on() {
+    let pool = Pool::start("test", 1, 1).unwrap();
+    let ([running, one, two], said, _) = speakers(&pool);
+    let gate = block(&running, &said);
+    let held = pool.hold();
+    one.send(Job::Say("a"));
+    running.send(Job::Say("before"));
+    drop(gate);
+    let before: Vec<_> = said.iter().take(3).collect();
+    assert_eq!(before, ["finish", "before", "finish"]);
+    two.send(Job::Say("b"));
+    drop(held);
+    let after: Vec<_> = said.iter().take(4).collect();
+    assert_eq!(after, ["a", "b", "finish", "finish"]);
+}
+
+#[test]
 fn a_slow_worker_delays_only_its_own_jobs() {
     let ([slow, other], said, _) = speakers(&Pool::start("test", 1, 2).unwrap());
     let gate = block(&slow, &said);

@@ -275,7 +275,7 @@ impl Process for Store {
             }
             Event::Remember { record, number } => {
                 self.records.insert((id, group), *record);
-                let remembered = |mut raft: Raft| {
+                let remembered = |mut raft: Box<Raft>| {
                     raft.remembered(number, now);
                     (raft, ())
                 };
