@@ -222,6 +222,13 @@ async fn run_many(directory: &Path, groups: usize, time: Duration) {
         .map(|group| group.members[0].status().applied.0)
         .sum();
     let cluster = restart(cluster, directory, &format!("with {entries} entries")).await;
+    // These groups take snapshots, so the entries of all others are written again to free the old files.
+    let times = cluster.write(2, 256, 5 * time).await;
+    let longest = times.last().expect("a write");
+    println!(
+        "2 of {groups} groups, 256 callers, while the log is compacted: {}, at most {longest:.0?}",
+        quantiles(&times)
+    );
     cluster.shutdown().await;
 }
 

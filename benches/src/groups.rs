@@ -1,12 +1,14 @@
-//! Thousands of idle Raft groups, each with a member on all of three nodes.
+//! Thousands of Raft groups, each with a member on all of three nodes.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft, Parcel};
-use quorate_raft_core::{Config, Membership, Recovered, Role};
+use quorate_raft_core::multi::{GroupId, MultiConfig, MultiEvent, MultiRaft, Parcel};
+use quorate_raft_core::{Config, Event, Membership, Recovered, Role};
 use quorate_transport::Transmit;
+
+use crate::decoded;
 
 /// Three nodes in one thread that host many Raft groups together. Their network and disks take no time.
 ///
@@ -107,12 +109,32 @@ impl MultiCluster {
         self.deliver_all();
     }
 
+    /// Proposes `count` copies of `template` to the leader of `group`, at once.
+    ///
+    /// # Panics
+    ///
+    /// Panics unless all members apply them, which would be a bug in the Raft core.
+    pub fn commit(&mut self, group: u64, count: usize, template: &[u8]) {
+        let leader = &mut self.nodes[(group % 3) as usize];
+        let proposed = leader.with(GroupId(group), self.now, |group| {
+            for command in decoded(count, template) {
+                group
+                    .propose(command)
+                    .expect("the leader accepts the command");
+            }
+        });
+        proposed.expect("the group exists");
+        assert_eq!(self.deliver_all(), 3 * count);
+    }
+
     /// Returns how many members sleep, over all groups.
     pub fn asleep(&self) -> u64 {
         self.nodes.iter().map(|node| node.counters().asleep).sum()
     }
 
-    fn deliver_all(&mut self) {
+    /// Returns the number of entries that the members have applied.
+    fn deliver_all(&mut self) -> usize {
+        let mut applied = 0;
         loop {
             for (id, node) in (0..).map(NodeId).zip(&mut self.nodes) {
                 while let Some(write) = node.poll_write() {
@@ -121,10 +143,18 @@ impl MultiCluster {
                 while let Some(transmit) = node.poll_transmit() {
                     self.network.push((id, transmit));
                 }
-                while node.poll_event().is_some() {}
+                while let Some(event) = node.poll_event() {
+                    if let MultiEvent::Group {
+                        event: Event::Committed { entries },
+                        ..
+                    } = event
+                    {
+                        applied += entries.len();
+                    }
+                }
             }
             if self.network.is_empty() {
-                return;
+                return applied;
             }
             for (from, transmit) in self.network.drain(..) {
                 let node = &mut self.nodes[transmit.to.0 as usize];

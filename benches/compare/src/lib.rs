@@ -6,6 +6,7 @@
 )]
 
 mod allocator;
+mod busy_groups;
 mod clocks;
 mod differential;
 mod elections;
@@ -65,6 +66,8 @@ struct RaftCores {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Raft cores: the time of a command to one of 1, 48 and 10,000 groups
+    BusyGroups(table::Arguments),
     /// Hybrid clocks, version vectors and interval tree clocks: the time of each operation
     Clocks(table::Arguments),
     /// Raft cores: check that Quorate and raft-rs decide the same in random schedules with faults
@@ -120,6 +123,7 @@ pub fn compare() {
         return;
     };
     match command {
+        Command::BusyGroups(arguments) => busy_groups::report(&arguments),
         Command::Clocks(arguments) => clocks::report(&arguments),
         Command::Differential(arguments) => differential::report(&arguments),
         Command::Elections(arguments) => elections::report(&arguments),

@@ -1,4 +1,4 @@
-//! Thousands of idle groups of raft-rs.
+//! Thousands of groups of raft-rs.
 
 use raft::eraftpb::Message;
 use raft::{Config, StateRole};
@@ -19,6 +19,7 @@ impl RaftRsGroups {
                 id,
                 heartbeat_tick: 1,
                 election_tick: 10,
+                max_size_per_msg: u64::MAX,
                 pre_vote: true,
                 check_quorum: true,
                 ..Config::default()
@@ -43,6 +44,17 @@ impl RaftRsGroups {
         }
         groups.network = Vec::new();
         groups
+    }
+
+    /// Proposes `count` copies of `template` to the leader of `group`, at once. All members apply them.
+    pub(crate) fn commit(&mut self, group: u64, count: usize, template: &[u8]) {
+        let members = &mut self.groups[group as usize];
+        let leader = &mut members[(group % 3) as usize];
+        let goal = leader.applied + count as u64;
+        leader.propose_batch(count, template);
+        leader.dirty = true;
+        deliver_all(members, &mut self.network);
+        assert!(members.iter().all(|member| member.applied == goal));
     }
 
     /// Lets one heartbeat interval pass, and delivers the heartbeats and their answers.

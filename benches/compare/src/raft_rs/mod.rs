@@ -178,6 +178,23 @@ impl Member {
         }
     }
 
+    /// See [`Proposals::WholeBatch`].
+    fn propose_batch(&mut self, count: usize, template: &[u8]) {
+        let entry = |data| Entry {
+            data,
+            ..Entry::default()
+        };
+        let mut message = Message::default();
+        message.set_msg_type(MessageType::MsgPropose);
+        message.from = self.node.raft.id;
+        message.entries = decoded(count, template)
+            .map(entry)
+            .collect::<Vec<_>>()
+            .into();
+        let taken = self.node.step(message);
+        taken.expect("the leader accepts the commands");
+    }
+
     fn drain(&mut self, network: &mut Vec<Message>) {
         while self.node.has_ready() {
             let mut ready = self.node.ready();
@@ -220,31 +237,17 @@ impl Member {
 impl Replicated for RaftRsCluster {
     fn commit(&mut self, count: usize, template: &[u8]) {
         let goal = self.members[self.leader].applied + count as u64;
-        let leader = &mut self.members[self.leader].node;
+        let leader = &mut self.members[self.leader];
         match self.proposals {
             Proposals::OneByOne => {
                 for _ in 0..count {
                     leader
+                        .node
                         .propose(Vec::new(), template.to_vec())
                         .expect("the leader accepts the command");
                 }
             }
-            Proposals::WholeBatch => {
-                let entry = |data| Entry {
-                    data,
-                    ..Entry::default()
-                };
-                let mut message = Message::default();
-                message.set_msg_type(MessageType::MsgPropose);
-                message.from = 1;
-                message.entries = decoded(count, template)
-                    .map(entry)
-                    .collect::<Vec<_>>()
-                    .into();
-                leader
-                    .step(message)
-                    .expect("the leader accepts the commands");
-            }
+            Proposals::WholeBatch => leader.propose_batch(count, template),
         }
         self.deliver_all();
         assert_eq!(self.applied(), goal, "every member has applied the batch");

@@ -92,6 +92,15 @@ pub(super) const SECTIONS: &[Section] = &[
         ..USUAL
     },
     Section {
+        name: "busy-groups",
+        title: "Busy Raft groups",
+        about: "The time of a command of 256 bytes, until all three cores of its group have applied it. 1,024 commands at a time go to \
+                random groups. The cores share one thread, messages and disks take no time, and there are no heartbeats. Among 10,000 \
+                groups, each command travels alone, and its group is in no cache of the processor.",
+        arguments: "busy-groups",
+        ..USUAL
+    },
+    Section {
         name: "logs",
         title: "Raft log",
         about: "The time to append an entry of 256 bytes to a log in the temporary folder. Each batch is synced, and every 8 MiB the old \
