@@ -46,7 +46,7 @@ pub struct Log {
     hard_state: HardState,
     pub(crate) index: LogIndex,
     /// The newest durable snapshot.
-    snapshot: Option<Position>,
+    pub(crate) snapshot: Option<Position>,
     /// A snapshot from the leader. Its file is durable, but the record that names it is still in the buffer.
     pub(crate) buffered_snapshot: Option<Position>,
     /// All snapshots with a file.
@@ -332,7 +332,7 @@ impl Log {
         Ok(())
     }
 
-    /// Returns false if the segment is in use, or has entries after `through` or after the newest durable snapshot.
+    /// Removes the oldest segment. Returns false if it is in use, or has entries after `through` or after the newest durable snapshot.
     pub(crate) fn remove_oldest_segment(&mut self, through: Index) -> Result<bool, WriteError> {
         let through = through.min(self.snapshot.unwrap_or_default().index);
         let oldest = self.segments.front().copied();

@@ -73,7 +73,7 @@ impl Log {
         Ok(wanted.found)
     }
 
-    /// Reads the spans of one segment, each up to the entry before its index. Returns whether more entries are wanted.
+    /// Reads the spans of one segment. Each comes with the first index after it. Returns whether more entries are wanted.
     fn read_segment(
         &self,
         first: Span,

@@ -86,7 +86,8 @@ pub trait LogStore: Send + 'static {
 
     /// Does a small part of the work that purges have left, such as a compaction of files. Returns whether more is left.
     ///
-    /// A node calls it after its purges until it returns `false`, and writes new entries in between. The default does nothing.
+    /// A node calls it after its purges until it returns `false` or the node stops, and makes other calls in between. The default does
+    /// nothing.
     fn free_space(&mut self) -> Result<bool, StoreError> {
         Ok(false)
     }

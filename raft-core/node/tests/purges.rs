@@ -2,7 +2,8 @@
 
 mod common;
 
-use std::sync::mpsc::{Sender, channel};
+use std::path::Path;
+use std::sync::mpsc::{Receiver, Sender, channel};
 
 use common::{Ledger, soon};
 use quorate_raft_core::{HardState, Persist, Snapshot};
@@ -11,7 +12,7 @@ use quorate_raft_node::{
     StoreError,
 };
 
-/// A log that tells its purges.
+/// A log that tells its purges, and never finishes freeing their space.
 struct Watched(Box<dyn LogStore>, Sender<Index>);
 
 impl LogStore for Watched {
@@ -48,26 +49,48 @@ impl LogStore for Watched {
         self.0.purge(through)
     }
 
+    fn free_space(&mut self) -> Result<bool, StoreError> {
+        Ok(true)
+    }
+
     fn sync(&mut self) -> Result<(), StoreError> {
         self.0.sync()
     }
 }
 
-#[tokio::test]
-async fn old_entries_are_removed_in_steps_and_a_shutdown_waits_for_the_last() {
-    let (directory, id) = (tempfile::tempdir().unwrap(), NodeId(1));
+/// A leader that takes a snapshot after at most 48 entries, and its purges.
+async fn start(directory: &Path) -> (Node<Ledger>, Receiver<Index>) {
+    let id = NodeId(1);
     let mut options = NodeOptions::new(Config::new(id, [id]));
     options.snapshot_every = 48;
     options.keep_entries = 0;
-    let (log, _) = Log::open(directory.path(), LogOptions::default()).unwrap();
+    let (log, _) = Log::open(directory, LogOptions::default()).unwrap();
     let (tell, purges) = channel();
-    let (log, transport) = (
-        Watched(Box::new(log), tell),
-        Memory::mesh([id], 1).remove(0),
-    );
-    let state = Ledger::default();
-    let node = Node::open_with_store(directory.path(), options, log, transport, state).unwrap();
+    let log = Watched(Box::new(log), tell);
+    let transport = Memory::mesh([id], 1).remove(0);
+    let node =
+        Node::open_with_store(directory, options, log, transport, Ledger::default()).unwrap();
     soon("a leader", node.leader()).await.unwrap();
+    (node, purges)
+}
+
+#[tokio::test]
+async fn neither_snapshots_nor_a_shutdown_wait_until_all_space_is_freed() {
+    let directory = tempfile::tempdir().unwrap();
+    let (node, _purges) = start(directory.path()).await;
+    for _ in 0..200 {
+        node.propose("x".into()).await.unwrap();
+    }
+    let mut status = node.subscribe();
+    let saved = status.wait_for(|status| status.snapshot > Index(150));
+    soon("later snapshots", saved).await.unwrap();
+    soon("the shutdown", node.shutdown()).await.unwrap();
+}
+
+#[tokio::test]
+async fn old_entries_are_removed_in_steps_and_a_shutdown_waits_for_the_last() {
+    let directory = tempfile::tempdir().unwrap();
+    let (node, purges) = start(directory.path()).await;
     let mebibyte = Bytes::from(vec![7; 1 << 20]);
     for _ in 0..48 {
         node.propose(mebibyte.clone()).await.unwrap();

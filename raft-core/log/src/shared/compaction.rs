@@ -3,102 +3,108 @@
 //! A file can go when no group needs a frame in it. A quiet group would keep its file for ever, and all later ones (raft-engine #193).
 //! So while less than half of the log is needed, the groups with the oldest frames are written again at its end.
 //!
-//! No group can sync during a step of a compaction, so each step is small. Several compactions can take turns: a step checks what it
-//! changes, and a frame that is not needed never becomes needed again.
+//! No group can sync during a step of a compaction, so each step is small. The groups write between the steps, but a frame that is not
+//! needed never becomes needed again.
+
+use std::sync::Arc;
 
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, Index, Membership, Snapshot};
 
 use super::content::{Piece, Place};
 use super::frame::Frame;
-use super::{Back, Front, Shared, encode_heads};
+use super::{Back, Front, Shared, encode_heads, position};
 use crate::StoreError;
 
 /// A compaction is due when the groups have written or removed this many segments.
 const EVERY_SEGMENTS: u64 = 2;
 
-/// One compaction copies as much as that, up to this many segments.
+/// A compaction copies as much as the groups have written or removed. After this many segments, it begins no further group.
 const MAX_COPIED_SEGMENTS: u64 = 4;
 
 /// A step copies this much, or as much as the groups have written since the last step.
 // Unit tests use a small limit, to reach it.
 const STEP_BYTES: u64 = if cfg!(test) { 1 << 10 } else { 64 << 10 };
 
-/// The remaining steps of a compaction.
+/// The remaining steps of a compaction. Dropping them is safe.
 #[derive(Debug)]
-pub(super) enum Compaction {
+pub(super) struct Compaction {
+    phase: Phase,
+    /// See [`Back::compaction`].
+    _running: Arc<()>,
+}
+
+#[derive(Debug)]
+enum Phase {
     Copy(Copying),
     /// Removes the files with the frames up to this one.
     Remove(Place),
 }
 
 #[derive(Debug)]
-pub(super) struct Copying {
+struct Copying {
     /// The group with the oldest frame is the last.
     groups: Vec<GroupId>,
     /// Later frames were written during the compaction, and stay.
     through: Place,
     left_bytes: u64,
-    /// [`Front::changed_bytes`] at the last step.
-    changed_bytes: u64,
+    /// [`Front::written_bytes`] at the last step.
+    written_bytes: u64,
 }
 
 impl Shared {
+    /// Begins a compaction if one is due, and no other one runs.
     pub(super) fn compaction_if_due(&self) -> Option<Compaction> {
         let mut back = self.back();
+        let mut front = self.front();
         let stats = back.log.stats();
         let segment_bytes = stats.log_bytes / stats.segments.max(1);
-        let changed_bytes = self.front().changed_bytes;
-        let new_bytes = changed_bytes - back.compacted_at;
-        if new_bytes < EVERY_SEGMENTS * segment_bytes || stats.segments <= EVERY_SEGMENTS {
+        let is_due = front.changed_bytes >= EVERY_SEGMENTS * segment_bytes
+            && stats.segments > EVERY_SEGMENTS;
+        if !is_due || back.compaction.strong_count() > 0 {
             return None;
         }
-        back.compacted_at = changed_bytes;
-        Some(Compaction::Copy(Copying {
-            groups: self.groups_to_copy(&back),
+        let changed_bytes = std::mem::take(&mut front.changed_bytes);
+        let running = Arc::new(());
+        back.compaction = Arc::downgrade(&running);
+        let copying = Copying {
+            groups: groups_to_copy(&front, &back),
             through: back.log.last().index,
-            left_bytes: new_bytes.min(MAX_COPIED_SEGMENTS * segment_bytes),
-            changed_bytes,
-        }))
-    }
-
-    /// The groups with a frame in the older half of the log, if less than half of the log is needed.
-    fn groups_to_copy(&self, back: &Back) -> Vec<GroupId> {
-        let front = self.front();
-        let sizes = front.groups.values().map(|slot| slot.content.bytes());
-        if sizes.sum::<u64>() >= back.log.stats().log_bytes / 2 {
-            return Vec::new();
-        }
-        let middle = Index(back.log.start().index.0.midpoint(back.log.last().index.0));
-        let groups = front.groups.iter();
-        let oldest = groups.filter_map(|(group, slot)| Some((slot.content.oldest()?, *group)));
-        let mut old: Vec<_> = oldest.filter(|(oldest, _)| *oldest <= middle).collect();
-        old.sort_unstable();
-        old.into_iter().rev().map(|(_, group)| group).collect()
-    }
-
-    /// Does one step, and returns the remaining ones.
-    pub(super) fn step(&self, compaction: Compaction) -> Result<Option<Compaction>, StoreError> {
-        let back = &mut *self.back();
-        back.check()?;
-        Ok(match compaction {
-            Compaction::Copy(copying) if copying.groups.is_empty() => {
-                Some(Compaction::Remove(self.save_heads(back)?))
-            }
-            Compaction::Copy(mut copying) => {
-                self.copy_some(back, &mut copying)?;
-                Some(Compaction::Copy(copying))
-            }
-            Compaction::Remove(through) => {
-                let has_removed = back.log.remove_oldest_segment(through)?;
-                has_removed.then_some(compaction)
-            }
+            left_bytes: changed_bytes.min(MAX_COPIED_SEGMENTS * segment_bytes),
+            written_bytes: front.written_bytes,
+        };
+        Some(Compaction {
+            phase: Phase::Copy(copying),
+            _running: running,
         })
     }
 
+    /// Does one step, and returns the remaining ones.
+    pub(super) fn step(
+        &self,
+        mut compaction: Compaction,
+    ) -> Result<Option<Compaction>, StoreError> {
+        let back = &mut *self.back();
+        back.check()?;
+        match &mut compaction.phase {
+            Phase::Copy(copying) if !copying.groups.is_empty() => self.copy_some(back, copying)?,
+            // The log would keep the older heads, which lack the latest purges. A group would then find a gap in its entries.
+            Phase::Copy(_) if back.log.snapshot == Some(position(self.front().last)) => {
+                return Ok(None);
+            }
+            Phase::Copy(_) => compaction.phase = Phase::Remove(self.save_heads(back)?),
+            Phase::Remove(through) => {
+                if !back.log.remove_oldest_segment(*through)? {
+                    return Ok(None);
+                }
+            }
+        }
+        Ok(Some(compaction))
+    }
+
     fn copy_some(&self, back: &mut Back, copying: &mut Copying) -> Result<(), StoreError> {
-        let changed_bytes = self.front().changed_bytes;
-        let step_bytes = STEP_BYTES.max(changed_bytes - copying.changed_bytes);
+        let written_bytes = self.front().written_bytes;
+        let step_bytes = STEP_BYTES.max(written_bytes - copying.written_bytes);
         let mut copied_bytes = 0;
         while copied_bytes < step_bytes
             && let Some(&group) = copying.groups.last()
@@ -113,7 +119,7 @@ impl Shared {
             }
         }
         copying.left_bytes = copying.left_bytes.saturating_sub(copied_bytes);
-        copying.changed_bytes = changed_bytes;
+        copying.written_bytes = written_bytes;
         self.flush(back)?;
         back.sync()
     }
@@ -180,4 +186,18 @@ impl Shared {
         })?;
         Ok(oldest.map_or(last.index, Index::prev))
     }
+}
+
+/// The groups with a frame in the older half of the log, if less than half of the log is needed.
+fn groups_to_copy(front: &Front, back: &Back) -> Vec<GroupId> {
+    let sizes = front.groups.values().map(|slot| slot.content.bytes());
+    if sizes.sum::<u64>() >= back.log.stats().log_bytes / 2 {
+        return Vec::new();
+    }
+    let middle = Index(back.log.start().index.0.midpoint(back.log.last().index.0));
+    let groups = front.groups.iter();
+    let oldest = groups.filter_map(|(group, slot)| Some((slot.content.oldest()?, *group)));
+    let mut old: Vec<_> = oldest.filter(|(oldest, _)| *oldest <= middle).collect();
+    old.sort_unstable();
+    old.into_iter().rev().map(|(_, group)| group).collect()
 }

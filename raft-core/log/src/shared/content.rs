@@ -120,7 +120,7 @@ impl Content {
         }
     }
 
-    /// The oldest frame that is needed. If a crash has interrupted a copy, it is not that of the first entries.
+    /// The oldest frame that is needed. While a group is partly copied, it is not that of the first entries.
     pub(super) fn oldest(&self) -> Option<Place> {
         let entries = self.spans.iter().map(|span| span.place);
         entries.chain(self.snapshot).min()

@@ -160,12 +160,14 @@ impl LogStore for GroupLog {
         Ok(())
     }
 
-    /// Only this call removes files, so make it after a purge.
+    /// A purge alone removes no file, so make this call after it.
     fn free_space(&mut self) -> Result<bool, StoreError> {
-        self.compaction = match self.compaction.take() {
-            Some(compaction) => self.shared.step(compaction)?,
-            None => self.shared.compaction_if_due(),
-        };
+        if let Some(compaction) = self.compaction.take() {
+            self.compaction = self.shared.step(compaction)?;
+        }
+        if self.compaction.is_none() {
+            self.compaction = self.shared.compaction_if_due();
+        }
         Ok(self.compaction.is_some())
     }
 

@@ -7,7 +7,7 @@ mod group;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use bytes::{Buf, Bytes, BytesMut};
 use quorate_clocks::NodeId;
@@ -63,6 +63,8 @@ pub struct SharedLog(Arc<Shared>);
 struct Shared {
     front: Mutex<Front>,
     back: Mutex<Back>,
+    /// Held while waiting for `back`. So a thread that compacts cannot take `back` again before the waiting one.
+    turn: Mutex<()>,
     directory: PathBuf,
     max_frame_bytes: usize,
 }
@@ -75,7 +77,9 @@ struct Front {
     pending: Vec<Entry>,
     /// The last frame, in the log or pending.
     last: Place,
-    /// The size of the log at the start, and of all that the groups have written or removed since. Copies do not count.
+    /// The size of the frames that the groups have written since the start.
+    written_bytes: u64,
+    /// The size of the frames that the groups have written or removed since the last compaction began. At the start, the whole log.
     changed_bytes: u64,
 }
 
@@ -91,8 +95,8 @@ struct Back {
     log: Log,
     /// The frames up to this one are durable.
     synced: Place,
-    /// [`Front::changed_bytes`] when the last compaction began.
-    compacted_at: u64,
+    /// Alive while a compaction has further steps.
+    compaction: Weak<()>,
     /// Frames that were to be written are lost.
     failure: Option<String>,
 }
@@ -171,10 +175,12 @@ impl SharedLog {
                 groups,
                 pending: Vec::new(),
                 last,
+                written_bytes: 0,
                 changed_bytes: log.stats().log_bytes,
             }),
+            turn: Mutex::new(()),
             back: Mutex::new(Back {
-                compacted_at: 0,
+                compaction: Weak::new(),
                 log,
                 synced: last,
                 failure: None,
@@ -256,11 +262,13 @@ pub enum RemoveError {
 impl Front {
     /// Adds a frame for the next sync.
     fn push(&mut self, group: GroupId, frame: &Frame) -> Place {
-        self.changed_bytes += self.push_copy(group, frame);
+        let bytes = self.push_copy(group, frame);
+        self.written_bytes += bytes;
+        self.changed_bytes += bytes;
         self.last
     }
 
-    /// Like `push`, but brings no compaction nearer. Returns the size of the frame.
+    /// Like `push`, but does not count the frame as written by its group. Returns its size.
     fn push_copy(&mut self, group: GroupId, frame: &Frame) -> u64 {
         let place = self.last.next();
         self.last = place;
@@ -283,6 +291,7 @@ impl Shared {
     }
 
     fn back(&self) -> MutexGuard<'_, Back> {
+        let _turn = self.turn.lock();
         self.back.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -61,6 +61,39 @@ fn steps_keep_up_with_large_writes() {
     assert!(last - 2_000 <= 200 + 5 * 100, "{last}");
 }
 
+#[test]
+fn no_file_goes_for_a_purge_that_is_not_saved() {
+    let disk = SimulatedDisk::default();
+    let log = open_shared(&disk).unwrap();
+    let mut group = interleave(&log, 1, 10).remove(0);
+    let mut busy = log.group(GroupId(9)).unwrap();
+    write_garbage(&mut busy, 400);
+    // The copy of the first entries goes to a later file than entries 11 to 130.
+    assert!(busy.free_space().unwrap());
+    for first in [11, 51, 91] {
+        group.write(&entries(1, first..=first + 39)).unwrap();
+        group.sync().unwrap();
+    }
+    busy.free_space().unwrap();
+    group.write(&entries(1, 131..=131)).unwrap();
+    group.save_snapshot(&snapshot(at(1, 131), 50)).unwrap();
+    busy.save_snapshot(&snapshot(at(1, 400), 50)).unwrap();
+    while busy.free_space().unwrap() {}
+    drop((group, busy, log));
+
+    // A purge writes no frame, and a start makes a compaction due.
+    let log = open_shared(&disk).unwrap();
+    let mut group = log.group(GroupId(0)).unwrap();
+    group.purge(Index(130)).unwrap();
+    while group.free_space().unwrap() {}
+    let mut group = open_shared(&disk.crash(0))
+        .unwrap()
+        .group(GroupId(0))
+        .unwrap();
+    let opened = (&mut group as &mut dyn LogStore).recover().unwrap();
+    assert_eq!(opened.recovered.last, Index(131));
+}
+
 /// A group, and what it must contain.
 struct Model {
     log: GroupLog,
@@ -105,14 +138,15 @@ impl Model {
 
     fn check(&self, found: &mut GroupLog, when: &str) {
         let covered = self.covered();
-        assert_eq!(found.snapshot().unwrap(), self.snapshot, "{when}");
+        let opened = (found as &mut dyn LogStore).recover().expect(when);
+        assert_eq!(opened.snapshot, self.snapshot, "{when}");
         let entries = found.entries(Index(covered + 1), Index(u64::MAX), usize::MAX);
         assert_eq!(entries.unwrap(), self.entries[covered as usize..], "{when}");
     }
 }
 
 #[test]
-fn compactions_that_take_turns_with_writes_and_crashes_lose_nothing() {
+fn compactions_between_writes_and_crashes_lose_nothing() {
     for seed in 0..12 {
         let (disk, mut random) = (SimulatedDisk::default(), Random(seed));
         let log = open_shared(&disk).unwrap();

@@ -61,12 +61,23 @@ where
         self.purge_next();
     }
 
-    /// Lets the log remove the next part of the old entries, and after the last part free their space.
+    /// Lets the log remove the next part of the old entries, or ends the snapshot.
     pub(super) fn purge_next(&mut self) {
-        let job = match self.snapshots.purges.pop_front() {
-            Some(through) => DiskJob::Purge { through },
-            None => DiskJob::FreeSpace,
-        };
-        self.ask_disk(job);
+        if let Some(through) = self.snapshots.purges.pop_front() {
+            self.ask_disk(DiskJob::Purge { through });
+        } else {
+            self.free_space();
+            self.snapshots.busy = false;
+            // Another snapshot may be due. Check now, because no further entry may come.
+            self.snapshot_when_due();
+        }
+    }
+
+    /// Lets the log take the next step in freeing space. There can be thousands, so neither a snapshot nor a shutdown waits for them.
+    pub(super) fn free_space(&mut self) {
+        if !self.disk.is_freeing && !self.has_to_stop() {
+            self.disk.is_freeing = true;
+            self.ask_disk(DiskJob::FreeSpace);
+        }
     }
 }

@@ -60,12 +60,12 @@ where
         self.raft.take_over(raft);
         self.publish_role(Cause::TimeoutOrHeartbeat);
         self.take_inputs(self.inbox.take(cx), received);
-        // One status for all turns of a command, and not one after the first turn and another after the last.
+        // No status after the first turns of a command, because another one would follow.
         self.publish_at.get_or_insert(self.now + PUBLISH_EVERY);
         self.follow_up();
         if !self.has_to_stop() {
             self.drain();
-            // This turn is probably the last. By the time of another one, the group would have left the processor's cache.
+            // After the last one, publish as soon as allowed, while the group is in the processor's cache.
             if self.apply.applied >= self.raft.last().index {
                 self.publish_at = Some(self.published_at + PUBLISH_EVERY);
             }

@@ -149,11 +149,12 @@ where
                 self.transfers.clean(position);
                 self.compact_behind(position.index);
             }
-            DiskReport::Purged | DiskReport::Freed { has_more: true } => self.purge_next(),
-            DiskReport::Freed { has_more: false } => {
-                self.snapshots.busy = false;
-                // Another snapshot may be due. Check now, because no further entry may come.
-                self.snapshot_when_due();
+            DiskReport::Purged => self.purge_next(),
+            DiskReport::Freed { has_more } => {
+                self.disk.is_freeing = false;
+                if has_more {
+                    self.free_space();
+                }
             }
             DiskReport::Remembered { number } => {
                 self.raft.remembered(number, self.now);

@@ -128,6 +128,8 @@ struct DiskSide {
     jobs: Worker<DiskJob>,
     writes: usize,
     others: usize,
+    /// One of the others is a [`DiskJob::FreeSpace`].
+    is_freeing: bool,
     /// Followers for which the newest snapshot is being read.
     snapshots_for: BTreeSet<NodeId>,
 }
@@ -217,6 +219,7 @@ where
                 jobs: parts.disk,
                 writes: 0,
                 others: 0,
+                is_freeing: false,
                 snapshots_for: BTreeSet::new(),
             },
             apply: ApplySide {

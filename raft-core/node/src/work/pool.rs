@@ -69,7 +69,7 @@ impl Pool {
         Self(Place::Runtime(runtime))
     }
 
-    /// Lets workers that get jobs wait until the result is dropped. A thread then wakes once for all of them, and their logs share a sync.
+    /// Delays the workers that get jobs until the [`Hold`] is dropped. A thread then wakes once for all of them, and their logs share a sync.
     #[must_use]
     pub(crate) fn hold(&self) -> Hold {
         let Place::Threads(threads) = &self.0 else {
