@@ -109,6 +109,12 @@ impl Content {
         after
     }
 
+    /// The first span with an entry from `index` on.
+    pub(super) fn span_from(&self, index: Index) -> Option<&Span> {
+        self.spans
+            .get(self.spans.partition_point(|span| span.last < index))
+    }
+
     pub(super) fn purge(&mut self, through: Index) {
         self.purged = self.purged.max(through);
         while self

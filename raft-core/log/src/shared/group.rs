@@ -1,17 +1,18 @@
 //! The part of a shared log that belongs to one group.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
 
 use bytes::Bytes;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Entry, HardState, Index, Persist, Snapshot};
 
-use super::Shared;
 use super::compaction::Compaction;
 use super::content::{Content, Place};
 use super::frame::Frame;
+use super::preloaded::Preloaded;
+use super::{Back, Shared};
 use crate::{LogStore, StoreError};
 
 /// The log of one group in a [`SharedLog`](super::SharedLog).
@@ -21,16 +22,23 @@ pub struct GroupLog {
     group: GroupId,
     /// The last frame of this group.
     written: Place,
+    preloaded: Preloaded,
     compaction: Option<Compaction>,
 }
 
 impl GroupLog {
     /// An earlier log of the group may have left frames up to `written` that are not durable.
-    pub(super) const fn new(shared: Arc<Shared>, group: GroupId, written: Place) -> Self {
+    pub(super) const fn new(
+        shared: Arc<Shared>,
+        group: GroupId,
+        written: Place,
+        preloaded: Preloaded,
+    ) -> Self {
         Self {
             shared,
             group,
             written,
+            preloaded,
             compaction: None,
         }
     }
@@ -45,6 +53,27 @@ impl GroupLog {
             Some(slot) => read(&slot.content),
             // Never happens, as an open group cannot be removed.
             None => read(&Content::default()),
+        }
+    }
+
+    /// Reads the frame that `find` selects. Unless it is preloaded, this locks the files, and leaves the lock in `back` for further frames.
+    fn read<'a, T>(
+        &'a self,
+        back: &mut Option<MutexGuard<'a, Back>>,
+        find: impl Fn(&Content) -> Option<(Place, T)>,
+    ) -> Result<Option<(Frame, T)>, StoreError> {
+        loop {
+            let Some((place, found)) = self.content(&find) else {
+                return Ok(None);
+            };
+            if let Some(frame) = self.preloaded.get(place) {
+                return Ok(Some((Frame::decode(frame)?.1, found)));
+            }
+            match back {
+                Some(back) => return Ok(Some((self.shared.read(back, place)?, found))),
+                // Find the frame again: until now, a compaction could move it.
+                None => *back = Some(self.shared.back()),
+            }
         }
     }
 
@@ -71,13 +100,8 @@ impl LogStore for GroupLog {
     }
 
     fn snapshot(&mut self) -> Result<Option<Snapshot>, StoreError> {
-        let Some(place) = self.content(|content| content.snapshot) else {
-            return Ok(None);
-        };
-        let mut back = self.shared.back();
-        // It may have been copied to another place before `back` was locked.
-        let place = self.content(|content| content.snapshot).unwrap_or(place);
-        Ok(self.shared.read(&mut back, place)?.snapshot)
+        let found = self.read(&mut None, |content| Some((content.snapshot?, ())))?;
+        Ok(found.and_then(|(frame, ())| frame.snapshot))
     }
 
     fn identity(&mut self) -> Result<Bytes, StoreError> {
@@ -90,19 +114,15 @@ impl LogStore for GroupLog {
         to: Index,
         max_bytes: usize,
     ) -> Result<Vec<Entry>, StoreError> {
-        // Frames are copied and removed only by the thread that has this lock.
-        let mut back = self.shared.back();
-        let (from, spans) = self.content(|content| {
-            let from = from.max(content.purged.next());
-            let spans = content.spans.iter();
-            let spans = spans.filter(|span| span.last >= from && span.first <= to);
-            (from, spans.copied().collect::<Vec<_>>())
-        });
-        let mut found = Vec::new();
-        let mut left = max_bytes;
-        for span in spans {
-            let frame = self.shared.read(&mut back, span.place)?;
-            let wanted = span.first.max(from)..=span.last.min(to);
+        let mut next = from.max(self.content(|content| content.purged.next()));
+        let (mut back, mut found, mut left) = (None, Vec::new(), max_bytes);
+        let find = |content: &Content, next| {
+            let span = content.span_from(next)?;
+            let wanted = span.first.max(next)..=span.last.min(to);
+            (!wanted.is_empty()).then_some((span.place, wanted))
+        };
+        while let Some((frame, wanted)) = self.read(&mut back, |content| find(content, next))? {
+            next = wanted.end().next();
             for entry in &frame.entries {
                 if !wanted.contains(&entry.position.index) {
                     continue;
@@ -172,6 +192,8 @@ impl LogStore for GroupLog {
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
+        // The member has started.
+        self.preloaded = Preloaded::default();
         self.shared.sync(self.written)
     }
 

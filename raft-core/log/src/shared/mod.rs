@@ -4,6 +4,7 @@ mod compaction;
 mod content;
 mod frame;
 mod group;
+mod preloaded;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,6 +20,7 @@ use crate::disk::Disk;
 use crate::{ClaimError, Log, LogOptions, OpenError, StoreError};
 use content::{Content, Place};
 use frame::{Frame, put_bytes, take_bytes};
+use preloaded::Preloaded;
 
 pub use group::GroupLog;
 
@@ -54,6 +56,7 @@ pub use group::GroupLog;
 ///
 /// * After a failed write or sync, all groups refuse to sync until the whole log is opened again.
 /// * Snapshots are small: a node keeps the bytes of large ones in files of its own.
+/// * After [`open`](Self::open), the newest 256 KiB of each group stay in memory until its log is first synced or dropped.
 /// * While one group reads old entries, or takes a step in [freeing space](crate::LogStore::free_space), the others cannot sync.
 #[derive(Clone, Debug)]
 pub struct SharedLog(Arc<Shared>);
@@ -86,6 +89,8 @@ struct Front {
 #[derive(Debug, Default)]
 struct Slot {
     content: Content,
+    /// The first [`GroupLog`] takes them.
+    preloaded: Preloaded,
     /// A [`GroupLog`] exists.
     is_open: bool,
 }
@@ -157,10 +162,13 @@ impl SharedLog {
                 Err(format!("the shared log lacks entry {next}"))?;
             }
             for frame in frames {
-                let (place, bytes) = (frame.position.index, frame.payload.len());
-                let (group, frame) = decode(frame)?;
+                let (place, encoded) = (frame.position.index, frame_of(frame)?);
+                let (group, frame) = Frame::decode(encoded.clone())?;
                 let slot: &mut Slot = groups.entry(group).or_default();
-                slot.content.add(&frame, place, bytes);
+                slot.content.add(&frame, place, encoded.len());
+                if frame.snapshot.is_some() || !frame.entries.is_empty() {
+                    slot.preloaded.push(place, encoded);
+                }
                 if frame.is_removed {
                     groups.remove(&group);
                 }
@@ -199,7 +207,13 @@ impl SharedLog {
         if std::mem::replace(&mut slot.is_open, true) {
             return Err(GroupInUse { group });
         }
-        Ok(GroupLog::new(Arc::clone(&self.0), group, front.last))
+        let preloaded = std::mem::take(&mut slot.preloaded);
+        Ok(GroupLog::new(
+            Arc::clone(&self.0),
+            group,
+            front.last,
+            preloaded,
+        ))
     }
 
     /// All groups, sorted by id.
@@ -319,14 +333,8 @@ impl Shared {
         }
         let found = back.log.entries(place, place, usize::MAX)?;
         let frame = found.into_iter().next();
-        let mut frame = frame.ok_or_else(|| format!("the shared log lacks entry {place}"))?;
-        if let Payload::Command(bytes) = &mut frame.payload
-            && bytes.len() < RECORD_BYTES
-        {
-            // A slice would keep the frames of other groups in memory.
-            *bytes = Bytes::copy_from_slice(bytes);
-        }
-        Ok(decode(frame)?.1)
+        let frame = frame.ok_or_else(|| format!("the shared log lacks entry {place}"))?;
+        Ok(Frame::decode(frame_of(frame)?)?.1)
     }
 }
 
@@ -381,10 +389,12 @@ const fn position(place: Place) -> Position {
     }
 }
 
-fn decode(entry: Entry) -> Result<(GroupId, Frame), StoreError> {
+fn frame_of(entry: Entry) -> Result<Bytes, StoreError> {
     let place = entry.position.index;
     match entry.payload {
-        Payload::Command(frame) => Frame::decode(frame),
+        // A slice of the record would keep the frames of other groups in memory.
+        Payload::Command(frame) if frame.len() < RECORD_BYTES => Ok(Bytes::copy_from_slice(&frame)),
+        Payload::Command(frame) => Ok(frame),
         _ => Err(format!(
             "entry {place} is not of a shared log. The directory may contain the log of a single member: open it with `Log`"
         ))?,
@@ -417,8 +427,13 @@ fn decode_heads(mut bytes: Bytes) -> Result<BTreeMap<GroupId, Slot>, StoreError>
     while !bytes.is_empty() {
         let group = GroupId(bytes.try_get_u64_le()?);
         let content = Content::decode_head(&mut take_bytes(&mut bytes)?)?;
-        let is_open = false;
-        groups.insert(group, Slot { content, is_open });
+        groups.insert(
+            group,
+            Slot {
+                content,
+                ..Slot::default()
+            },
+        );
     }
     Ok(groups)
 }

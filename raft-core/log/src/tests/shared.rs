@@ -172,6 +172,8 @@ fn a_group_reads_and_keeps_little_of_the_others() {
     let open = |disk| SharedLog::open_on(Box::new(disk), LogOptions::default()).unwrap();
     drop(interleave(&open(disk.clone()), 500, 10));
     let mut group = open(disk.clone()).group(GroupId(250)).unwrap();
+    // Nothing is preloaded any more.
+    group.sync().unwrap();
     let before = disk.read_bytes();
     let found = all_of(&mut group);
     let read_bytes = disk.read_bytes() - before;
@@ -181,6 +183,27 @@ fn a_group_reads_and_keeps_little_of_the_others() {
     let mut one = None;
     let memory = allocation_counter::measure(|| one = all_of(&mut group).pop());
     assert!(one.is_some() && memory.bytes_current < 400, "{memory:?}");
+}
+
+#[test]
+fn the_start_of_a_group_reads_only_what_is_too_large_to_preload() {
+    let disk = SimulatedDisk::default();
+    let open = |disk| SharedLog::open_on(Box::new(disk), LogOptions::default()).unwrap();
+    let mut groups = interleave(&open(disk.clone()), 2, 50);
+    groups[0].save_snapshot(&snapshot(at(1, 5), 50)).unwrap();
+    for index in 51..=4_000 {
+        groups[1].write(&entries(1, index..=index)).unwrap();
+    }
+    groups[1].sync().unwrap();
+    drop(groups);
+    let log = open(disk.clone());
+    for (group, last, is_read) in [(0, 50, false), (1, 4_000, true)] {
+        let before = disk.read_bytes();
+        let group: &mut dyn LogStore = &mut log.group(GroupId(group)).unwrap();
+        let tail = group.recover().unwrap().recovered.tail;
+        assert_eq!(Vec::from(tail), Vec::from(entries(1, 1..=last).entries));
+        assert_eq!(disk.read_bytes() > before, is_read);
+    }
 }
 
 #[test]

@@ -1,0 +1,39 @@
+//! The newest frames of a group, from the start of the log until the start of the group.
+//!
+//! The start of the log reads all frames in order. Reading each of them again for its group takes ten times as long, and waits for the
+//! syncs of the groups that run already.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use super::content::Place;
+
+const MAX_BYTES: usize = 256 << 10;
+
+#[derive(Debug, Default)]
+pub(super) struct Preloaded {
+    /// Ascending.
+    frames: VecDeque<(Place, Bytes)>,
+    bytes: usize,
+}
+
+impl Preloaded {
+    /// Adds the next frame, and drops the oldest ones above the limit.
+    pub(super) fn push(&mut self, place: Place, frame: Bytes) {
+        self.bytes += frame.len();
+        self.frames.push_back((place, frame));
+        while self.bytes > MAX_BYTES
+            && let Some((_, oldest)) = self.frames.pop_front()
+        {
+            self.bytes -= oldest.len();
+        }
+    }
+
+    pub(super) fn get(&self, place: Place) -> Option<Bytes> {
+        let at = self
+            .frames
+            .binary_search_by_key(&place, |(place, _)| *place);
+        Some(self.frames[at.ok()?].1.clone())
+    }
+}
