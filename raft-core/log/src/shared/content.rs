@@ -92,10 +92,7 @@ impl Content {
 
     /// Removes and returns everything from `first` on.
     fn cut(&mut self, first: Index) -> Vec<Span> {
-        if self.spans.back().is_none_or(|span| span.last < first) {
-            return Vec::new();
-        }
-        let at = self.spans.partition_point(|span| span.last < first);
+        let at = self.spans_before(first);
         let mut after: Vec<_> = self.spans.drain(at..).collect();
         if let Some(span) = after.first_mut()
             && span.first < first
@@ -111,8 +108,16 @@ impl Content {
 
     /// The first span with an entry from `index` on.
     pub(super) fn span_from(&self, index: Index) -> Option<&Span> {
-        self.spans
-            .get(self.spans.partition_point(|span| span.last < index))
+        self.spans.get(self.spans_before(index))
+    }
+
+    /// The number of spans that end before `index`.
+    fn spans_before(&self, index: Index) -> usize {
+        // New entries usually follow all spans, and a search would wait for the memory several times.
+        if self.spans.back().is_none_or(|span| span.last < index) {
+            return self.spans.len();
+        }
+        self.spans.partition_point(|span| span.last < index)
     }
 
     pub(super) fn purge(&mut self, through: Index) {

@@ -1,7 +1,7 @@
-//! The newest frames of a group, from the start of the log until the start of the group.
+//! The newest frames of a group, kept from the opening of the log until the group has started.
 //!
-//! The start of the log reads all frames in order. Reading each of them again for its group takes ten times as long, and waits for the
-//! syncs of the groups that run already.
+//! Opening the log reads all frames in order. To read one again would take several system calls, and wait for the syncs of the groups that
+//! run already.
 
 use std::collections::VecDeque;
 

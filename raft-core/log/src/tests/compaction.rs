@@ -13,23 +13,24 @@ fn segments(disk: &SimulatedDisk) -> usize {
     names.filter(|name| name.starts_with("segment-")).count()
 }
 
-/// Writes entries in many segments, and purges them.
-fn write_garbage(group: &mut GroupLog, count: u64) {
-    for last in (20..=count).step_by(20) {
-        group.write(&entries(1, last - 19..=last)).unwrap();
-        group.sync().unwrap();
+/// A shared log with two groups. The first has `needed` entries. Behind them are many segments with `purged` entries of the second.
+fn quiet_and_busy(disk: &SimulatedDisk, needed: u64, purged: u64) -> (GroupLog, GroupLog) {
+    let log = open_shared(disk).unwrap();
+    let quiet = interleave(&log, 1, needed).remove(0);
+    let mut busy = log.group(GroupId(9)).unwrap();
+    for last in (20..=purged).step_by(20) {
+        busy.write(&entries(1, last - 19..=last)).unwrap();
+        busy.sync().unwrap();
     }
-    group.save_snapshot(&snapshot(at(1, count), 50)).unwrap();
-    group.purge(Index(count)).unwrap();
+    busy.save_snapshot(&snapshot(at(1, purged), 50)).unwrap();
+    busy.purge(Index(purged)).unwrap();
+    (quiet, busy)
 }
 
 #[test]
 fn a_step_reads_little_and_removes_one_file() {
     let disk = SimulatedDisk::default();
-    let log = open_shared(&disk).unwrap();
-    let mut quiet = interleave(&log, 1, 200).remove(0);
-    let mut busy = log.group(GroupId(9)).unwrap();
-    write_garbage(&mut busy, 2_000);
+    let (mut quiet, mut busy) = quiet_and_busy(&disk, 200, 2_000);
     let mut has_more = true;
     while has_more {
         let before = (disk.read_bytes(), segments(&disk));
@@ -48,10 +49,7 @@ fn a_step_reads_little_and_removes_one_file() {
 #[test]
 fn steps_keep_up_with_large_writes() {
     let disk = SimulatedDisk::default();
-    let log = open_shared(&disk).unwrap();
-    let _quiet = interleave(&log, 1, 200);
-    let mut busy = log.group(GroupId(9)).unwrap();
-    write_garbage(&mut busy, 2_000);
+    let (_quiet, mut busy) = quiet_and_busy(&disk, 200, 2_000);
     let mut last = 2_000;
     while busy.free_space().unwrap() && disk.files().contains_key(&segment_name(1)) {
         busy.write(&entries(1, last + 1..=last + 100)).unwrap();
@@ -64,10 +62,7 @@ fn steps_keep_up_with_large_writes() {
 #[test]
 fn no_file_goes_for_a_purge_that_is_not_saved() {
     let disk = SimulatedDisk::default();
-    let log = open_shared(&disk).unwrap();
-    let mut group = interleave(&log, 1, 10).remove(0);
-    let mut busy = log.group(GroupId(9)).unwrap();
-    write_garbage(&mut busy, 400);
+    let (mut group, mut busy) = quiet_and_busy(&disk, 10, 400);
     // The copy of the first entries goes to a later file than entries 11 to 130.
     assert!(busy.free_space().unwrap());
     for first in [11, 51, 91] {
@@ -79,7 +74,7 @@ fn no_file_goes_for_a_purge_that_is_not_saved() {
     group.save_snapshot(&snapshot(at(1, 131), 50)).unwrap();
     busy.save_snapshot(&snapshot(at(1, 400), 50)).unwrap();
     while busy.free_space().unwrap() {}
-    drop((group, busy, log));
+    drop((group, busy));
 
     // A purge writes no frame, and a start makes a compaction due.
     let log = open_shared(&disk).unwrap();
