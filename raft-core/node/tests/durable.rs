@@ -3,6 +3,8 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod common;
+#[path = "common/lines.rs"]
+mod lines;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,84 +13,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use common::soon;
+use lines::Lines;
 use quorate_raft_node::{
     Batch, Bytes, Config, Durable, DurableStateMachine, Index, Memory, Message, Node, NodeId,
-    NodeOptions, Pace, Position, ReadLevel, Rest, Role, StoreError, Term,
+    NodeOptions, Position, ReadLevel, Rest, Role, StoreError,
 };
 use tempfile::TempDir;
-
-/// All commands, in a file that each batch replaces. A second file is there because copies may have several.
-struct Lines {
-    file: PathBuf,
-    at: Position,
-    lines: Vec<String>,
-    /// The number of commands that any state has applied.
-    applied: Arc<AtomicUsize>,
-}
-
-impl Lines {
-    fn open(directory: &Path, applied: Arc<AtomicUsize>) -> Result<Self, StoreError> {
-        let file = directory.join("lines");
-        let content = fs::read_to_string(&file).unwrap_or_else(|_| "0 0".to_owned());
-        let mut lines = content.lines().map(ToOwned::to_owned);
-        let at = lines.next().unwrap_or_default();
-        let (term, index) = at.split_once(' ').ok_or("no position")?;
-        let at = Position {
-            term: Term(term.parse()?),
-            index: Index(index.parse()?),
-        };
-        if at != Position::ZERO {
-            assert_eq!(fs::read_to_string(directory.join("name"))?, "lines");
-        }
-        fs::write(directory.join("name"), "lines")?;
-        Ok(Self {
-            file,
-            at,
-            lines: lines.collect(),
-            applied,
-        })
-    }
-
-    fn content(&self) -> String {
-        let (term, index) = (self.at.term.0, self.at.index.0);
-        format!("{term} {index}\n{}", self.lines.join("\n"))
-    }
-}
-
-impl DurableStateMachine for Lines {
-    type Response = usize;
-
-    fn applied(&self) -> Result<Position, StoreError> {
-        Ok(self.at)
-    }
-
-    fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<usize>, StoreError> {
-        let mut responses = Vec::new();
-        for (_, command) in batch.commands() {
-            self.lines.push(String::from_utf8(command.to_vec())?);
-            responses.push(self.lines.len());
-        }
-        self.applied.fetch_add(responses.len(), Ordering::Relaxed);
-        self.at = batch.last();
-        let new = self.file.with_extension("new");
-        fs::write(&new, self.content())?;
-        fs::rename(&new, &self.file)?;
-        Ok(responses)
-    }
-
-    fn sync(&mut self) -> Result<(), StoreError> {
-        Ok(fs::File::open(&self.file)?.sync_all()?)
-    }
-
-    fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
-        let (content, place) = (self.content(), directory.join("lines"));
-        fs::write(directory.join("name"), "lines")?;
-        Ok(Rest::new(move |pace: &Pace| {
-            fs::write(place, &content)?;
-            Ok(pace.wrote(content.len() as u64)?)
-        }))
-    }
-}
 
 struct Cluster {
     directory: TempDir,

@@ -7,7 +7,10 @@ mod cluster;
 mod common;
 #[path = "../kills/ledger.rs"]
 mod durable;
+mod formats;
 mod kills;
+#[path = "../common/lines.rs"]
+mod lines;
 mod moves;
 mod refusals;
 

@@ -1,9 +1,12 @@
 //! Directories of each format keep opening. The names and bytes here never change: a later format gets a test of its own.
+#![allow(clippy::disallowed_methods, reason = "writes a file")]
 
+use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_cells::CellStore;
+use miniz_oxide::inflate::decompress_to_vec_zlib;
+use quorate_cells::{CellStore, Swap, Swapped, WriteId};
 use quorate_paxos_node::{Changed, Config, Expected, Memory, Node, NodeId, PaxosCells, Read};
 use redb::{Database, TableDefinition};
 
@@ -53,4 +56,42 @@ async fn a_directory_of_format_1_keeps_everything() {
     assert!(matches!(created, Ok(Changed::Applied(version)) if version.0 > 100));
     let lease = PaxosCells::new(node).load(b"lease").await.unwrap().entry;
     assert_eq!(lease.expect("the cell is in the file").value, "bob");
+}
+
+/// The commit 30c7e66 has written the file, as n1. The founders were n1 and n2, and n2 was removed.
+#[tokio::test]
+async fn a_directory_of_the_release_keeps_everything() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("registers.redb");
+    let file = decompress_to_vec_zlib(include_bytes!("format-1.redb.zlib"));
+    fs::write(&path, file.unwrap()).unwrap();
+    let (id, within) = (NodeId(1), Duration::from_secs(60));
+    let transport = Memory::mesh([id], 64).remove(0);
+    // The node has a quorum only with the members of the file.
+    let founders = Config::new(id, [id, NodeId(2)]);
+    let node = Node::reopen(directory.path(), founders, transport).unwrap();
+
+    let load = async |key| {
+        let found = node.load(key, Read::Newest, within).await.unwrap();
+        found.map(|cell| (cell.version.0, cell.value))
+    };
+    assert_eq!(load("owner").await, Some((2, "ann".into())));
+    assert_eq!(load("empty").await, Some((4, "".into())));
+    assert_eq!(load("deleted").await, None);
+    let created = node.swap("deleted", Expected::Missing, "", within).await;
+    assert!(matches!(created, Ok(Changed::Applied(version)) if version.0 > 15));
+
+    // The cell `expired` is kept for a millisecond, and `day` for a day in which the node runs.
+    let cells = PaxosCells::new(node.clone());
+    while cells.load(b"expired").await.unwrap().entry.is_some() {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    for (key, version, value) in [("forever", 12, "bob"), ("day", 13, "eve")] {
+        let found = cells.load(key.as_bytes()).await.unwrap().entry.unwrap();
+        assert_eq!((found.version.0, found.value), (version, value.into()));
+    }
+    // The file also has the id of the write, so a retry is recognised.
+    let mut retry = Swap::new("forever", None, "bob");
+    retry.write = WriteId(1);
+    assert!(matches!(cells.swap(&retry).await, Ok(Swapped::Done { .. })));
 }
