@@ -1,5 +1,5 @@
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::process::{Home, Server, find, free_port};
 
@@ -15,6 +15,7 @@ fsync = off
 pub struct Postgres {
     _server: Server,
     port: u16,
+    log: PathBuf,
 }
 
 impl Postgres {
@@ -64,6 +65,7 @@ impl Postgres {
                 .is_ok_and(|state| state.trim_end().ends_with("ready"))
         };
         Self {
+            log: home.path().join("log"),
             _server: home.serve("QUIT", postgres, &arguments, ready),
             port,
         }
@@ -72,6 +74,12 @@ impl Postgres {
     /// The port on 127.0.0.1.
     pub fn port(&self) -> u16 {
         self.port
+    }
+
+    /// Everything that the server has logged.
+    pub fn log(&self) -> String {
+        let log = fs::read(&self.log).expect("the server has a log");
+        String::from_utf8_lossy(&log).into_owned()
     }
 
     /// Where clients connect to.

@@ -1,17 +1,26 @@
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
 /// Forwards connections to a server, and cuts them when a test says so. It runs until the process ends.
 pub struct Proxy {
     port: u16,
-    cuts: Cuts,
+    plan: Arc<Plan>,
 }
 
-type Cuts = Arc<Mutex<VecDeque<(Vec<u8>, Cut)>>>;
+/// What a test has asked for.
+#[derive(Default)]
+struct Plan {
+    server: AtomicU16,
+    cuts: Cuts,
+    /// A connection is silent if this number has changed since it was opened.
+    silences: AtomicUsize,
+}
+
+type Cuts = Mutex<VecDeque<(Vec<u8>, Cut)>>;
 
 /// When a connection is cut.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -29,10 +38,12 @@ impl Proxy {
     pub fn start(port: u16) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).expect("loopback has a free port");
         let address = listener.local_addr().expect("the listener is bound");
-        let cuts = Cuts::default();
-        let planned = cuts.clone();
+        let plan = Arc::<Plan>::default();
+        plan.server.store(port, SeqCst);
+        let planned = plan.clone();
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
+                let port = planned.server.load(SeqCst);
                 // If the server is down, the client sees a closed connection.
                 if let Ok(server) = TcpStream::connect(("127.0.0.1", port)) {
                     forward(client, server, &planned).expect("a socket can be cloned");
@@ -40,7 +51,7 @@ impl Proxy {
             }
         });
         let port = address.port();
-        Self { port, cuts }
+        Self { port, plan }
     }
 
     /// Where clients connect to.
@@ -48,28 +59,43 @@ impl Proxy {
         self.port
     }
 
+    /// Forwards new connections to `port`, like a name that moves after a failover. Open connections keep their server.
+    pub fn move_to(&self, port: u16) {
+        self.plan.server.store(port, SeqCst);
+    }
+
+    /// Lets the open connections lose all further bytes without closing, like a host without power. New connections work.
+    pub fn silence(&self) {
+        self.plan.silences.fetch_add(1, SeqCst);
+    }
+
     /// Cuts the connection of the next request that contains `text`. Several cuts happen in the order of these calls.
     pub fn cut(&self, text: &str, cut: Cut) {
-        let mut cuts = self.cuts.lock().expect("no thread panics");
+        let mut cuts = self.plan.cuts.lock().expect("no thread panics");
         cuts.push_back((text.into(), cut));
     }
 
     /// The number of cuts that have not happened.
     pub fn planned(&self) -> usize {
-        self.cuts.lock().expect("no thread panics").len()
+        self.plan.cuts.lock().expect("no thread panics").len()
     }
 }
 
-fn forward(mut client: TcpStream, mut server: TcpStream, cuts: &Cuts) -> io::Result<()> {
+fn forward(mut client: TcpStream, mut server: TcpStream, plan: &Arc<Plan>) -> io::Result<()> {
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let (mut to_client, mut from_server) = (client.try_clone()?, server.try_clone()?);
     // How many bytes of answers the client still sees.
     let visible = Arc::new(AtomicUsize::new(usize::MAX));
-    let (cuts, still_visible) = (cuts.clone(), visible.clone());
+    let (plan, still_visible) = (plan.clone(), visible.clone());
+    let silent = {
+        let (plan, before) = (plan.clone(), plan.silences.load(SeqCst));
+        move || plan.silences.load(SeqCst) != before
+    };
+    let also_silent = silent.clone();
     thread::spawn(move || {
-        pump(&mut client, &mut server, |request| {
-            match next_cut(&cuts, request) {
+        pump(&mut client, &mut server, silent, |request| {
+            match next_cut(&plan.cuts, request) {
                 Some(Cut::BeforeRequest) => return 0,
                 Some(Cut::BeforeAnswer) => visible.store(0, SeqCst),
                 Some(Cut::WithinAnswer) => visible.store(3, SeqCst),
@@ -79,7 +105,7 @@ fn forward(mut client: TcpStream, mut server: TcpStream, cuts: &Cuts) -> io::Res
         });
     });
     thread::spawn(move || {
-        pump(&mut from_server, &mut to_client, |answer| {
+        pump(&mut from_server, &mut to_client, also_silent, |answer| {
             answer.len().min(still_visible.load(SeqCst))
         });
     });
@@ -87,9 +113,17 @@ fn forward(mut client: TcpStream, mut server: TcpStream, cuts: &Cuts) -> io::Res
 }
 
 /// Copies until one side closes, or until `passes` lets only a part through.
-fn pump(from: &mut TcpStream, to: &mut TcpStream, passes: impl Fn(&[u8]) -> usize) {
+fn pump(
+    from: &mut TcpStream,
+    to: &mut TcpStream,
+    silent: impl Fn() -> bool,
+    passes: impl Fn(&[u8]) -> usize,
+) {
     let mut buffer = vec![0; 1 << 16];
     while let Ok(read @ 1..) = from.read(&mut buffer) {
+        if silent() {
+            continue;
+        }
         let passing = passes(&buffer[..read]);
         if to.write_all(&buffer[..passing]).is_err() || passing < read {
             break;
