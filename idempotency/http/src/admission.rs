@@ -8,9 +8,8 @@ use tokio::time::{timeout, timeout_at};
 use crate::attempt::Attempt;
 use crate::body::Body;
 use crate::keys::{Decision, KeysError, Known, PATIENCE, deadline_after};
-use crate::problem::grpc_status;
-use crate::service::IDEMPOTENT_REPLAYED;
-use crate::{IdempotencyLayer, Problem, recorded};
+use crate::service::{IDEMPOTENT_OMITTED, IDEMPOTENT_REPLAYED};
+use crate::{IdempotencyLayer, Problem, grpc, recorded};
 
 /// What tells requests apart.
 pub(crate) struct Identity {
@@ -124,7 +123,7 @@ impl IdempotencyLayer {
 pub(crate) fn answer(claim: Claim, is_grpc: bool) -> Response<Body> {
     let problem = match claim {
         Claim::Replay(record) => {
-            if let Some(mut answer) = recorded::decode(&record) {
+            if let Some(mut answer) = recorded::decode(&record, is_grpc) {
                 mark_as_replayed(&mut answer);
                 return answer;
             }
@@ -142,13 +141,14 @@ pub(crate) fn answer(claim: Claim, is_grpc: bool) -> Response<Body> {
 
 /// The answer to a retry of a request that has run, and whose answer is not kept.
 fn applied(is_grpc: bool) -> Response<Body> {
-    if is_grpc {
-        const ALREADY_EXISTS: u16 = 6;
-        let message = "the request has run, and its answer is not kept";
-        return grpc_status(ALREADY_EXISTS, message);
-    }
     let mut answer = Response::new(Body::default());
-    *answer.status_mut() = StatusCode::NO_CONTENT;
+    if is_grpc {
+        grpc::set_not_kept(answer.headers_mut());
+    } else {
+        *answer.status_mut() = StatusCode::NO_CONTENT;
+    }
+    let body = HeaderValue::from_static("body");
+    answer.headers_mut().insert(IDEMPOTENT_OMITTED, body);
     mark_as_replayed(&mut answer);
     answer
 }

@@ -5,21 +5,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
-use http::{HeaderValue, Response};
+use http::{HeaderMap, HeaderValue, Response, response};
 use http_body::Body as _;
 use quorate_idempotency::Class;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-use crate::body::{Body, Buffer, End, Room};
+use crate::attempt::RecordedIn;
+use crate::body::{Body, Buffer, End};
 use crate::class::class_of;
 use crate::problem::Problem;
-use crate::recorded;
+use crate::stream::{Finish, Stream};
+use crate::{IdempotencyLayer, grpc, recorded};
 
 /// A body that takes longer is a stream, and is passed on as it comes.
-const STREAM_AFTER: Duration = Duration::from_secs(1);
+pub(crate) const STREAM_AFTER: Duration = Duration::from_secs(1);
 
-/// An answer whose client still waits for it.
+/// An answer whose client still waits for it, or for its end.
 pub(crate) struct Answer {
     pub(crate) response: Response<Body>,
     pub(crate) class: Class,
@@ -28,9 +30,36 @@ pub(crate) struct Answer {
     pub(crate) room: Option<OwnedSemaphorePermit>,
 }
 
+/// How far an answer was read.
+pub(crate) enum Read {
+    /// The outcome is known.
+    Ended(Answer),
+    /// Send the response, then wait for the outcome of the stream.
+    Begun(Response<Body>, Box<Stream>, Finish),
+}
+
+/// What was seen of a body.
+pub(crate) struct Ending<'a> {
+    /// All data, or `None` if it is not kept.
+    pub(crate) data: Option<&'a Bytes>,
+    pub(crate) had_data: bool,
+    pub(crate) trailers: Option<&'a HeaderMap>,
+    pub(crate) is_broken: bool,
+}
+
 impl Answer {
-    /// Reads as much of the body as is recorded. The response has all of it.
-    pub(crate) async fn read(response: Response<Body>, room: &Room) -> Self {
+    /// Reads the body until it ends, or turns out to be long or slow. The response has all of it.
+    pub(crate) async fn read(
+        response: Response<Body>,
+        layer: &IdempotencyLayer,
+        is_grpc: bool,
+    ) -> Read {
+        // The transaction has the record. The one of a failure counts only if the transaction was not committed, and makes
+        // sure that it never will be.
+        if response.extensions().get::<RecordedIn>().is_some() {
+            let failed = Self::failed(is_grpc);
+            return Read::Ended(Self { response, ..failed });
+        }
         let (parts, mut body) = response.into_parts();
         if parts.headers.contains_key(CONTENT_ENCODING) {
             static WARNED: Once = Once::new();
@@ -41,40 +70,65 @@ impl Answer {
                 );
             });
         }
-        let mut buffer = Buffer::default();
+        let (mut buffer, room) = (Buffer::default(), &layer.room);
         let kind = parts.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
-        let is_events = kind.is_some_and(|kind| kind.starts_with(b"text/event-stream"));
-        let end = if is_events || body.size_hint().lower() > room.most as u64 {
-            End::TooLarge
+        let end = if kind.is_some_and(|kind| kind.starts_with(b"text/event-stream")) {
+            None
         } else {
-            let reading = timeout(STREAM_AFTER, buffer.fill(&mut body, room));
-            reading.await.unwrap_or(End::TooLarge)
+            timeout(STREAM_AFTER, buffer.fill(&mut body, room))
+                .await
+                .ok()
         };
-        let class = class_of(&parts, buffer.trailers.as_ref());
-        let (class, record, rest) = match end {
-            End::Complete => (class, recorded::encode(&parts, &buffer), None),
-            End::TooLarge | End::NoRoom => (class, recorded::encode_head(&parts), Some(body)),
-            End::Broken => {
-                let Self { class, record, .. } = Self::failed(false);
-                (class, record, None)
-            }
+        if !matches!(end, Some(End::Complete | End::Broken)) && !body.is_end_stream() {
+            let (response, stream, finish) = Stream::begin(parts, buffer, body, room);
+            return Read::Begun(response, Box::new(stream), finish);
+        }
+        let ending = Ending {
+            data: buffer.is_within(room).then_some(&buffer.data),
+            had_data: !buffer.data.is_empty(),
+            trailers: buffer.trailers.as_ref(),
+            is_broken: buffer.is_broken(),
         };
-        Self {
+        let (class, record) = ending.judge(&parts, layer, is_grpc);
+        Read::Ended(Self {
             room: buffer.room.take(),
-            response: Response::from_parts(parts, buffer.followed_by(rest)),
+            response: Response::from_parts(parts, buffer.followed_by(None)),
             class,
             record,
-        }
+        })
     }
 
     /// The answer for a handler that did not answer.
     pub(crate) fn failed(is_grpc: bool) -> Self {
         let (parts, body) = Problem::Failed.answer(is_grpc).into_parts();
+        let data = body.is_end_stream().then(Bytes::new);
         Self {
-            record: recorded::encode_head(&parts),
+            record: recorded::encode(&parts, data.as_ref(), None, &[]),
             response: Response::from_parts(parts, body),
             class: Class::Indeterminate,
             room: None,
         }
+    }
+}
+
+impl Ending<'_> {
+    /// The class and the record of the answer with this `head`.
+    pub(crate) fn judge(
+        &self,
+        head: &response::Parts,
+        layer: &IdempotencyLayer,
+        is_grpc: bool,
+    ) -> (Class, Bytes) {
+        let lacks_code =
+            grpc::is_grpc(&head.headers) && grpc::code_of(&head.headers, self.trailers).is_none();
+        if self.is_broken || lacks_code {
+            let Answer { class, record, .. } = Answer::failed(is_grpc);
+            return (class, record);
+        }
+        if self.data.is_none() {
+            tracing::info!("an answer is recorded without its body, which is large or incomplete");
+        }
+        let record = recorded::encode(head, self.data, self.trailers, &layer.own_headers);
+        (class_of(head, self.trailers, self.had_data), record)
     }
 }

@@ -4,7 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::Response;
+use http::header::CONTENT_TYPE;
+use http::{Extensions, HeaderMap, HeaderName, Response};
 use http_body_util::BodyExt as _;
 use quorate_cells::{CellError, SwapIn, Swapped};
 use quorate_clocks::Instant;
@@ -12,12 +13,12 @@ use quorate_idempotency::{
     AttemptToken, Claim, Class, CompleteError, Completion, Fingerprint, Key, KeyStore, Request,
 };
 use thiserror::Error;
+use tokio::time::timeout;
 
 use crate::admission::Identity;
-use crate::body::Buffer;
 use crate::class::class_of;
-use crate::keys::{Decision, Keys, KeysError, Known};
-use crate::{BoxError, IdempotencyLayer, recorded};
+use crate::keys::{Decision, Keys, KeysError, Known, PATIENCE};
+use crate::{BoxError, IdempotencyLayer, grpc, recorded};
 
 /// A request that runs under its `Idempotency-Key`.
 ///
@@ -33,6 +34,7 @@ struct State {
     token: AttemptToken,
     in_doubt: bool,
     most_bytes: usize,
+    own_headers: Arc<[HeaderName]>,
     /// The state of the key after the attempt was claimed.
     known: Known,
 }
@@ -66,6 +68,7 @@ impl Attempt {
             token: claimed.token,
             in_doubt,
             most_bytes: layer.room.most,
+            own_headers: layer.own_headers.clone(),
             known,
         }))
     }
@@ -92,7 +95,8 @@ impl Attempt {
     ///
     /// Call this last, then commit and return the response. `store` must be the layer's store, and `connection` the one
     /// with the open transaction. If the body has no known length or is larger than the
-    /// [limit](crate::IdempotencyLayer::body_limit), only its status and its headers are recorded.
+    /// [limit](crate::IdempotencyLayer::body_limit), only its status and its headers are recorded. Methods of gRPC use
+    /// [`record_grpc_in`](Self::record_grpc_in).
     ///
     /// ```
     /// # #[cfg(feature = "axum")] mod example {
@@ -128,31 +132,89 @@ impl Attempt {
     {
         let state = &self.0;
         let (mut parts, mut body) = response.into_parts();
-        let is_kept = body
-            .size_hint()
-            .exact()
-            .is_some_and(|bytes| bytes <= state.most_bytes as u64);
-        let record = if is_kept {
+        // `B` cannot be rebuilt with the trailers that have the code of a gRPC answer.
+        let needs_trailers =
+            grpc::is_grpc(&parts.headers) && grpc::code_of(&parts.headers, None).is_none();
+        let length = body.size_hint().exact().filter(|_| !needs_trailers);
+        let mut kept = None;
+        if length.is_some_and(|bytes| bytes <= state.most_bytes as u64) {
             let collected = body.collect().await;
             let data = collected
                 .map_err(|error| RecordError::Body(error.into()))?
                 .to_bytes();
             body = data.clone().into();
-            recorded::encode(&parts, &Buffer::whole(data, None))
-        } else {
-            recorded::encode_head(&parts)
-        };
-
-        let class = class_of(&parts, None);
-        let mut recorded = self.swap_in(store, connection, class, &record).await;
-        if let Err(RecordError::Store(CellError::TooLarge { .. })) = recorded
-            && let Some(shorter) = recorded::without_body(&record)
-        {
-            recorded = self.swap_in(store, connection, class, &shorter).await;
+            kept = Some(data);
         }
-        recorded?;
+        let record = recorded::encode(&parts, kept.as_ref(), None, &state.own_headers);
+        let class = class_of(&parts, None, false);
+        self.write_in(store, connection, class, &record).await?;
         parts.extensions.insert(RecordedIn);
         Ok(Response::from_parts(parts, body))
+    }
+
+    /// Like [`record_in`](Self::record_in), for a gRPC method that succeeds with one message.
+    ///
+    /// `message` is the encoded message, such as the result of prost's `encode_to_vec`. Call this last, then commit, and
+    /// answer with the same metadata and message. Put the returned extensions into that answer: they make the layer check
+    /// that the transaction was committed.
+    ///
+    /// ```
+    /// use quorate_cells::SwapIn;
+    /// use quorate_idempotency_http::{Attempt, RecordError};
+    /// use tonic::{Response, metadata::MetadataMap};
+    ///
+    /// /// The `attempt` is in the extensions of the request. The caller commits the `transaction`.
+    /// async fn paid<T, M>(
+    ///     attempt: &Attempt,
+    ///     cells: &impl SwapIn<T>,
+    ///     transaction: &mut T,
+    ///     (receipt, encoded): (M, &[u8]),
+    /// ) -> Result<Response<M>, RecordError> {
+    ///     let metadata = MetadataMap::new();
+    ///     let recorded = attempt.record_grpc_in(cells, transaction, metadata.as_ref(), encoded).await?;
+    ///     Ok(Response::from_parts(metadata, receipt, recorded))
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Roll the transaction back then, and return an error.
+    pub async fn record_grpc_in<C: ?Sized>(
+        &self,
+        store: &impl SwapIn<C>,
+        connection: &mut C,
+        metadata: &HeaderMap,
+        message: &[u8],
+    ) -> Result<Extensions, RecordError> {
+        let state = &self.0;
+        let (mut head, ()) = Response::new(()).into_parts();
+        head.headers = metadata.clone();
+        head.headers.insert(CONTENT_TYPE, grpc::KIND);
+        let body = grpc::body_of(message).filter(|body| body.len() <= state.most_bytes);
+        let mut trailers = HeaderMap::new();
+        trailers.insert(grpc::STATUS, 0.into());
+        let record = recorded::encode(&head, body.as_ref(), Some(&trailers), &state.own_headers);
+        self.write_in(store, connection, Class::Success, &record)
+            .await?;
+        head.extensions.insert(RecordedIn);
+        Ok(head.extensions)
+    }
+
+    /// Writes a record in a transaction, without its body if the store refuses its size.
+    async fn write_in<C: ?Sized>(
+        &self,
+        store: &impl SwapIn<C>,
+        connection: &mut C,
+        class: Class,
+        record: &Bytes,
+    ) -> Result<(), RecordError> {
+        let written = self.swap_in(store, connection, class, record).await;
+        if let Err(RecordError::Store(CellError::TooLarge { .. })) = written
+            && let Some(shorter) = recorded::without_body(record)
+        {
+            return self.swap_in(store, connection, class, &shorter).await;
+        }
+        written
     }
 
     async fn swap_in<C: ?Sized>(
@@ -170,10 +232,20 @@ impl Attempt {
                 state.complete(machine, now, class, record.clone())
             });
         completed.map_err(|_| superseded())?;
-        match store.swap_in(connection, &swap).await? {
-            Swapped::Done { .. } => Ok(()),
-            Swapped::Conflict(_) => Err(superseded()),
+        let seen = match store.swap_in(connection, &swap).await? {
+            Swapped::Done { .. } => return Ok(()),
+            Swapped::Conflict(Some(seen)) => Some(seen),
+            // The open transaction may hold the store's only connection.
+            Swapped::Conflict(None) => {
+                let loaded = timeout(PATIENCE, store.load(&swap.key)).await;
+                loaded.ok().and_then(Result::ok)
+            }
+        };
+        // The claim created the cell in the layer's store, and another attempt would have left it there.
+        if seen.is_some_and(|seen| seen.entry.is_none()) {
+            return Err(RecordError::NoClaim { token: state.token });
         }
+        Err(superseded())
     }
 
     /// Reports the outcome, for at most the lease of the attempt.
@@ -225,6 +297,13 @@ impl State {
         class: Class,
         record: Bytes,
     ) -> Result<Completion, CompleteError> {
+        // A transient outcome keeps the key for the same fingerprint, but a redirected request returns with another path.
+        if class == Class::Transient
+            && recorded::is_redirect(&record)
+            && machine.fail(now, &self.key, self.token).is_ok()
+        {
+            return Ok(Completion::Freed);
+        }
         machine.complete(now, &self.key, self.token, class, record)
     }
 }
@@ -253,4 +332,10 @@ pub enum RecordError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] CellError),
+    /// The store has no cell for the key. It is not the layer's store, or it has lost the claim.
+    #[error(
+        "this store has no claim of {token}: it is not the store of the IdempotencyLayer, or it has lost the claim. Roll back the transaction"
+    )]
+    #[allow(missing_docs)]
+    NoClaim { token: AttemptToken },
 }

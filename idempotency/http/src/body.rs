@@ -33,6 +33,7 @@ const LEAST_ROOM: usize = 64 << 20;
 pub(crate) struct Room {
     pub(crate) most: usize,
     all: Arc<Semaphore>,
+    half: usize,
 }
 
 impl Room {
@@ -42,7 +43,12 @@ impl Room {
         Self {
             most,
             all: Arc::new(Semaphore::new(all)),
+            half: all / 2,
         }
+    }
+
+    pub(crate) fn is_half_free(&self) -> bool {
+        self.all.available_permits() >= self.half
     }
 
     pub(crate) fn take(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
@@ -83,40 +89,75 @@ impl Buffer {
         }
     }
 
+    /// A body that fails.
+    pub(crate) fn broken(error: BoxError) -> Self {
+        Self {
+            error: Some(error),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn is_broken(&self) -> bool {
+        self.error.is_some()
+    }
+
+    /// Whether the data is within the limit of one body, and has its share of the room.
+    pub(crate) fn is_within(&self, room: &Room) -> bool {
+        let taken = self.room.as_ref().map_or(0, |taken| taken.num_permits());
+        self.data.len() <= taken.min(room.most)
+    }
+
     /// Reads until the end of the body or of the room. What was read stays in the buffer, also if the future is dropped.
     pub(crate) async fn fill(&mut self, body: &mut Body, room: &Room) -> End {
-        while let Some(frame) = body.frame().await {
-            let data = match frame.map(Frame::into_data) {
-                Ok(Ok(data)) => data,
-                Ok(Err(other)) => {
-                    self.trailers = other.into_trailers().ok();
-                    continue;
-                }
-                Err(error) => {
-                    self.error = Some(error);
-                    return End::Broken;
-                }
-            };
-            let bytes = data.len();
-            if self.data.is_empty() {
-                self.data = data;
-            } else {
-                let mut all = BytesMut::from(std::mem::take(&mut self.data));
-                all.extend_from_slice(&data);
-                self.data = all.freeze();
-            }
-            if self.data.len() > room.most {
-                return End::TooLarge;
-            }
-            let Some(more) = room.take(bytes) else {
-                return End::NoRoom;
-            };
-            match &mut self.room {
-                Some(room) => room.merge(more),
-                none => *none = Some(more),
+        loop {
+            if let Some(end) = self.add(body.frame().await, room) {
+                return end;
             }
         }
-        End::Complete
+    }
+
+    /// Adds what a body returned. Returns `None` if reading can go on.
+    pub(crate) fn add(
+        &mut self,
+        frame: Option<Result<Frame<Bytes>, BoxError>>,
+        room: &Room,
+    ) -> Option<End> {
+        match frame.map(|frame| frame.map(Frame::into_data)) {
+            Some(Ok(Ok(data))) => self.append(data, room),
+            // Trailers end a body. That of tonic can stay pending after them.
+            Some(Ok(Err(other))) => {
+                self.trailers = other.into_trailers().ok();
+                Some(End::Complete)
+            }
+            Some(Err(error)) => {
+                self.error = Some(error);
+                Some(End::Broken)
+            }
+            None => Some(End::Complete),
+        }
+    }
+
+    /// Adds data. Returns `None` if it fits.
+    pub(crate) fn append(&mut self, data: Bytes, room: &Room) -> Option<End> {
+        let bytes = data.len();
+        if self.data.is_empty() {
+            self.data = data;
+        } else {
+            let mut all = BytesMut::from(std::mem::take(&mut self.data));
+            all.extend_from_slice(&data);
+            self.data = all.freeze();
+        }
+        if self.data.len() > room.most {
+            return Some(End::TooLarge);
+        }
+        let Some(more) = room.take(bytes) else {
+            return Some(End::NoRoom);
+        };
+        match &mut self.room {
+            Some(room) => room.merge(more),
+            none => *none = Some(more),
+        }
+        None
     }
 
     /// A body with what was read, and then the rest.

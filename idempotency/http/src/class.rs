@@ -3,21 +3,22 @@
 use http::{HeaderMap, StatusCode, response};
 use quorate_idempotency::Class;
 
+use crate::grpc;
+
 /// The class of an answer.
 ///
 /// A handler that knows better puts a [`Class`] into the extensions of its response.
-pub(crate) fn class_of(answer: &response::Parts, trailers: Option<&HeaderMap>) -> Class {
+pub(crate) fn class_of(
+    answer: &response::Parts,
+    trailers: Option<&HeaderMap>,
+    had_data: bool,
+) -> Class {
     if let Some(class) = answer.extensions.get::<Class>() {
         return *class;
     }
-    // A gRPC error has the status 200, and its code in a trailer, or in a header if there is no message.
-    let code = [trailers, Some(&answer.headers)]
-        .into_iter()
-        .flatten()
-        .find_map(|headers| headers.get("grpc-status"));
-    code.map_or_else(
+    grpc::code_of(&answer.headers, trailers).map_or_else(
         || class_of_http(answer.status),
-        |code| class_of_grpc(code.as_bytes()),
+        |code| class_of_grpc(code, had_data),
     )
 }
 
@@ -30,6 +31,21 @@ fn class_of_http(status: StatusCode) -> Class {
         | StatusCode::LOCKED
         | StatusCode::TOO_EARLY
         | StatusCode::TOO_MANY_REQUESTS => Class::Transient,
+        // The client can correct its headers or its connection. The fingerprint covers neither, so the corrected request
+        // would get this refusal as a replay.
+        StatusCode::NOT_ACCEPTABLE
+        | StatusCode::PROXY_AUTHENTICATION_REQUIRED
+        | StatusCode::LENGTH_REQUIRED
+        | StatusCode::PRECONDITION_FAILED
+        | StatusCode::UNSUPPORTED_MEDIA_TYPE
+        | StatusCode::RANGE_NOT_SATISFIABLE
+        | StatusCode::EXPECTATION_FAILED
+        | StatusCode::MISDIRECTED_REQUEST
+        | StatusCode::UPGRADE_REQUIRED
+        | StatusCode::PRECONDITION_REQUIRED
+        | StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE => Class::Transient,
+        // Both ask for the same request at another address.
+        StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => Class::Transient,
         // Layers that limit the time of a handler answer this when they cancel it, which may be in the middle of its work.
         StatusCode::REQUEST_TIMEOUT => Class::Indeterminate,
         _ if status.is_client_error() => Class::Rejection,
@@ -39,11 +55,13 @@ fn class_of_http(status: StatusCode) -> Class {
 }
 
 /// The codes are listed in <https://grpc.io/docs/guides/status-codes/>.
-fn class_of_grpc(code: &[u8]) -> Class {
+fn class_of_grpc(code: &[u8], had_data: bool) -> Class {
     match code {
         b"0" => Class::Success,
-        // PERMISSION_DENIED, RESOURCE_EXHAUSTED, UNAUTHENTICATED
-        b"7" | b"8" | b"16" => Class::Transient,
+        // A method that has sent a message has begun its work.
+        _ if had_data => Class::Indeterminate,
+        // PERMISSION_DENIED, RESOURCE_EXHAUSTED, ABORTED, UNAUTHENTICATED
+        b"7" | b"8" | b"10" | b"16" => Class::Transient,
         // INVALID_ARGUMENT, NOT_FOUND, ALREADY_EXISTS, FAILED_PRECONDITION, OUT_OF_RANGE, UNIMPLEMENTED
         b"3" | b"5" | b"6" | b"9" | b"11" | b"12" => Class::Rejection,
         _ => Class::Indeterminate,
@@ -57,7 +75,7 @@ mod tests {
     use super::*;
 
     fn of(response: Response<()>) -> Class {
-        class_of(&response.into_parts().0, None)
+        class_of(&response.into_parts().0, None, false)
     }
 
     #[test]
@@ -100,7 +118,7 @@ mod tests {
             let trailers =
                 HeaderMap::from_iter([("grpc-status".parse().unwrap(), code.parse().unwrap())]);
             let parts = Response::new(()).into_parts().0;
-            assert_eq!(class_of(&parts, Some(&trailers)), class, "{code}");
+            assert_eq!(class_of(&parts, Some(&trailers), false), class, "{code}");
         }
     }
 }

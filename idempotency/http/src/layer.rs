@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::request::Parts;
+use http::{HeaderName, Method};
 use quorate_cells::CellStore;
 use quorate_idempotency::{Fingerprint, KeyStore, Limits, Policy, PolicyError};
 use tokio::sync::Semaphore;
@@ -22,8 +23,8 @@ type FingerprintOf = dyn Fn(&Parts, &Bytes) -> Fingerprint + Send + Sync;
 
 /// Runs each request with an `Idempotency-Key` once, and gives every retry the same answer.
 ///
-/// The layer looks at `POST` and `PATCH` requests that have the header. All others pass. Place it inside of the
-/// authentication, of compression and of layers that limit the time of a request.
+/// The layer looks at requests that have the header and one of its [methods](Self::methods). All others pass. Place it
+/// inside of the authentication, of compression and of layers that limit the time of a request.
 ///
 /// If two layers are around a route, the outer one claims the keys.
 ///
@@ -49,6 +50,10 @@ pub struct IdempotencyLayer {
     pub(crate) keys: Keys,
     pub(crate) scope_of: Arc<ScopeOf>,
     pub(crate) fingerprint_of: Option<Arc<FingerprintOf>>,
+    pub(crate) methods: Arc<[Method]>,
+    pub(crate) own_headers: Arc<[HeaderName]>,
+    /// The paths of the bidirectional gRPC methods, if the user has listed them.
+    pub(crate) bidirectional: Option<Arc<[String]>>,
     pub(crate) is_required: bool,
     pub(crate) is_repeatable: bool,
     pub(crate) fails_open: bool,
@@ -74,6 +79,9 @@ impl IdempotencyLayer {
             keys: Keys::new(Arc::new(store), Policy::default()),
             scope_of: Arc::new(scope),
             fingerprint_of: None,
+            methods: [Method::POST, Method::PATCH].into(),
+            own_headers: Arc::default(),
+            bidirectional: None,
             is_required: false,
             is_repeatable: false,
             fails_open: false,
@@ -86,9 +94,45 @@ impl IdempotencyLayer {
     }
 
     /// Refuses requests without a key, with status 400. By default they run like without the layer.
+    ///
+    /// This applies to the layer's [methods](Self::methods). Health checks and reflection of gRPC always pass.
     #[must_use]
     pub fn required(mut self) -> Self {
         self.is_required = true;
+        self
+    }
+
+    /// Sets the HTTP methods whose requests are protected. Default: `POST` and `PATCH`.
+    ///
+    /// Requests with other methods pass, with or without a key.
+    #[must_use]
+    pub fn methods(mut self, methods: impl IntoIterator<Item = Method>) -> Self {
+        self.methods = methods.into_iter().collect();
+        self
+    }
+
+    /// Sets the headers and trailers that are recorded besides the [standard ones](crate#what-a-replay-contains), such as
+    /// `x-order-id`. Default: none.
+    ///
+    /// Their values are written to the store, unless they are [sensitive](http::HeaderValue::set_sensitive).
+    #[must_use]
+    pub fn keep_headers(mut self, names: impl IntoIterator<Item = HeaderName>) -> Self {
+        self.own_headers = names.into_iter().collect();
+        self
+    }
+
+    /// Lists all bidirectional gRPC methods of the server, by paths such as `/chat.Chat/Talk`. The list may be empty.
+    ///
+    /// The layer reads a request to its end before the method runs, so a bidirectional call cannot have a key. A listed
+    /// method refuses calls with a key at once, and runs calls without one, also if keys are [required](Self::required).
+    /// The clients of all other methods may pause for any time.
+    ///
+    /// By default the layer has to guess, since a request does not show its kind. A call with a key gets
+    /// [`Problem::Paused`](crate::Problem::Paused) if its request stays open and silent for 3 seconds after a complete
+    /// message, or for 30 seconds before its first byte.
+    #[must_use]
+    pub fn bidirectional<'a>(mut self, paths: impl IntoIterator<Item = &'a str>) -> Self {
+        self.bidirectional = Some(paths.into_iter().map(str::to_owned).collect());
         self
     }
 
@@ -170,7 +214,7 @@ impl IdempotencyLayer {
         self
     }
 
-    /// Waits until all running requests have ended and are recorded, of all clones of this layer.
+    /// Waits until all running requests and their streams have ended and are recorded, of all clones of this layer.
     ///
     /// A request goes on when its client hangs up, and a server that shuts down only waits for its clients. So call this
     /// after the server has stopped, and before the program ends.

@@ -8,12 +8,14 @@ mod attempt;
 mod axum;
 mod body;
 mod class;
+mod grpc;
 mod keys;
 mod layer;
 mod problem;
 mod recorded;
 mod run;
 mod service;
+mod stream;
 mod task;
 mod waiting;
 
@@ -27,7 +29,7 @@ pub use problem::Problem;
 pub use quorate_idempotency::{
     AttemptToken, Class, Fingerprint, Key, Policy, PolicyError, Remember,
 };
-pub use service::{IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, Idempotent};
+pub use service::{IDEMPOTENCY_KEY, IDEMPOTENT_OMITTED, IDEMPOTENT_REPLAYED, Idempotent};
 
 /// An error of any type.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;

@@ -7,6 +7,7 @@ use quorate_idempotency::KeyError;
 use thiserror::Error;
 
 use crate::body::{Body, boxed};
+use crate::grpc;
 
 /// Why the layer answered in place of the handler.
 ///
@@ -69,6 +70,20 @@ pub enum Problem {
         "the server cannot look up the Idempotency-Key, so the request did not run; send it again later"
     )]
     StoreDown,
+    /// `UNIMPLEMENTED`: the gRPC method is [bidirectional](crate::IdempotencyLayer::bidirectional). The call did not run.
+    #[error("a bidirectional call cannot have an Idempotency-Key; call this method without one")]
+    Bidirectional,
+    /// `UNAVAILABLE`: the gRPC client [paused](crate::IdempotencyLayer::bidirectional) without ending its request. The call
+    /// did not run.
+    #[error(
+        "the request paused without ending, so it did not run. Send it again without a pause, or without an Idempotency-Key if the call is bidirectional"
+    )]
+    Paused,
+    /// `UNIMPLEMENTED`: a call of gRPC-Web reached the layer without translation. The call did not run.
+    #[error(
+        "the server cannot use an Idempotency-Key with gRPC-Web. Its IdempotencyLayer must be inside of the layer that translates gRPC-Web"
+    )]
+    GrpcWeb,
 }
 
 const DOCUMENTATION: &str =
@@ -99,6 +114,9 @@ impl Problem {
             Self::NotCommitted => ("NotCommitted", 500, 13, "The request was not committed"),
             Self::Busy => ("Busy", 503, 14, "The server is busy"),
             Self::StoreDown => ("StoreDown", 503, 14, "The store of keys does not answer"),
+            Self::Bidirectional => ("Bidirectional", 501, 12, "The call is bidirectional"),
+            Self::Paused => ("Paused", 408, 14, "The request paused"),
+            Self::GrpcWeb => ("GrpcWeb", 415, 12, "gRPC-Web is not translated"),
         }
     }
 
@@ -111,7 +129,7 @@ impl Problem {
     pub(crate) fn answer(&self, is_grpc: bool) -> Response<Body> {
         let (name, _, code, title) = self.parts();
         if is_grpc {
-            return grpc_status(code, &self.to_string());
+            return grpc::status(code, &self.to_string());
         }
         let document = serde_json::json!({
             "type": format!("{DOCUMENTATION}#variant.{name}"),
@@ -132,16 +150,4 @@ impl Problem {
         }
         answer
     }
-}
-
-/// An answer without a message, for clients of gRPC. `message` is printable ASCII.
-pub(crate) fn grpc_status(code: u16, message: &str) -> Response<Body> {
-    let mut answer = Response::new(Body::default());
-    let headers = answer.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-    headers.insert("grpc-status", code.into());
-    if let Ok(message) = message.replace('%', "%25").try_into() {
-        headers.insert("grpc-message", message);
-    }
-    answer
 }

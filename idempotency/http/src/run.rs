@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::admission::{Admission, Identity};
-use crate::answer::Answer;
+use crate::answer::{Answer, Read};
 use crate::attempt::{Attempt, RecordedIn, Reported};
 use crate::body::Body;
 use crate::keys::{KeysError, PATIENCE};
@@ -60,10 +60,16 @@ pub(crate) async fn run<E>(
     request.extensions_mut().insert(attempt.clone());
     let work = async {
         let answer = handler(request).await?;
-        Ok(Answer::read(answer, &layer.room).await)
+        Ok(Answer::read(answer, &layer, identity.is_grpc).await)
     };
     let (answer, error) = match catch_panic(work).await {
-        Some(Ok(answer)) => (answer, None),
+        Some(Ok(Read::Ended(answer))) => (answer, None),
+        Some(Ok(Read::Begun(response, stream, finish))) => {
+            reply(Ok(response));
+            let answer = stream.pass_on(&layer, identity.is_grpc).await;
+            let reply = |end| drop(finish.send(end));
+            return record(&attempt, answer, identity.is_grpc, reply).await;
+        }
         Some(Err(error)) => (Answer::failed(identity.is_grpc), Some(error)),
         None => (Answer::failed(identity.is_grpc), None),
     };
@@ -81,15 +87,8 @@ async fn record(
 ) {
     let response = answer.response;
     let is_recorded = response.extensions().get::<RecordedIn>().is_some();
-    let (class, record) = if is_recorded {
-        // This counts only if the transaction was not committed, and makes sure that it never will be.
-        let Answer { class, record, .. } = Answer::failed(is_grpc);
-        (class, record)
-    } else {
-        (answer.class, answer.record)
-    };
     let _room = answer.room;
-    let mut reporting = pin!(attempt.report(class, record));
+    let mut reporting = pin!(attempt.report(answer.class, answer.record));
     let Ok(reported) = timeout(PATIENCE, &mut reporting).await else {
         reply(response);
         if let Err(error) = reporting.await {
@@ -124,7 +123,7 @@ fn log_lost(attempt: &Attempt, error: &KeysError) {
 }
 
 /// Runs a future to its end. Returns `None` if it panics.
-async fn catch_panic<F: Future>(future: F) -> Option<F::Output> {
+pub(crate) async fn catch_panic<F: Future>(future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     poll_fn(|context| {
         let polled = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context)));

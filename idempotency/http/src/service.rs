@@ -1,11 +1,13 @@
 //! The service that the layer wraps around another one. Decides which requests have a key, and reads their bodies.
 
+use std::future::{poll_fn, ready};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use http::header::CONTENT_TYPE;
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, Method, Request, Response};
+use http::{HeaderName, HeaderValue, Request, Response};
 use http_body::Body as _;
 use quorate_cells::BoxFuture;
 use quorate_idempotency::{Fingerprint, Key};
@@ -18,17 +20,23 @@ use crate::attempt::Attempt;
 use crate::body::{Body, Buffer, End, boxed};
 use crate::run::{Handler, run};
 use crate::task::Task;
-use crate::{BoxError, IdempotencyLayer, Problem};
+use crate::{BoxError, IdempotencyLayer, Problem, grpc};
 
 /// The request header with the key. Browsers send it to other origins only if CORS allows it.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 /// Is `true` in an answer that was recorded earlier. Scripts in browsers see it only if CORS exposes it.
 pub const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
+/// Lists what a replay lacks of the first answer, separated by commas: the names of headers and trailers, and `body`.
+/// Scripts in browsers see it only if CORS exposes it.
+pub const IDEMPOTENT_OMITTED: HeaderName = HeaderName::from_static("idempotent-omitted");
 
 /// What a running request takes of the room for bodies, besides its body.
 const TASK_BYTES: usize = 4 << 10;
 
 /// A service with an [`IdempotencyLayer`].
+///
+/// It is ready when the inner service is. A request with a key gives that capacity back while its body arrives and while
+/// it waits for its key. If it runs, it waits for the inner service again.
 #[derive(Clone, Debug)]
 pub struct Idempotent<S> {
     handler: S,
@@ -62,10 +70,62 @@ where
     fn call(&mut self, request: Request<A>) -> Self::Future {
         // The clone may not be ready, so this request takes the service that is.
         let clone = self.handler.clone();
-        let mut ready = std::mem::replace(&mut self.handler, clone);
-        let handler = Box::new(move |request| boxed_answer(ready.call(request)));
-        Box::pin(serve(self.layer.clone(), handler, request.map(boxed)))
+        let mut handler = std::mem::replace(&mut self.handler, clone);
+        let (mut parts, body) = request.map(boxed).into_parts();
+        // An outer layer has claimed the key.
+        if parts.extensions.get::<Attempt>().is_some() {
+            return boxed_answer(handler.call(Request::from_parts(parts, body)));
+        }
+        match self.layer.key_of(&parts) {
+            Ok(Some(key)) => {
+                // Dropping the ready service frees the capacity that it has reserved.
+                let later = self.handler.clone();
+                let handler = Box::new(move |request: Request<Body>| {
+                    let attempt = request.extensions().get().cloned();
+                    boxed_answer(call_when_ready(later, request, attempt))
+                });
+                Box::pin(serve(self.layer.clone(), handler, key, parts, body))
+            }
+            Ok(None) => {
+                parts.extensions.insert(Problem::Missing);
+                boxed_answer(handler.call(Request::from_parts(parts, body)))
+            }
+            Err(problem) => {
+                let mut answer = problem.answer(grpc::is_grpc(&parts.headers));
+                if grpc::is_web(&parts.headers) {
+                    let kind = parts.headers[CONTENT_TYPE].clone();
+                    answer.headers_mut().insert(CONTENT_TYPE, kind);
+                }
+                Box::pin(ready(Ok(answer)))
+            }
+        }
     }
+}
+
+/// Waits until the service is ready, and then calls it.
+///
+/// The type of the request is a parameter, because with `Request<Body>` the compiler cannot prove that the future is `Send`.
+fn call_when_ready<S, R>(
+    mut service: S,
+    request: R,
+    attempt: Option<Attempt>,
+) -> BoxFuture<'static, Result<S::Response, S::Error>>
+where
+    S: Service<R> + Send + 'static,
+    S::Future: Send,
+    S::Error: Send,
+    R: Send + 'static,
+{
+    Box::pin(async move {
+        if let Err(error) = poll_fn(|context| service.poll_ready(context)).await {
+            // The request did not run, so its retry may.
+            if let Some(attempt) = attempt {
+                attempt.release().await;
+            }
+            return Err(error);
+        }
+        service.call(request).await
+    })
 }
 
 fn boxed_answer<F, B, E>(answer: F) -> BoxFuture<'static, Result<Response<Body>, E>>
@@ -80,27 +140,16 @@ where
 async fn serve<E: Send + 'static>(
     layer: Arc<IdempotencyLayer>,
     handler: Handler<E>,
-    request: Request<Body>,
+    key: Key,
+    parts: Parts,
+    body: Body,
 ) -> Result<Response<Body>, E> {
-    let (mut parts, body) = request.into_parts();
-    let kind = parts.headers.get(http::header::CONTENT_TYPE);
-    let is_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
-    if parts.extensions.get::<Attempt>().is_some() {
-        return handler(Request::from_parts(parts, body)).await;
-    }
-    let key = match layer.key_of(&parts) {
-        Ok(Some(key)) => key,
-        Ok(None) => {
-            parts.extensions.insert(Problem::Missing);
-            return handler(Request::from_parts(parts, body)).await;
-        }
-        Err(problem) => return Ok(problem.answer(is_grpc)),
-    };
+    let is_grpc = grpc::is_grpc(&parts.headers);
     let Some(place) = layer.room.take(TASK_BYTES) else {
         return Ok(Problem::Busy.answer(is_grpc));
     };
     // The key is claimed when the body is complete, or a slow client would use up the lease.
-    let body = match layer.read(body).await {
+    let body = match layer.read(body, is_grpc).await {
         Ok(body) => body,
         Err(problem) => return Ok(problem.answer(is_grpc)),
     };
@@ -128,16 +177,27 @@ async fn serve<E: Send + 'static>(
 impl IdempotencyLayer {
     /// The key of a request, or `None` if the request passes.
     fn key_of(&self, request: &Parts) -> Result<Option<Key>, Problem> {
-        if !matches!(request.method, Method::POST | Method::PATCH) {
+        let (is_grpc, path) = (grpc::is_grpc(&request.headers), request.uri.path());
+        if !self.methods.contains(&request.method) || (is_grpc && grpc::is_standard_service(path)) {
             return Ok(None);
         }
+        let mut listed = self.bidirectional.iter().flat_map(|paths| paths.iter());
+        let is_bidirectional = is_grpc && listed.any(|listed| listed == path);
         let values = request.headers.get_all(IDEMPOTENCY_KEY);
         if values.iter().next().is_none() {
-            return if self.is_required {
+            return if self.is_required && !is_bidirectional {
                 Err(Problem::Missing)
             } else {
                 Ok(None)
             };
+        }
+        if is_bidirectional {
+            return Err(Problem::Bidirectional);
+        }
+        // The code of a gRPC-Web answer is inside of its body, where the layer does not look.
+        if grpc::is_web(&request.headers) {
+            tracing::error!("{}", Problem::GrpcWeb);
+            return Err(Problem::GrpcWeb);
         }
         let user = (self.scope_of)(request).filter(|user| !user.is_empty());
         let Some(user) = user else {
@@ -148,13 +208,19 @@ impl IdempotencyLayer {
         Key::parse_headers(&scope_named(user), values).map_err(Problem::Invalid)
     }
 
-    async fn read(&self, mut body: Body) -> Result<Buffer, Problem> {
+    async fn read(&self, mut body: Body, is_grpc: bool) -> Result<Buffer, Problem> {
         let most = self.room.most;
         if body.size_hint().lower() > most as u64 {
             return Err(Problem::TooLarge { most });
         }
         let mut buffer = Buffer::default();
-        match buffer.fill(&mut body, &self.room).await {
+        let end = if is_grpc && self.bidirectional.is_none() {
+            let filled = grpc::fill_unless_paused(&mut buffer, &mut body, &self.room).await;
+            filled.ok_or(Problem::Paused)?
+        } else {
+            buffer.fill(&mut body, &self.room).await
+        };
+        match end {
             End::Complete => Ok(buffer),
             End::TooLarge => Err(Problem::TooLarge { most }),
             End::NoRoom => Err(Problem::Busy),

@@ -11,10 +11,11 @@ use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE, LOCATION, SET_COOKIE, W
 use axum::response::IntoResponse;
 use axum::routing::post as route_post;
 use bytes::Bytes;
+use futures_util::stream::{self, StreamExt as _};
 use http_body_util::BodyExt as _;
 use http_body_util::channel::Channel;
 use quorate_cells::MemoryCells;
-use quorate_idempotency_http::{Attempt, Class, IdempotencyLayer, Policy, Remember};
+use quorate_idempotency_http::{Attempt, Class, Fingerprint, IdempotencyLayer, Policy, Remember};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 use tower::ServiceExt as _;
@@ -70,11 +71,14 @@ async fn secrets_and_headers_of_one_moment_are_not_replayed() {
                 "content-length",
                 "location",
                 "idempotent-replayed",
+                "idempotent-omitted",
             ]
             .contains(name)
         }),
         "{names:?}"
     );
+    let omitted = &retry.headers["idempotent-omitted"];
+    assert_eq!(omitted, "set-cookie, www-authenticate, x-token");
     assert_eq!(runs.count(), 1);
 }
 
@@ -90,6 +94,7 @@ async fn a_route_can_keep_its_answers_out_of_the_store() {
     let (first, retry) = twice(&app).await;
     assert_eq!(first.body, "the new token");
     assert_eq!((retry.status, &*retry.body), (StatusCode::NO_CONTENT, ""));
+    assert_eq!(retry.headers["idempotent-omitted"], "body");
     assert_eq!(runs.count(), 1);
 }
 
@@ -118,6 +123,7 @@ async fn a_large_answer_reaches_its_client_and_does_not_run_again() {
         assert!(first.body == large);
         assert_eq!((retry.status, &*retry.body), (StatusCode::CREATED, ""));
         assert!(retry.is_replayed());
+        assert_eq!(retry.headers["idempotent-omitted"], "body");
         assert_eq!(runs.count(), 1);
     }
 }
@@ -142,10 +148,15 @@ async fn a_stream_is_passed_on_as_it_comes() {
         assert_eq!(next, "two");
         // The stream goes on, and the request does not run again.
         let retry = send(&app, post("/pay", "a", "")).await;
+        assert_eq!(retry.problem(), "InProgress");
+        drop(sender);
+        assert!(stream.frame().await.is_none());
+        let retry = send(&app, post("/pay", "a", "")).await;
         assert_eq!(
             (retry.status.as_u16(), &*retry.body, runs.count()),
-            (200, "", 1)
+            (200, "onetwo", 1)
         );
+        assert!(!retry.headers.contains_key("idempotent-omitted"));
     }
 }
 
@@ -201,7 +212,9 @@ async fn the_answers_in_memory_are_limited() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refusal_that_may_be_lifted_frees_the_key() {
-    for status in [401, 403, 409, 429] {
+    for status in [
+        401, 403, 406, 407, 409, 411, 412, 415, 416, 417, 421, 426, 428, 429, 431,
+    ] {
         let (app, runs) = app(layer(MemoryCells::new()), move |run| {
             let refused = StatusCode::from_u16(status).unwrap();
             if run == 1 { refused } else { StatusCode::OK }
@@ -273,4 +286,157 @@ async fn a_compressed_answer_keeps_its_encoding() {
     });
     let (_, retry) = twice(&app).await;
     assert_eq!(retry.headers["content-encoding"], "gzip");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replay_without_its_body_has_no_header_that_describes_it() {
+    let (app, _) = app(layer(MemoryCells::new()).body_limit(3), |_| {
+        let headers = [
+            ("location", "/payments/7"),
+            ("etag", "\"1\""),
+            ("last-modified", "yesterday"),
+            ("content-language", "en"),
+            ("content-location", "/payments/7"),
+            ("x-order-id", "7"),
+        ];
+        (headers, "paid")
+    });
+    let (_, retry) = twice(&app).await;
+    let mut names: Vec<_> = retry.headers.keys().map(|name| name.as_str()).collect();
+    names.retain(|name| *name != "content-length");
+    names.sort_unstable();
+    assert_eq!(
+        names,
+        ["idempotent-omitted", "idempotent-replayed", "location"]
+    );
+    assert_eq!(retry.headers["idempotent-omitted"], "x-order-id, body");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_redirected_request_runs_at_its_new_path() {
+    for status in [
+        StatusCode::TEMPORARY_REDIRECT,
+        StatusCode::PERMANENT_REDIRECT,
+    ] {
+        let layer = layer(MemoryCells::new());
+        let (app, runs) = app(layer.clone(), |_| "paid");
+        let moved = route_post(async move || (status, [(LOCATION, "/pay")]));
+        let app = app.route("/old", moved.layer(layer));
+        assert_eq!(send(&app, post("/old", "a", "")).await.status, status);
+        let (first, retry) = twice(&app).await;
+        assert_eq!((&*first.body, &*retry.body), ("paid", "paid"));
+        assert_eq!(runs.count(), 1);
+    }
+}
+
+/// A body that sends `bytes` bytes, pauses, and then goes on with the result of `end`.
+fn interrupted(bytes: usize, pause: u64, end: fn() -> std::io::Result<Bytes>) -> Body {
+    let end = stream::once(async move {
+        tokio::time::sleep(Duration::from_secs(pause)).await;
+        end()
+    });
+    Body::from_stream(stream::iter([Ok(vec![b'x'; bytes].into())]).chain(end))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_or_slow_answer_that_fails_midway_is_in_doubt() {
+    let ends: [fn() -> _; 2] = [
+        || Err(std::io::ErrorKind::BrokenPipe.into()),
+        || panic!("a bug in the body"),
+    ];
+    for end in ends {
+        for (bytes, pause) in [(2 << 20, 0), (1, 2)] {
+            let answer = move |_| interrupted(bytes, pause, end);
+            let (app, runs) = app(layer(MemoryCells::new()), answer);
+            let response = app.clone().oneshot(post("/pay", "a", "")).await.unwrap();
+            assert!(response.into_body().collect().await.is_err());
+            let retry = send(&app, post("/pay", "a", "")).await;
+            assert_eq!((retry.problem(), runs.count()), ("InDoubt", 1));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_whose_client_hangs_up_is_judged_by_its_status() {
+    let layer = layer(MemoryCells::new());
+    let (app, runs) = app(layer.clone(), |_| interrupted(1, 3_600, || Ok("y".into())));
+    drop(app.clone().oneshot(post("/pay", "a", "")).await.unwrap());
+    layer.drain().await;
+    let retry = send(&app, post("/pay", "a", "")).await;
+    assert_eq!(
+        (retry.status.as_u16(), &*retry.body, runs.count()),
+        (200, "", 1)
+    );
+    assert_eq!(retry.headers["idempotent-omitted"], "body");
+}
+
+/// A client that knows the length does not wait for the end of the body.
+#[tokio::test(start_paused = true)]
+async fn a_stream_is_recorded_before_its_last_byte_is_sent() {
+    let (app, _) = app(layer(MemoryCells::new()), |_| {
+        let body = interrupted(1, 2, || Ok("y".into())).into_data_stream();
+        let endless = Body::from_stream(body.chain(stream::pending()));
+        ([("content-length", "2")], endless)
+    });
+    let response = app.clone().oneshot(post("/pay", "a", "")).await.unwrap();
+    let mut body = response.into_body().into_data_stream();
+    for expected in ["x", "y"] {
+        assert_eq!(body.next().await.unwrap().unwrap(), expected);
+    }
+    assert_eq!(send(&app, post("/pay", "a", "")).await.body, "xy");
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_streams_leave_room_for_requests() {
+    let answer = |_| interrupted(1 << 20, 3_600, || Ok("y".into()));
+    // Hashing the requests would make this test slow.
+    let layer = layer(MemoryCells::new()).fingerprint(|_, _| Fingerprint(0));
+    let (app, _) = app(layer, answer);
+    let mut open = Vec::new();
+    for key in 0..70 {
+        let request = post("/pay", &key.to_string(), vec![0; 1 << 20]);
+        let response = app.clone().oneshot(request).await.unwrap();
+        assert_eq!(response.status(), 200, "{key}");
+        open.push(response);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_does_not_end_well_if_the_answer_of_another_attempt_counts() {
+    let store = Store::default();
+    let (app, _) = app(layer(store.clone()).repeatable(), |run| {
+        interrupted(run, if run == 1 { 100 } else { 0 }, || Ok("y".into()))
+    });
+    let slow = app.clone().oneshot(post("/pay", "a", "")).await.unwrap();
+    // The lease of the first attempt expires while the store is down.
+    store.set_down(true);
+    tokio::time::sleep(Duration::from_secs(40)).await;
+    store.set_down(false);
+    assert_eq!(send(&app, post("/pay", "a", "")).await.body, "xxy");
+    assert!(slow.into_body().collect().await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_can_keep_its_own_headers() {
+    let own = ["x-order-id", "x-token"].map(|name| name.parse().unwrap());
+    let (app, _) = app(layer(MemoryCells::new()).keep_headers(own), |_| {
+        let mut answer = ([("x-order-id", "7"), ("x-token", "secret")], "paid").into_response();
+        let token = answer.headers_mut().get_mut("x-token");
+        token.unwrap().set_sensitive(true);
+        answer
+    });
+    let (_, retry) = twice(&app).await;
+    assert_eq!(retry.headers["x-order-id"], "7");
+    assert_eq!(retry.headers["idempotent-omitted"], "x-token");
+    assert!(!retry.headers.contains_key("x-token"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_keeps_its_length() {
+    let (app, _) = app(layer(MemoryCells::new()), |_| {
+        ([(CONTENT_TYPE, "text/event-stream")], "data: 1")
+    });
+    let (first, retry) = twice(&app).await;
+    assert_eq!(first.headers["content-length"], "7");
+    assert_eq!((&*first.body, &*retry.body), ("data: 1", "data: 1"));
 }

@@ -2,6 +2,7 @@
 
 mod answers;
 mod crashes;
+mod grpc;
 mod requests;
 mod server;
 mod store;

@@ -1,11 +1,14 @@
 //! Which requests run, and which are retries.
 
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
+use axum::http::Method;
 use axum::middleware::{Next, from_fn};
 use axum::routing::post as route_post;
 use bytes::Bytes;
@@ -15,6 +18,8 @@ use quorate_idempotency_http::{Attempt, Fingerprint, IdempotencyLayer, Policy};
 use serde_json::Value;
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
+use tower::limit::ConcurrencyLimit;
+use tower::{Layer as _, ServiceExt as _, service_fn};
 
 use crate::world::{Runs, layer, post, send, streamed};
 
@@ -320,4 +325,85 @@ async fn a_lease_can_last_for_ever() {
             "run 1 of 3"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn uploads_and_waiting_retries_take_no_capacity_of_the_handler() {
+    let handler = service_fn(async |request: Request<_>| {
+        if request.uri() == "/slow" {
+            tokio::time::sleep(Duration::from_secs(20)).await;
+        }
+        Ok::<_, Infallible>(axum::http::Response::new(String::new()))
+    });
+    let layer = layer(MemoryCells::new()).wait(Duration::from_secs(20));
+    let service = layer.layer(ConcurrencyLimit::new(handler, 2));
+    let (_sender, upload) = Channel::<Bytes>::new(1);
+    for request in [
+        post("/slow", "a", ""),
+        post("/slow", "a", ""),
+        post("/pay", "b", Body::new(upload)),
+    ] {
+        tokio::spawn(service.clone().oneshot(request));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    let runs_at_once = async |key| {
+        let answer = service.clone().oneshot(post("/pay", key, ""));
+        tokio::time::timeout(Duration::from_secs(1), answer)
+            .await
+            .is_ok()
+    };
+    assert!(runs_at_once("c").await);
+    // Requests that run still count.
+    tokio::spawn(service.clone().oneshot(post("/slow", "d", "")));
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert!(!runs_at_once("e").await);
+}
+
+/// Fails the second check of its readiness.
+#[derive(Clone, Default)]
+struct NotReadyOnce(Runs);
+
+impl<R> tower::Service<R> for NotReadyOnce {
+    type Response = axum::http::Response<String>;
+    type Error = &'static str;
+    type Future = std::future::Ready<Result<Self::Response, Self::Error>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        Poll::Ready(if self.0.next() == 2 {
+            Err("not ready")
+        } else {
+            Ok(())
+        })
+    }
+
+    fn call(&mut self, _: R) -> Self::Future {
+        std::future::ready(Ok(Self::Response::default()))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_that_fails_before_it_is_called_frees_the_key() {
+    let service = layer(MemoryCells::new()).layer(NotReadyOnce::default());
+    let first = service.clone().oneshot(post("/pay", "a", "")).await;
+    assert_eq!(first.unwrap_err(), "not ready");
+    let retry = service.oneshot(post("/pay", "a", "")).await;
+    assert_eq!(retry.unwrap().status(), 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_can_choose_its_methods() {
+    let (app, runs) = app(layer(MemoryCells::new()).methods([Method::PUT]).required());
+    let put = || {
+        let mut request = post("/pay", "a", "");
+        *request.method_mut() = Method::PUT;
+        request
+    };
+    for _ in 0..2 {
+        assert_eq!(send(&app, put()).await.body, "run 1 of 0");
+    }
+    let mut without_key = put();
+    without_key.headers_mut().remove("idempotency-key");
+    assert_eq!(send(&app, without_key).await.problem(), "Missing");
+    assert_eq!(send(&app, post("/pay", "a", "")).await.status, 200);
+    assert_eq!(runs.count(), 2);
 }

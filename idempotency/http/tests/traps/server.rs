@@ -6,12 +6,9 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::{HeaderMap, Method, Response, StatusCode};
+use axum::http::{Method, StatusCode};
 use axum::middleware::{Next, from_fn};
 use axum::routing::post as route_post;
-use bytes::Bytes;
-use http_body_util::BodyExt as _;
-use http_body_util::channel::Channel;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use quorate_cells::MemoryCells;
 use quorate_idempotency_http::{Attempt, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED};
@@ -108,53 +105,6 @@ async fn http_2(address: std::net::SocketAddr) -> hyper::client::conn::http2::Se
 
 fn to_server(path: &str, key: &str, body: Body) -> Request {
     post(&format!("http://localhost{path}"), key, body)
-}
-
-/// A client of gRPC sees the status 200 and an error in the trailers.
-#[tokio::test]
-async fn grpc_errors_are_judged_and_replayed_by_their_trailers() {
-    let runs = Runs::default();
-    let call = {
-        let runs = runs.clone();
-        async move |code: String| {
-            let run = runs.next();
-            let (mut sender, body) = Channel::<Bytes>::new(2);
-            let message = http_body::Frame::data(format!("run {run}").into());
-            let trailers = [("grpc-status", &*code), ("x-secret", "1")];
-            let trailers =
-                trailers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-            let trailers = http_body::Frame::trailers(HeaderMap::from_iter(trailers));
-            assert!(sender.try_send(message).is_ok() && sender.try_send(trailers).is_ok());
-            Response::builder()
-                .header("content-type", "application/grpc")
-                .body(Body::new(body))
-                .unwrap()
-        }
-    };
-    let app = Router::new().route("/bank.Bank/Pay", route_post(call));
-    let mut client = http_2(serve(app.layer(layer(MemoryCells::new()))).await).await;
-    // OK and NOT_FOUND are replayed, RESOURCE_EXHAUSTED runs again, and after INTERNAL nobody knows (FAILED_PRECONDITION).
-    for (code, first, retry) in [
-        ("0", ("run 1", "0"), ("run 1", "0")),
-        ("5", ("run 2", "5"), ("run 2", "5")),
-        ("8", ("run 3", "8"), ("run 4", "8")),
-        ("13", ("run 5", "13"), ("", "9")),
-    ] {
-        for expected in [first, retry] {
-            let mut request = to_server("/bank.Bank/Pay", code, Body::from(code));
-            let headers = request.headers_mut();
-            headers.insert("content-type", "application/grpc".parse().unwrap());
-            let (parts, body) = client.send_request(request).await.unwrap().into_parts();
-            assert_eq!(parts.status, StatusCode::OK);
-            let body = body.collect().await.unwrap();
-            let trailers = body.trailers().cloned().unwrap_or(parts.headers);
-            let status = trailers["grpc-status"].to_str().unwrap().to_owned();
-            assert_eq!(
-                (&*body.to_bytes(), &*status),
-                (expected.0.as_bytes(), expected.1)
-            );
-        }
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -175,3 +175,37 @@ async fn an_answer_that_is_too_large_for_the_store_does_not_undo_the_work() {
     }
     assert_eq!(effects.load(Ordering::SeqCst), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_record_in_another_store_is_refused_with_that_reason() {
+    let pay = async |attempt: Attempt| {
+        let (other, mut transaction) = (Store::default(), Transaction::default());
+        let recording = attempt.record_in(&other, &mut transaction, "paid".into_response());
+        recording.await.unwrap_err().to_string()
+    };
+    let app = Router::new().route("/pay", route_post(pay));
+    let app = app.layer(layer(Store::default()));
+    let error = send(&app, post("/pay", "a", "")).await.body;
+    assert!(
+        error.contains("the store of the IdempotencyLayer"),
+        "{error}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_grpc_answer_whose_trailers_are_not_recorded_is_replayed_with_a_code() {
+    let store = Store::default();
+    let layer = layer(store.clone());
+    let pay = async move |attempt: Attempt| -> Result<Response, Failure> {
+        let mut transaction = Transaction::default();
+        let answer = ([("content-type", "application/grpc")], "\0\0\0\0\0").into_response();
+        let answer = attempt.record_in(&store, &mut transaction, answer).await?;
+        transaction.commit(&store, &AtomicUsize::new(0)).await?;
+        Ok(answer)
+    };
+    let app = Router::new().route("/pay", route_post(pay)).layer(layer);
+    send(&app, post("/pay", "a", "")).await;
+    let retry = send(&app, post("/pay", "a", "")).await;
+    assert_eq!(retry.headers["content-type"], "application/grpc");
+    assert_eq!(retry.headers["grpc-status"], "6");
+}
