@@ -34,6 +34,9 @@ pub use quorum::QuorumSet;
 /// While a membership is *joint* (Raft §6), it has the old and the new voters, and every decision needs a quorum of
 /// both.
 ///
+/// `==` and `Hash` cover the members and their rights. [`is_identical`](Self::is_identical) also compares the
+/// [`contacts`](Self::contacts) and the [`removed`](Self::removed) members.
+///
 /// ```
 /// use quorate_clocks::NodeId;
 /// use quorate_raft_core::Membership;
@@ -259,6 +262,13 @@ impl Membership {
     /// The members that were removed last. At most 256.
     pub fn removed(&self) -> &[NodeId] {
         &self.inner.records.0.removed
+    }
+
+    /// Like `==`, but the [`contacts`](Self::contacts) and the [`removed`](Self::removed) members must be equal too.
+    ///
+    /// Use it to decide whether one membership can replace the other, or to test that a membership was stored completely.
+    pub fn is_identical(&self, other: &Self) -> bool {
+        self == other && self.records() == other.records()
     }
 
     pub(crate) fn records(&self) -> &Records {

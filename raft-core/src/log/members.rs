@@ -113,7 +113,7 @@ impl Members {
     /// Replaces everything by the membership of a snapshot.
     pub(crate) fn reset(&mut self, index: Index, membership: Membership) {
         self.older.clear();
-        self.has_changed |= self.newest.1 != membership;
+        self.has_changed |= !self.newest.1.is_identical(&membership);
         self.newest = (index, membership);
     }
 

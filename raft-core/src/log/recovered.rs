@@ -151,7 +151,8 @@ impl Log {
         // one.
         let known_from = self.members.known_from();
         for (index, membership) in recovered.tail.memberships() {
-            if index >= known_from && self.members.at(index) != Some(membership) {
+            let listed = self.members.at(index);
+            if index >= known_from && !listed.is_some_and(|it| it.is_identical(membership)) {
                 return Err(StartError::MembershipMissing { index });
             }
         }

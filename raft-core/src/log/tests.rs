@@ -115,6 +115,11 @@ fn recovery_refuses_a_membership_that_is_only_in_the_entries() {
     assert_eq!(recover(&[], 0), missing);
     assert_eq!(recover(&[(2, &founders)], 0), missing);
     assert_eq!(recover(&[(3, &grown)], 0), missing);
+    let with_other_records = grown.with_records(crate::membership::Records {
+        removed: vec![NodeId(7)],
+        ..Default::default()
+    });
+    assert_eq!(recover(&[(2, &with_other_records)], 0), missing);
     assert_eq!(recover(&[(2, &grown)], 0), Ok(grown.clone()));
     // The membership of a snapshot replaces the earlier ones.
     assert_eq!(recover(&[(3, &grown)], 3), Ok(grown.clone()));

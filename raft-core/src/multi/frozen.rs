@@ -215,7 +215,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
     log.members().iter().count().save(out);
     for (index, membership) in log.members().iter() {
         index.save(out);
-        let is_founders = *membership == config.founders && membership.records().is_empty();
+        let is_founders = membership.is_identical(&config.founders);
         is_founders.save(out);
         if !is_founders {
             put_membership(membership, out);
@@ -341,11 +341,11 @@ fn take<T: Saved + Default>(from: &mut Reader<'_>) -> T {
     T::load(from).unwrap_or_default()
 }
 
-/// Stores only the voters of the usual membership, a plain majority.
+/// Stores only the voters of the usual membership, a plain majority without records.
 fn put_membership(membership: &Membership, out: &mut Packed) {
     let voters = membership.members();
     let plain = Membership::of_voters(voters.iter().copied());
-    let is_plain = plain.as_ref() == Ok(membership);
+    let is_plain = plain.is_ok_and(|plain| plain.is_identical(membership));
     is_plain.save(out);
     if is_plain {
         voters.len().save(out);

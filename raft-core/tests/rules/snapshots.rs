@@ -164,3 +164,22 @@ fn a_returning_follower_is_not_sent_an_outdated_snapshot() {
     assert_eq!(cluster.applied(3), ["a", "b", "c", "d"]);
     assert_eq!(cluster.raft(3).counters().snapshots_installed, 1);
 }
+
+#[test]
+fn a_new_address_in_a_snapshot_is_reported() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    cluster.isolate(3);
+    let moved = cluster.change(1, |change| change.at(NodeId(2), "new"));
+    moved.unwrap();
+    cluster.run(HEARTBEAT * 2);
+    cluster.node(1).compact();
+    cluster.heal();
+    cluster.run(HEARTBEAT * 40);
+    assert_eq!(cluster.raft(3).counters().snapshots_installed, 1);
+    let reported = cluster.node(3).events.iter().find_map(|event| match event {
+        Event::MembershipChanged { membership, .. } => membership.contact(NodeId(2)),
+        _ => None,
+    });
+    assert_eq!(reported.expect("the driver must connect").address, "new");
+}

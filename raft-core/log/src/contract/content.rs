@@ -1,6 +1,8 @@
 //! The content of a store.
 
-use quorate_raft_core::{DiskRecord, Entries, Entry, HardState, Index, Position, Snapshot};
+use quorate_raft_core::{
+    DiskRecord, Entries, Entry, HardState, Index, Payload, Position, Snapshot,
+};
 
 use super::step::Step;
 use crate::identity::Identity;
@@ -91,10 +93,16 @@ impl Content {
         let entries = || instead(&outline(&found.entries), &self.outline());
         [
             (found.hard_state != self.hard_state).then(hard_state),
-            (found.snapshot != self.snapshot).then(snapshot),
+            (!self.has_snapshot_of(found)).then(snapshot),
             (found.disk != self.disk).then(|| "another identity than the saved one".to_owned()),
             (!self.can_return(&found.entries)).then(entries),
         ]
+    }
+
+    fn has_snapshot_of(&self, other: &Self) -> bool {
+        let mut both = self.snapshot.iter().zip(&other.snapshot);
+        self.snapshot == other.snapshot
+            && both.all(|(one, other)| one.membership.is_identical(&other.membership))
     }
 
     fn outline(&self) -> String {
@@ -112,8 +120,18 @@ impl Content {
         };
         let (missing, kept) = self.entries.split_at(missing);
         let last_missing = missing.last();
-        kept == found && last_missing.is_none_or(|last| last.position.index <= self.purged)
+        begins_with(kept, found)
+            && last_missing.is_none_or(|last| last.position.index <= self.purged)
     }
+}
+
+/// Like `starts_with`, whose `==` leaves out the records of memberships.
+pub(super) fn begins_with(entries: &[Entry], first: &[Entry]) -> bool {
+    let has_same_records = |(one, other): (&Entry, &Entry)| match (&one.payload, &other.payload) {
+        (Payload::Membership(one), Payload::Membership(other)) => one.is_identical(other),
+        _ => true,
+    };
+    entries.starts_with(first) && entries.iter().zip(first).all(has_same_records)
 }
 
 fn instead(found: &str, expected: &str) -> String {

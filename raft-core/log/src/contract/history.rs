@@ -4,7 +4,7 @@ use quorate_clocks::SplitMix64;
 use quorate_raft_core::{Entry, EntryRef, Index};
 
 use super::Violation;
-use super::content::{Content, outline};
+use super::content::{Content, begins_with, outline};
 use super::step::Step;
 use crate::{LogStore, StoreError};
 
@@ -94,7 +94,7 @@ impl History {
         let found = store.entries(from, to, max_bytes);
         let found = found.map_err(|error| self.failed(&call, &error))?;
         let returned = || format!("{call} returned {}", outline(&found));
-        if !expected.starts_with(&found) {
+        if !begins_with(&expected, &found) {
             let what = format!("{} instead of {}", returned(), outline(&expected));
             return Err(self.broken(3, what));
         }

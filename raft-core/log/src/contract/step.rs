@@ -2,8 +2,9 @@
 
 use std::fmt;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::{NodeId, SplitMix64};
+use quorate_raft_core::wire::{decode_membership, encode_membership};
 use quorate_raft_core::{
     DiskId, DiskRecord, DiskState, Entries, Entry, HardState, Index, Membership, Payload, Persist,
     Position, Snapshot, Term,
@@ -156,8 +157,17 @@ fn bytes(position: Position, len: u64) -> Bytes {
     text.bytes().cycle().take(len).collect()
 }
 
+/// One voter and one removed member, which differ for each index.
 fn members(position: Position) -> Membership {
     let voter = NodeId(1 + position.index.0);
     // A single voter is always valid.
-    Membership::of_voters([voter]).unwrap_or_default()
+    let plain = Membership::of_voters([voter]).unwrap_or_default();
+    // Only a leader and the decoder can add records, so they are appended to the bytes: the flag, no contacts, one removed member.
+    let mut bytes = BytesMut::new();
+    encode_membership(&plain, &mut bytes);
+    bytes[0] |= 4;
+    bytes.put_u32_le(0);
+    bytes.put_u32_le(1);
+    bytes.put_u64_le(voter.0 + 1);
+    decode_membership(&mut bytes.freeze()).unwrap_or(plain)
 }

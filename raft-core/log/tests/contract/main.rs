@@ -7,7 +7,7 @@ mod memory;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-use memory::{Disk, MemoryLog, Mistake};
+use memory::{BARE_ENTRIES, BARE_SNAPSHOTS, Disk, MemoryLog, Mistake};
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_log::contract::{self, Violation};
 use quorate_raft_log::{Log, LogOptions, LogStore, OpenError, SharedLog, StoreError};
@@ -59,6 +59,17 @@ fn each_broken_rule_is_named() {
                 other => panic!("rule {mistake}, seed {seed}: {other:?}"),
             }
         }
+    }
+}
+
+#[test]
+fn a_store_that_loses_the_records_of_a_membership_is_caught() {
+    for mistake in [BARE_SNAPSHOTS, BARE_ENTRIES] {
+        let checked = check_memory(mistake, 1);
+        assert!(
+            matches!(checked, Err(Violation::Rule { .. })),
+            "{mistake}: {checked:?}"
+        );
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use quorate_raft_core::{Entry, HardState, Index, Persist, Snapshot};
+use quorate_raft_core::{Entry, HardState, Index, Membership, Payload, Persist, Snapshot};
 use quorate_raft_log::{Log, LogStore, StoreError};
 
 /// What outlives the store. Clones are the same disk.
@@ -24,6 +24,10 @@ struct Content {
 
 /// The number of the rule that a store breaks, or zero.
 pub(crate) type Mistake = u32;
+
+/// Keeps only the rights of the members of a snapshot, or of an entry. The result is equal by `==`.
+pub(crate) const BARE_SNAPSHOTS: Mistake = 101;
+pub(crate) const BARE_ENTRIES: Mistake = 102;
 
 pub(crate) struct MemoryLog {
     disk: Disk,
@@ -54,7 +58,11 @@ impl LogStore for MemoryLog {
     }
 
     fn snapshot(&mut self) -> Result<Option<Snapshot>, StoreError> {
-        Ok(self.content.snapshot.clone())
+        let mut snapshot = self.content.snapshot.clone();
+        if let (Some(snapshot), BARE_SNAPSHOTS) = (&mut snapshot, self.mistake) {
+            snapshot.membership = Membership::new(snapshot.membership.voters().clone());
+        }
+        Ok(snapshot)
     }
 
     fn identity(&mut self) -> Result<Bytes, StoreError> {
@@ -82,7 +90,14 @@ impl LogStore for MemoryLog {
         };
         let entries = content.entries.iter();
         let wanted = entries.filter(|entry| (from..=to).contains(&entry.position.index));
-        Ok(wanted.take_while(fits).cloned().collect())
+        let mut found: Vec<_> = wanted.take_while(fits).cloned().collect();
+        for entry in &mut found {
+            if let (Payload::Membership(members), BARE_ENTRIES) = (&mut entry.payload, self.mistake)
+            {
+                *members = Membership::new(members.voters().clone());
+            }
+        }
+        Ok(found)
     }
 
     fn write(&mut self, persist: &Persist) -> Result<(), StoreError> {

@@ -149,6 +149,37 @@ async fn a_member_that_starts_late_joins_an_unused_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_idle_group_keeps_its_addresses_and_tells_a_removed_member() {
+    let mut cluster = Cluster::start(|_| {});
+    let mut members = cluster.group_of(7, Ledger::default);
+    let knows_all = |node: &Node<Ledger>| node.status().raft.unaware_founders.is_empty();
+    until("the founding", || members.iter().all(knows_all)).await;
+    let removed = members.remove(2).id();
+    soon("a shutdown", cluster.host(removed).shutdown()).await;
+    change(
+        &members,
+        |change| change.remove(removed),
+        |now| !now.contains(removed),
+    )
+    .await;
+    cluster.wait_idle().await;
+    for member in &members {
+        let membership = member.fresh_status().await.unwrap().raft.membership;
+        assert_eq!(membership.removed(), [removed]);
+        assert_eq!(membership.contact(FOUNDERS[0]).unwrap().address, "n1");
+    }
+    cluster.open(removed);
+    let back = cluster
+        .host(removed)
+        .group(GroupId(7), [], Ledger::default());
+    let fault = soon("a rejection", back.unwrap().failed()).await;
+    assert!(
+        matches!(fault, Some(Fault::Rejected(Rejection::Removed { .. }))),
+        "{fault:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_founder_that_was_deleted_cannot_vote_again() {
     let cluster = Cluster::start(|_| {});
     let members = cluster.group_of(7, Ledger::default);

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
+use crate::membership::Records;
 use crate::{
     Append, Entry, Heartbeat, HeartbeatReply, Membership, Message, Payload, Recovered, Term,
 };
@@ -146,8 +147,40 @@ pub(in crate::multi) fn leader(others: &[u64], commands: u64) -> Raft {
 fn same(raft: &Raft) -> usize {
     let (thawed, expected, bytes) = frozen_and_thawed(raft);
     assert_eq!(thawed, expected);
+    // `==` leaves out the counters, and the records of memberships.
     assert_eq!(thawed.counters(), expected.counters());
+    let records = |raft: &Raft| -> Vec<Records> {
+        let memberships = raft.log.members().iter().map(|(_, membership)| membership);
+        let all = memberships.chain([&raft.config.founders]);
+        all.map(|membership| membership.records().clone()).collect()
+    };
+    assert_eq!(records(&thawed), records(&expected));
     bytes
+}
+
+#[test]
+fn the_records_of_each_membership_are_rebuilt() {
+    let plain = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
+    let recorded = plain.with_records(Records {
+        contacts: alloc::vec![(NodeId(2), crate::Contact::default())],
+        removed: alloc::vec![NodeId(7)],
+    });
+    for founders in [&plain, &recorded] {
+        for newest in [&plain, &recorded] {
+            let mut raft = follower(&[1], 0, founders, false);
+            let append = Append {
+                term: raft.term(),
+                previous: raft.log.last(),
+                commit: Index(2),
+                entries: alloc::vec![entry(2, 1, Payload::Membership(newest.clone()))].into(),
+            };
+            let now = raft.now;
+            raft.handle_message(NodeId(2), Message::Append(append), now);
+            drain(&mut raft, now);
+            assert_eq!(raft.membership_index(), Index(2));
+            same(&raft);
+        }
+    }
 }
 
 #[test]
