@@ -144,10 +144,10 @@ fn parse(value: &Bytes) -> Result<Parsed, CellError> {
     }
 }
 
-/// How long a value must be kept, unless forever.
-pub(crate) fn keep_of(value: &Bytes) -> Option<Duration> {
-    let keep = parse(value).ok()?.keep;
-    (keep != u64::MAX).then_some(Duration::from_nanos(keep))
+/// The write that made a value, and how long the value must be kept. `None` if it is kept forever.
+pub(crate) fn expiry_of(value: &Bytes) -> Option<(WriteId, Duration)> {
+    let Parsed { write, keep, .. } = parse(value).ok()?;
+    (keep != u64::MAX).then_some((write, Duration::from_nanos(keep)))
 }
 
 fn done(version: Version) -> Swapped {

@@ -90,6 +90,8 @@ pub enum OpenError {
     Thread(#[source] io::Error),
     #[error("a node needs tokio: open it inside a runtime")]
     NoRuntime,
+    #[error("{} is the database of another program; give the node a directory of its own", path.display())]
+    Foreign { path: PathBuf },
 }
 
 /// A failure that ended a node. Remove the cause, and open the node again.
@@ -99,7 +101,7 @@ pub enum OpenError {
 #[non_exhaustive]
 pub enum Fault {
     /// The disk has failed. Its content is unknown, so the node does not retry.
-    #[error("cannot write to the disk: {0}")]
+    #[error("cannot write to the disk: {0}. Remove the cause, and open the node again")]
     Disk(#[source] Arc<redb::Error>),
     /// The tokio runtime was shut down before the node, or the node panicked, which is a bug in this crate or in the transport.
     #[error("the tokio runtime ended before the node, or the node panicked")]

@@ -55,7 +55,8 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// If another process has the directory open, if it belongs to another node, or if a setting is out of bounds.
+    /// If another process has the directory open, if it belongs to another node, if its file is damaged, or if a setting is out of
+    /// bounds.
     pub fn open<T>(directory: &Path, config: Config, transport: T) -> Result<Self, OpenError>
     where
         T: Transport<Message = Message> + Send + 'static,

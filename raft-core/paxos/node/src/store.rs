@@ -13,9 +13,10 @@ use std::io;
 use std::path::Path;
 
 use bytes::{Bytes, BytesMut};
+use quorate_cells::WriteId;
 use quorate_clocks::{Incarnation, Instant, NodeId, SystemClock};
-use quorate_paxos::{Record, RecordKey, Recovered, Version};
-use redb::{Database, Error, ReadableDatabase, ReadableTable, TableDefinition};
+use quorate_paxos::{Record, RecordKey, Recovered};
+use redb::{Builder, Database, Error, ReadableDatabase, ReadableTable, TableDefinition};
 
 use crate::{OpenError, cells};
 
@@ -24,6 +25,9 @@ const ABOUT: TableDefinition<'_, &str, u64> = TableDefinition::new("about");
 
 const FILE: &str = "registers.redb";
 const FORMAT: u64 = 1;
+
+/// The machine has all records in memory, so the cache only serves writes and searches. redb's default is 1 GiB.
+const CACHE_BYTES: usize = 64 << 20;
 
 /// How many keys one step of a search reads. Writes wait meanwhile.
 const SEARCH_STEP: usize = 1_000;
@@ -62,8 +66,10 @@ impl Store {
             source,
         })?;
         create(directory, &path).map_err(failed)?;
-        let database = Database::open(&path).map_err(|error| failed(error.into()))?;
-        let about = begin_life(&database, id).map_err(failed)?;
+        let database = open_checked(&path).map_err(failed)?;
+        let Some(about) = begin_life(&database, id).map_err(failed)? else {
+            return Err(OpenError::Foreign { path });
+        };
         if about.format != FORMAT {
             let format = about.format;
             return Err(OpenError::Format { path, format });
@@ -112,7 +118,8 @@ impl Store {
 /// One step of a search for expired cells.
 #[derive(Default)]
 pub(crate) struct Found {
-    pub(crate) expired: Vec<(Bytes, Version)>,
+    /// This node has accepted these writes, which does not mean that they were chosen.
+    pub(crate) expired: Vec<(Bytes, WriteId)>,
     /// Where the next step begins, unless this one has reached the last cell.
     pub(crate) next: Option<Bytes>,
 }
@@ -136,9 +143,10 @@ impl Store {
                 found.next = Some(key);
                 break;
             }
-            let keep = change.value.as_ref().and_then(cells::keep_of);
-            if keep.is_some_and(|keep| written + keep <= now) {
-                found.expired.push((key, change.version()));
+            if let Some((write, keep)) = change.value.as_ref().and_then(cells::expiry_of)
+                && written + keep <= now
+            {
+                found.expired.push((key, write));
             }
         }
         Ok(found)
@@ -176,16 +184,34 @@ fn create(directory: &Path, path: &Path) -> Result<(), Error> {
     Ok(())
 }
 
+/// Without the check, redb trusts a file that was closed in order. A changed bit could then undo a promise.
+fn open_checked(path: &Path) -> Result<Database, Error> {
+    let mut builder = Builder::new();
+    builder.set_cache_size(CACHE_BYTES);
+    builder.set_check_integrity_on_open(true);
+    builder.open(path).map_err(|error| match error.into() {
+        Error::Corrupted(what) => Error::Corrupted(format!(
+            "the file is damaged ({what}). Replace this node by a new one with another id"
+        )),
+        other => other,
+    })
+}
+
 struct About {
     format: u64,
     node: NodeId,
     life: Incarnation,
 }
 
-/// Notes the owner of a new file, and counts a life if `id` owns the file.
-fn begin_life(database: &Database, id: NodeId) -> Result<About, Error> {
+/// Notes the owner of a new file, and counts a life if `id` owns the file. Returns `None` for the database of another program.
+fn begin_life(database: &Database, id: NodeId) -> Result<Option<About>, Error> {
     let transaction = database.begin_write()?;
+    let is_new = transaction.list_tables()?.next().is_none()
+        && transaction.list_multimap_tables()?.next().is_none();
     let mut table = transaction.open_table(ABOUT)?;
+    if !is_new && table.get("format")?.is_none() {
+        return Ok(None);
+    }
     let get =
         |name, default| Ok::<_, Error>(table.get(name)?.map_or(default, |number| number.value()));
     // The first number is above those before a lost disk, so that not even then a ballot is used twice.
@@ -203,7 +229,7 @@ fn begin_life(database: &Database, id: NodeId) -> Result<About, Error> {
     }
     drop(table);
     transaction.commit()?;
-    Ok(about)
+    Ok(Some(about))
 }
 
 /// Reads all records, and the time of the newest.
@@ -410,6 +436,39 @@ mod tests {
         while SystemClock::wall().as_millis() < first.0 {}
         let (_, _, second) = open(new.path(), 1).unwrap();
         assert!(first < second);
+    }
+
+    #[test]
+    fn a_changed_bit_is_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        let (store, ..) = open(directory.path(), 1).unwrap();
+        let record = held("key", 1, Some("a chosen value".into()));
+        store.write([record].iter()).unwrap();
+        drop(store);
+        let path = directory.path().join(FILE);
+        let mut bytes = fs::read(&path).unwrap();
+        let at = bytes.windows(6).position(|found| found == b"chosen");
+        bytes[at.unwrap()] ^= 1;
+        fs::write(&path, bytes).unwrap();
+        let damaged = error(open(directory.path(), 1));
+        assert!(damaged.ends_with("a new one with another id"), "{damaged}");
+    }
+
+    #[test]
+    fn the_database_of_another_program_is_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(FILE);
+        let database = Database::create(&path).unwrap();
+        let transaction = database.begin_write().unwrap();
+        let orders = TableDefinition::<u64, u64>::new("orders");
+        transaction.open_table(orders).unwrap();
+        transaction.commit().unwrap();
+        drop(database);
+        let foreign = error(open(directory.path(), 1));
+        assert!(foreign.contains("of another program"), "{foreign}");
+        let database = Database::open(&path).unwrap();
+        let transaction = database.begin_read().unwrap();
+        assert_eq!(transaction.list_tables().unwrap().count(), 1);
     }
 
     #[test]

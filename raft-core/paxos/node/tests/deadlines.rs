@@ -80,3 +80,50 @@ async fn a_stopped_node_refuses_and_frees_its_directory() {
     assert!(matches!(stopped, Err(Failed::Stopped)), "{stopped:?}");
     start(directory.path(), spare.rejoin(NodeId(1)).unwrap());
 }
+
+/// Runs itself again in a process whose files cannot grow beyond 4 MiB at most.
+#[cfg(unix)]
+#[tokio::test]
+#[allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "starts a process"
+)]
+async fn a_full_disk_ends_the_node_and_the_fault_says_what_to_do() {
+    if std::env::var_os("SMALL_FILES").is_none() {
+        let output = std::process::Command::new("sh")
+            .args(["-c", r#"trap "" XFSZ; ulimit -f 4096; exec "$0" "$@""#])
+            .arg(std::env::current_exe().unwrap())
+            .arg("a_full_disk_ends_the_node")
+            .env("SMALL_FILES", "1")
+            .output()
+            .unwrap();
+        let said = String::from_utf8_lossy(&output.stdout);
+        return assert!(said.contains("ok. 1 passed"), "{said}");
+    }
+    let (directory, id) = (tempfile::tempdir().unwrap(), NodeId(1));
+    let open = || {
+        let mut config = Config::new(id, [id]);
+        config.max_value_bytes = 4 << 20;
+        Node::open(directory.path(), config, Memory::mesh([id], 64).remove(0)).unwrap()
+    };
+    let write = async |node: &Node, key, bytes| {
+        node.swap(key, Expected::Missing, vec![7; bytes], PATIENCE)
+            .await
+    };
+    let node = open();
+    write(&node, "before", 1).await.unwrap();
+    write(&node, "large", 4 << 20).await.unwrap_err();
+    let fault = node.failed().await.unwrap().to_string();
+    assert!(fault.ends_with("open the node again"), "{fault}");
+
+    let node = open();
+    assert!(matches!(
+        write(&node, "before", 1).await,
+        Ok(Changed::Differs(_))
+    ));
+    assert!(matches!(
+        write(&node, "after", 1).await,
+        Ok(Changed::Applied(_))
+    ));
+}
