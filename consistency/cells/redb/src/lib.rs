@@ -6,6 +6,7 @@
 )]
 
 mod clock;
+mod file;
 mod tables;
 mod writer;
 
@@ -16,11 +17,12 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
 use quorate_cells::{BoxFuture, CellError, CellStore, Seen, Swap, Swapped, check_key};
-use redb::{Database, ReadableDatabase};
+use redb::ReadableDatabase;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
 use clock::Clock;
+use file::CellFile;
 use writer::Request;
 
 /// How many writes may wait. Further ones wait for their turn in the queue.
@@ -35,7 +37,7 @@ pub struct RedbCells {
 }
 
 struct OpenFile {
-    database: Arc<Database>,
+    database: Arc<CellFile>,
     clock: Clock,
     writer: Option<(mpsc::Sender<Request>, JoinHandle<()>)>,
 }
@@ -44,14 +46,15 @@ impl RedbCells {
     /// The largest value of a cell.
     pub const MAX_VALUE_BYTES: usize = 4 << 20;
 
-    /// Opens the file at `path`, or creates it.
+    /// Opens the file at `path`, or creates it. Reads the whole file to check it, and blocks meanwhile.
     ///
     /// # Errors
     ///
-    /// Fails if the file is already open, in this process or in another one, or if it is something else than a file of cells.
+    /// Fails if the file is already open, in this process or in another one, if it is damaged, or if it is something else than a
+    /// file of cells.
     pub fn open(path: impl AsRef<Path>) -> io::Result<Self> {
         let path = path.as_ref();
-        let database = tables::open(path).map_err(|error| {
+        let database = CellFile::open(path).map_err(|error| {
             io::Error::other(format!("cannot open {}: {error}", path.display()))
         })?;
         let clock = Clock::new();
@@ -73,14 +76,16 @@ impl RedbCells {
         check_key(key)?;
         let (file, key) = (self.file.clone(), key.to_vec());
         let read = move || {
-            let time = file.clock.now();
-            let entry = tables::load(&file.database.begin_read()?, &key, time)?;
-            let time = Some(time);
-            Ok(Seen { entry, time })
+            file.database.with(|database| {
+                let time = file.clock.now();
+                let entry = tables::load(&database.begin_read()?, &key, time)?;
+                let time = Some(time);
+                Ok(Seen { entry, time })
+            })
         };
         let read = spawn_blocking(read).await;
         let read = read.map_err(|error| CellError::NotDone(error.into()))?;
-        read.map_err(|error: redb::Error| CellError::NotDone(error.into()))
+        read.map_err(|error| CellError::NotDone(error.into()))
     }
 
     async fn swap_cell(&self, swap: &Swap) -> Result<Swapped, CellError> {

@@ -9,12 +9,10 @@
 //! Times are nanoseconds since 1970. All numbers are big-endian, so that keys are sorted by time. Cells that are kept forever
 //! have the largest `keep_until`, and are not in `expiry`.
 
-use std::fs::{self, File};
 use std::io;
-use std::path::Path;
 
 use bytes::Bytes;
-use quorate_cells::{Entry, Seen, Swap, Swapped, Version, WriteId};
+use quorate_cells::{Entry, Seen, Swap, Swapped, Version};
 use quorate_clocks::WallTime;
 use redb::{
     Database, Error, ReadTransaction, ReadableTable, Table, TableDefinition, WriteTransaction,
@@ -29,54 +27,30 @@ const ABOUT: Definition = Definition::new("about");
 const FORMAT: &[u8] = &[1];
 const FOREVER: u64 = u64::MAX;
 
-/// Opens the file at `path`, or creates it.
-///
-/// redb cannot open a file whose creation was interrupted. So a new file has another name until it is complete.
-pub(crate) fn open(path: &Path) -> Result<Database, Error> {
-    if !path.exists() {
-        let mut unfinished = path.as_os_str().to_owned();
-        unfinished.push(format!("-{:016x}", WriteId::random().0 as u64));
-        create_tables(&Database::create(&unfinished)?)?;
-        // Unlike a rename, this keeps the file of another process that was faster.
-        let named = fs::hard_link(&unfinished, path);
-        fs::remove_file(&unfinished)?;
-        match named {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error.into()),
-            _ => {}
-        }
-        let directory = path
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty());
-        // Windows cannot open or sync a directory.
-        if cfg!(unix) {
-            File::open(directory.unwrap_or_else(|| Path::new(".")))?.sync_all()?;
-        }
-    }
-    // Also accepts an empty file.
-    let database = Database::create(path)?;
-    create_tables(&database)?;
-    Ok(database)
-}
-
-/// Makes sure that the tables exist and have this format.
-fn create_tables(database: &Database) -> Result<(), Error> {
+/// Creates the tables in an empty database. Any other one must have cells in this format.
+pub(crate) fn create(database: &Database) -> Result<(), Error> {
     let transaction = database.begin_write()?;
-    transaction.open_table(CELLS)?;
-    transaction.open_table(EXPIRY)?;
+    let is_empty = transaction.list_tables()?.next().is_none()
+        && transaction.list_multimap_tables()?.next().is_none();
     let mut about = transaction.open_table(ABOUT)?;
-    let format = about
-        .get(&b"format"[..])?
-        .map(|found| found.value().to_vec());
-    match format {
-        None => drop(about.insert(&b"format"[..], FORMAT)?),
-        Some(format) if format == FORMAT => {}
-        Some(format) => {
-            let message =
-                format!("format {format:?} of cells is unknown; update quorate-cells-redb");
-            return Err(Error::Corrupted(message));
+    if is_empty {
+        about.insert(&b"format"[..], FORMAT)?;
+    }
+    let refusal = match about.get(&b"format"[..])? {
+        Some(format) if format.value() == FORMAT => None,
+        Some(format) => Some(format!(
+            "format {:?} of cells is unknown; update quorate-cells-redb",
+            format.value()
+        )),
+        None => {
+            Some("it is the database of another program; give the cells a file of their own".into())
         }
+    };
+    if let Some(refusal) = refusal {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, refusal).into());
     }
     drop(about);
+    Tables::open(&transaction)?;
     transaction.commit()?;
     Ok(())
 }

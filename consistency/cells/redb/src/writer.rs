@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use quorate_cells::{CellError, Swap, Swapped};
-use redb::{Database, Error};
+use redb::Error;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::clock::Clock;
+use crate::file::CellFile;
 use crate::tables::Tables;
 
 /// The most writes that share one commit.
@@ -18,11 +19,11 @@ pub(crate) struct Request {
 }
 
 /// Writes until all senders are gone.
-pub(crate) fn run(database: &Database, clock: Clock, mut waiting: mpsc::Receiver<Request>) {
+pub(crate) fn run(file: &CellFile, clock: Clock, mut waiting: mpsc::Receiver<Request>) {
     let mut batch = Vec::new();
     while waiting.blocking_recv_many(&mut batch, MAX_BATCH) > 0 {
         // A sender that does not wait for its answer any more is no error.
-        match write(database, clock, &batch) {
+        match write(file, clock, &batch) {
             Ok(answers) => {
                 for (request, answer) in batch.drain(..).zip(answers) {
                     let _ = request.answer.send(Ok(answer));
@@ -37,35 +38,31 @@ pub(crate) fn run(database: &Database, clock: Clock, mut waiting: mpsc::Receiver
     }
 }
 
-fn write(database: &Database, clock: Clock, batch: &[Request]) -> Result<Vec<Swapped>, Failed> {
-    let transaction = database
-        .begin_write()
-        .map_err(|error| Failed::not_done(error.into()))?;
-    let prepare = || {
+fn write(file: &CellFile, clock: Clock, batch: &[Request]) -> Result<Vec<Swapped>, Failed> {
+    let mut may_be_done = false;
+    let written = file.with(|database| {
+        let transaction = database.begin_write()?;
         let mut tables = Tables::open(&transaction)?;
         let now = clock.now();
         let answers = batch.iter().map(|request| tables.swap(&request.swap, now));
         let answers: Vec<_> = answers.collect::<Result<_, Error>>()?;
         // Faster than cells are written, so the file does not grow with those that are over.
         tables.delete_expired(now, 2 * batch.len())?;
+        drop(tables);
+        let is_conflict = |answer: &Swapped| matches!(answer, Swapped::Conflict(_));
+        if answers.iter().all(is_conflict) {
+            // Nothing was written, so the disk need not be flushed. A failed abort changes nothing, either.
+            let _ = transaction.abort();
+        } else {
+            may_be_done = true;
+            transaction.commit()?;
+        }
         Ok(answers)
-    };
-    let answers: Vec<Swapped> = prepare().map_err(Failed::not_done)?;
-    if answers
-        .iter()
-        .all(|answer| matches!(answer, Swapped::Conflict(_)))
-    {
-        // Nothing was written, so the disk need not be flushed. A failed abort changes nothing, either.
-        let _ = transaction.abort();
-        return Ok(answers);
-    }
-    match transaction.commit() {
-        Ok(()) => Ok(answers),
-        Err(error) => Err(Failed {
-            may_be_done: true,
-            error: Arc::new(error.into()),
-        }),
-    }
+    });
+    written.map_err(|error| Failed {
+        may_be_done,
+        error: Arc::new(error),
+    })
 }
 
 /// Why a batch failed. All its requests get the same answer.
@@ -75,13 +72,6 @@ struct Failed {
 }
 
 impl Failed {
-    fn not_done(error: Error) -> Self {
-        Self {
-            may_be_done: false,
-            error: Arc::new(error),
-        }
-    }
-
     fn answer(&self) -> CellError {
         let source = self.error.clone().into();
         if self.may_be_done {

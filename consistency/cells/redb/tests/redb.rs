@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use quorate_cells::{CellStore, Swap, Swapped, contract};
 use quorate_cells_redb::RedbCells;
+use redb::{Database, ReadableDatabase, TableDefinition};
 use tokio::task::JoinSet;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,4 +104,105 @@ async fn every_write_that_was_done_survives_a_kill() {
         let seen = cells.load(key.as_bytes()).await.expect("a good file");
         assert!(seen.entry.is_some(), "write {key} was lost");
     }
+}
+
+#[tokio::test]
+async fn a_changed_bit_is_refused_or_harmless() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("cells");
+    let cells = RedbCells::open(&path).unwrap();
+    let swap = Swap::new("key", None, "the value");
+    cells.swap(&swap).await.unwrap();
+    let written = cells.load(b"key").await.unwrap().entry;
+    drop(cells);
+    let good = fs::read(&path).unwrap();
+    let value = good.windows(9).position(|found| found == b"the value");
+    let value = value.unwrap();
+    // The flags in redb's header, which choose the newest commit; and the cell, from its key to its value.
+    let flags = (0..8).map(|bit| (9, bit));
+    for (at, bit) in flags.chain((value - 27..value + 9).map(|at| (at, 0))) {
+        let mut damaged = good.clone();
+        damaged[at] ^= 1 << bit;
+        fs::write(&path, damaged).unwrap();
+        match RedbCells::open(&path) {
+            Ok(cells) => assert_eq!(cells.load(b"key").await.unwrap().entry, written, "{at}"),
+            Err(error) => assert!(error.to_string().contains("is damaged"), "{error}"),
+        }
+    }
+}
+
+/// Runs itself again in a process whose files cannot grow beyond 4 MiB at most.
+#[cfg(unix)]
+#[tokio::test]
+async fn writes_go_on_after_the_disk_had_no_room() {
+    if std::env::var_os("SMALL_FILES").is_none() {
+        let output = Command::new("sh")
+            .args(["-c", r#"trap "" XFSZ; ulimit -f 4096; exec "$0" "$@""#])
+            .arg(std::env::current_exe().unwrap())
+            .args(["--exact", "writes_go_on_after_the_disk_had_no_room"])
+            .env("SMALL_FILES", "1")
+            .output()
+            .unwrap();
+        let said = String::from_utf8_lossy(&output.stdout);
+        return assert!(said.contains("ok. 1 passed"), "{said}");
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("cells");
+    let cells = RedbCells::open(&path).unwrap();
+    let write = async |key, bytes| cells.swap(&Swap::new(key, None, vec![7; bytes])).await;
+    let has = async |key| cells.load(key).await.unwrap().entry.is_some();
+    write("before", 1).await.unwrap();
+
+    // A write comes first after one failure, and a load after the other.
+    let too_large = RedbCells::MAX_VALUE_BYTES;
+    write("large", too_large).await.unwrap_err();
+    assert!(matches!(write("after", 1).await, Ok(Swapped::Done { .. })));
+    write("large", too_large).await.unwrap_err();
+    RedbCells::open(&path).expect_err("the file is still locked");
+    assert!(has(b"before").await && has(b"after").await && !has(b"large").await);
+    RedbCells::open(&path).expect_err("the file is locked again");
+}
+
+#[test]
+fn the_database_of_another_program_is_refused() {
+    for name in ["orders", "cells", "about"] {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("other");
+        let database = Database::create(&path).unwrap();
+        let transaction = database.begin_write().unwrap();
+        let table = TableDefinition::<&[u8], &[u8]>::new(name);
+        transaction.open_table(table).unwrap();
+        transaction.commit().unwrap();
+        drop(database);
+        let error = RedbCells::open(&path).unwrap_err().to_string();
+        assert!(error.contains("of another program"), "{error}");
+        let database = Database::open(&path).unwrap();
+        let transaction = database.begin_read().unwrap();
+        assert_eq!(transaction.list_tables().unwrap().count(), 1);
+    }
+}
+
+#[test]
+fn one_of_several_first_starts_gets_the_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("cells");
+    fs::write(directory.path().join("cells.unfinished"), "half a file").unwrap();
+    let opened = thread::scope(|scope| {
+        let starts = [(); 8].map(|()| scope.spawn(|| RedbCells::open(&path)));
+        starts.map(|start| start.join().unwrap())
+    });
+    let errors = opened.iter().filter_map(|opened| opened.as_ref().err());
+    let refused = errors.filter(|error| error.to_string().contains("already open"));
+    assert_eq!(refused.count(), 7, "{opened:?}");
+    assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
+}
+
+#[cfg(unix)]
+#[test]
+fn a_new_file_is_created_behind_a_symbolic_link() {
+    let directory = tempfile::tempdir().unwrap();
+    let [link, target] = ["link", "target"].map(|name| directory.path().join(name));
+    std::os::unix::fs::symlink(&target, &link).unwrap();
+    RedbCells::open(&link).unwrap();
+    assert!(link.is_symlink() && target.exists());
 }

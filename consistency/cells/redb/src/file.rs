@@ -1,0 +1,124 @@
+//! The redb database in its file: how it is created, checked, and opened again after a failure.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf, absolute};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{PoisonError, RwLock};
+
+use redb::{Builder, Database, Error};
+
+use crate::tables;
+
+/// redb's default is 1 GiB, and the check of a large file would fill it.
+const CACHE_BYTES: usize = 64 << 20;
+
+/// After an I/O error, redb refuses all work until the file is opened again. The next user of this type does that.
+pub(crate) struct CellFile {
+    path: PathBuf,
+    /// `None` if the file could not be opened again.
+    database: RwLock<Option<Database>>,
+    has_failed: AtomicBool,
+}
+
+impl CellFile {
+    /// Opens the file at `path`, or creates it.
+    pub(crate) fn open(path: &Path) -> Result<Self, Error> {
+        // The working directory may change before the file is opened again.
+        let path = absolute(path)?;
+        if !is_taken(&path) {
+            create(&path)?;
+        }
+        // Also accepts an empty file.
+        let database = builder().create(&path).map_err(explain)?;
+        tables::create(&database)?;
+        Ok(Self {
+            path,
+            database: RwLock::new(Some(database)),
+            has_failed: AtomicBool::new(false),
+        })
+    }
+
+    /// Runs `work`, which must end its transactions.
+    pub(crate) fn with<T>(
+        &self,
+        work: impl FnOnce(&Database) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        if self.has_failed.load(Ordering::Relaxed) {
+            self.reopen()?;
+        }
+        let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
+        let result = work(database.as_ref().ok_or(Error::PreviousIo)?);
+        // The lock is still held, so the mark belongs to the database that has failed.
+        result.inspect_err(|_| self.has_failed.store(true, Ordering::Relaxed))
+    }
+
+    fn reopen(&self) -> Result<(), Error> {
+        let database = self.database.write();
+        let mut database = database.unwrap_or_else(PoisonError::into_inner);
+        // Another thread may have been faster.
+        if self.has_failed.load(Ordering::Relaxed) {
+            // Frees redb's lock on the file.
+            *database = None;
+            *database = Some(builder().open(&self.path).map_err(explain)?);
+            self.has_failed.store(false, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+}
+
+/// Without the check, redb trusts a file that was closed in order.
+fn builder() -> Builder {
+    let mut builder = Builder::new();
+    builder.set_cache_size(CACHE_BYTES);
+    builder.set_check_integrity_on_open(true);
+    builder
+}
+
+fn explain(error: redb::DatabaseError) -> Error {
+    match error.into() {
+        Error::Corrupted(what) => Error::Corrupted(format!(
+            "the file is damaged ({what}). Check the disk, and move the file away to start without its cells"
+        )),
+        other => other,
+    }
+}
+
+/// Unlike `Path::exists`, this counts a symbolic link without a target. A rename would replace the link.
+fn is_taken(path: &Path) -> bool {
+    path.symlink_metadata().is_ok()
+}
+
+/// redb cannot open a file whose creation was interrupted. So a new file has another name until it is complete.
+fn create(path: &Path) -> Result<(), Error> {
+    let [lock_path, unfinished] = [".creating", ".unfinished"].map(|ending| {
+        let mut name = path.as_os_str().to_owned();
+        name.push(ending);
+        name
+    });
+    // The lock keeps the rename from replacing the file of another process that was faster. A hard link would do that without a
+    // lock, but some file systems have none.
+    let lock = File::create(&lock_path)?;
+    lock.lock().or_else(ignore_unsupported)?;
+    if !is_taken(path) {
+        // Empties what an interrupted creation has left.
+        File::create(&unfinished)?;
+        tables::create(&Database::create(&unfinished)?)?;
+        fs::rename(&unfinished, path)?;
+    }
+    // Windows cannot open or sync a directory.
+    if cfg!(unix) {
+        File::open(path.parent().unwrap_or(path))?.sync_all()?;
+    }
+    // Once the file exists, nobody needs the lock. Another process may have removed it first.
+    let _ = fs::remove_file(&lock_path);
+    Ok(())
+}
+
+/// redb also works where files have no locks.
+fn ignore_unsupported(error: io::Error) -> io::Result<()> {
+    match error.kind() {
+        ErrorKind::Unsupported => Ok(()),
+        _ => Err(error),
+    }
+}
