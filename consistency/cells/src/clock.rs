@@ -94,7 +94,8 @@ impl CellClock {
     /// Notes the version of a cell, and the latest instant in the state of its machine. Call it before
     /// [`now`](Self::now). Read `own` after the answer.
     pub fn observe(&mut self, key: &[u8], version: Version, machine_time: Instant, own: Instant) {
-        let same = |seen: &&Observed| seen.version == version;
+        // After a restore, a store that counts its versions gives the same version to another write.
+        let same = |seen: &&Observed| (seen.version, seen.machine_time) == (version, machine_time);
         if self.observed.get(key).filter(same).is_some() {
             return;
         }
@@ -167,6 +168,14 @@ mod tests {
         assert_eq!(clock.now(b"key", at(5), WallTime::MAX), at(hour + 25));
         clock.answered(Some(WallTime::from_millis(30)), at(10), at(10));
         assert_eq!(clock.now(b"key", at(15), WallTime::MAX), at(hour + 15));
+    }
+
+    #[test]
+    fn a_version_that_a_restored_store_uses_again_is_a_new_write() {
+        let mut clock = CellClock::new();
+        clock.observe(b"key", Version(9), at(100), at(0));
+        clock.observe(b"key", Version(9), at(500), at(60_000));
+        assert_eq!(clock.now(b"key", at(60_001), WallTime::MAX), at(501));
     }
 
     /// The wall clock of this process may be hours ahead, so a cell that was just observed must not be judged by it.

@@ -1,22 +1,47 @@
-//! A store that loses answers, writes late and is slow, as real ones are.
+//! A store that loses answers, writes late, is slow and goes back, as real ones do.
+
+mod history;
 
 use std::collections::VecDeque;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_clocks::SplitMix64;
+use quorate_clocks::{SplitMix64, WallTime};
 
 use crate::{BoxFuture, CellError, CellStore, Seen, Swap, Swapped};
+use history::History;
 
 /// Wraps a store, and does to its answers what networks and failovers do.
 ///
 /// A write whose answer is lost may be done at once, or much later, before any call that follows. The same seed and the
 /// same calls give the same faults.
+///
+/// A test can also let the store fail over to a server that has missed the last writes, or whose clock differs. Only
+/// clients of this wrapper see that, so share it in an `Arc`.
+///
+/// ```
+/// use std::time::Duration;
+/// use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells, Swap};
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), quorate_cells::CellError> {
+/// let cells = FaultyCells::new(MemoryCells::new(), Faults::NONE, 42).with_history(100);
+/// cells.swap(&Swap::new("greeting", None, "hello")).await?;
+///
+/// cells.lose_last_writes(1).await;
+/// cells.move_clock_back(Duration::from_secs(60));
+/// assert_eq!(cells.load(b"greeting").await?.entry, None);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct FaultyCells<S> {
     inner: S,
     faults: Faults,
     state: Mutex<State>,
+    /// Locked during each call of `inner`, so that it has the writes in their order.
+    history: Option<AssertUnwindSafe<tokio::sync::Mutex<History>>>,
 }
 
 #[derive(Debug)]
@@ -24,6 +49,8 @@ struct State {
     random: SplitMix64,
     /// Writes that were sent and have not arrived.
     late: VecDeque<Swap>,
+    /// By how many nanoseconds the clock is ahead of the wrapped store's.
+    clock_offset: i128,
 }
 
 /// How often each fault happens, in one of a thousand calls.
@@ -73,17 +100,79 @@ impl<S: CellStore> FaultyCells<S> {
             state: Mutex::new(State {
                 random: SplitMix64::new(seed),
                 late: VecDeque::new(),
+                clock_offset: 0,
             }),
+            history: None,
         }
     }
 
-    /// The wrapped store, which answers without faults.
+    /// Remembers the last `writes` writes, so that they can be [lost](Self::lose_last_writes). The wrapped store then gets
+    /// one call at a time, and a load before each write.
+    #[must_use]
+    pub fn with_history(self, writes: usize) -> Self {
+        let history = Some(AssertUnwindSafe(History::new(writes).into()));
+        Self { history, ..self }
+    }
+
+    /// Takes the last `writes` writes back, of all cells. Their cells have their earlier values and versions again. Returns the
+    /// number of lost writes, which is smaller if the history has fewer.
+    ///
+    /// # Panics
+    ///
+    /// Panics without [`with_history`](Self::with_history).
+    pub async fn lose_last_writes(&self, writes: usize) -> usize {
+        let history = self.history.as_ref();
+        let history =
+            history.expect("cannot lose writes without a history; call `with_history` first");
+        history.lock().await.lose(writes)
+    }
+
+    /// Makes the time in all later answers later by `by`. Cells expire as before.
+    pub fn move_clock_forward(&self, by: Duration) {
+        self.state().clock_offset += by.as_nanos().cast_signed();
+    }
+
+    /// Makes the time in all later answers earlier by `by`. Cells expire as before.
+    pub fn move_clock_back(&self, by: Duration) {
+        self.state().clock_offset -= by.as_nanos().cast_signed();
+    }
+
+    /// The wrapped store, which answers without faults, and still has the writes that were lost.
     pub fn inner(&self) -> &S {
         &self.inner
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn load_now(&self, key: &[u8]) -> Result<Seen, CellError> {
+        let mut seen = match &self.history {
+            Some(history) => history.lock().await.show(key, self.inner.load(key).await?),
+            None => self.inner.load(key).await?,
+        };
+        self.move_time(&mut seen.time);
+        Ok(seen)
+    }
+
+    async fn swap_now(&self, swap: &Swap) -> Result<Swapped, CellError> {
+        let mut swapped = match &self.history {
+            Some(history) => history.lock().await.swap(&self.inner, swap).await?,
+            None => self.inner.swap(swap).await?,
+        };
+        if let Swapped::Done { time, .. } | Swapped::Conflict(Some(Seen { time, .. })) =
+            &mut swapped
+        {
+            self.move_time(time);
+        }
+        Ok(swapped)
+    }
+
+    fn move_time(&self, time: &mut Option<WallTime>) {
+        if let Some(time) = time {
+            let moved = i128::from(time.as_nanos()) + self.state().clock_offset;
+            *time = WallTime::from_nanos(moved.clamp(0, u64::MAX.into()) as u64);
+        }
     }
 
     /// Draws what happens to a call, after late writes have arrived.
@@ -114,7 +203,7 @@ impl<S: CellStore> FaultyCells<S> {
         }
         if let Some(late) = arriving {
             // Nobody waits for its answer.
-            let _ = self.inner.swap(&late).await;
+            let _ = self.swap_now(&late).await;
         }
         fate
     }
@@ -124,7 +213,7 @@ impl<S: CellStore> CellStore for FaultyCells<S> {
     fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
         Box::pin(async {
             match self.fate().await {
-                Fate::Answered => self.inner.load(key).await,
+                Fate::Answered => self.load_now(key).await,
                 Fate::Refused => Err(CellError::NotDone("the connection was refused".into())),
                 Fate::AnswerLost | Fate::Late => {
                     Err(CellError::Unknown("the answer was lost".into()))
@@ -136,12 +225,12 @@ impl<S: CellStore> CellStore for FaultyCells<S> {
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
         Box::pin(async {
             match self.fate().await {
-                Fate::Answered => return self.inner.swap(swap).await,
+                Fate::Answered => return self.swap_now(swap).await,
                 Fate::Refused => {
                     return Err(CellError::NotDone("the connection was refused".into()));
                 }
                 Fate::AnswerLost => {
-                    self.inner.swap(swap).await?;
+                    self.swap_now(swap).await?;
                 }
                 Fate::Late => self.state().late.push_back(swap.clone()),
             }

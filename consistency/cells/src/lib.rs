@@ -3,6 +3,8 @@
 
 mod clock;
 pub mod contract;
+#[doc(hidden)]
+pub mod driver;
 mod faulty;
 mod memory;
 mod settle;

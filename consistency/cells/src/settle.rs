@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_transport::Backoff;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::{CellError, CellStore, Swap, Swapped};
+use crate::{BoxFuture, CellError, CellStore, Swap, Swapped};
 
 /// The delays between two tries are random, and at most so long.
 const SHORTEST_CEILING: Duration = Duration::from_millis(10);
@@ -46,12 +46,26 @@ pub async fn settle(
     swap: &Swap,
     within: Duration,
 ) -> Result<Swapped, CellError> {
-    let deadline = Instant::now() + within.min(YEAR);
     // The write's number is random, so it spreads the delays of clients that failed together.
-    let mut backoff = Backoff::new(SHORTEST_CEILING, LONGEST_CEILING, swap.write.0 as u64);
+    let seed = swap.write.0 as u64;
+    retry(deadline_after(within), seed, || store.swap(swap)).await
+}
+
+/// The instant after `within`, but at most a year from now.
+pub fn deadline_after(within: Duration) -> Instant {
+    Instant::now() + within.min(YEAR)
+}
+
+/// Repeats a call until the store answers it or the deadline has come. `seed` chooses the delays.
+pub(crate) async fn retry<'a, T>(
+    deadline: Instant,
+    seed: u64,
+    call: impl Fn() -> BoxFuture<'a, Result<T, CellError>>,
+) -> Result<T, CellError> {
+    let mut backoff = Backoff::new(SHORTEST_CEILING, LONGEST_CEILING, seed);
     let mut earlier = None;
     loop {
-        let error = match timeout_at(deadline, store.swap(swap)).await {
+        let error = match timeout_at(deadline, call()).await {
             Ok(Err(error @ (CellError::Unknown(_) | CellError::NotDone(_)))) => error,
             Ok(answer) => return answer,
             Err(elapsed) => CellError::Unknown(elapsed.into()),

@@ -195,6 +195,27 @@ impl KeyStore {
         }
     }
 
+    /// Makes the token of the next attempt at least `next`. Never lowers it, and leaves all attempts as they are.
+    ///
+    /// A store that is restored from an old snapshot would issue its later tokens again. To prevent that, pass the time in
+    /// microseconds since 1970 before each claim. Replicas must make this call at the same place in their log.
+    ///
+    /// ```
+    /// use quorate_clocks::Instant;
+    /// use quorate_idempotency::{AttemptToken, Claim, Fingerprint, Key, KeyStore, Limits, Request};
+    ///
+    /// let mut store = KeyStore::new(Limits::default());
+    /// store.skip_tokens_to(AttemptToken(500));
+    /// store.skip_tokens_to(AttemptToken(7));
+    /// let key = Key::new("tenant-7", "order-4711")?;
+    /// let claim = store.claim(Instant::ORIGIN, Request::new(&key, Fingerprint(7)))?;
+    /// assert!(matches!(claim, Claim::Run(attempt) if attempt.token == AttemptToken(500)));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn skip_tokens_to(&mut self, next: AttemptToken) {
+        self.next_token = self.next_token.max(next.0);
+    }
+
     fn empty(limits: Limits, secret: Secret) -> Self {
         let policy = Policy::default();
         Self {

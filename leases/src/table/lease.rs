@@ -41,6 +41,9 @@ pub struct Lease<'a> {
     pub name: &'a str,
     pub owner: &'a str,
     pub token: FencingToken,
+    /// The [number of the request](crate::Acquire::request) that was granted. If a table goes back to an earlier state, it
+    /// can grant a token twice, and only this number tells the two grants apart.
+    pub request: u128,
     pub mode: Mode,
     /// When the lease ends unless it is renewed, on the table's clock.
     pub expires_at: Instant,

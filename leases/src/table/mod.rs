@@ -171,6 +171,29 @@ impl LeaseTable {
         Self::empty(limits, last, Secret::random())
     }
 
+    /// Makes the token of the next grant at least `next`. Never lowers it, and leaves all grants as they are.
+    ///
+    /// A table that is restored from an old snapshot would grant its later tokens again. To prevent that, pass the time in
+    /// microseconds since 1970 before each grant. This is a command: replicas must apply it in the same order.
+    ///
+    /// ```
+    /// use core::time::Duration;
+    /// use quorate_clocks::Instant;
+    /// use quorate_leases::{FencingToken, LeaseTable, Limits};
+    ///
+    /// let mut table = LeaseTable::new(Limits::default());
+    /// let ttl = Duration::from_secs(10);
+    /// table.skip_tokens_to(FencingToken(500));
+    /// assert_eq!(table.acquire(Instant::ORIGIN, "disk", "ann", ttl)?.token, FencingToken(500));
+    /// table.skip_tokens_to(FencingToken(7));
+    /// assert_eq!(table.acquire(Instant::ORIGIN, "tape", "bob", ttl)?.token, FencingToken(501));
+    /// # Ok::<(), quorate_leases::AcquireError>(())
+    /// ```
+    pub fn skip_tokens_to(&mut self, next: FencingToken) {
+        let before = FencingToken(next.0.saturating_sub(1));
+        self.last_token = self.last_token.max(before);
+    }
+
     /// Sets the secret that names are hashed with. It changes no answer, so each replica may have its own.
     #[must_use]
     pub fn with_hash_secret(self, secret: [u64; 2]) -> Self {
@@ -220,6 +243,7 @@ impl LeaseTable {
             name: self.records.name(main),
             owner: self.records.owner(entry),
             token: entry.token,
+            request: entry.request(),
             mode: entry.mode(),
             expires_at,
             remaining: expires_at.since(now),

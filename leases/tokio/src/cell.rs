@@ -1,53 +1,40 @@
 //! The lock service: the table of one lease, in a cell.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_cells::{CellClock, CellError, CellStore, Entry, Seen, Swap, Swapped, Version};
-use quorate_clocks::{Instant, SystemClock, WallTime};
+use quorate_cells::driver::{Decision, Driver, Known, Machine, Time, deadline_after};
+use quorate_cells::{CellError, Version};
+use quorate_clocks::Instant;
 use quorate_leases::{
     AcquireError, Ask, FencingToken, LeaseTable, Limits, Refusal, RenewError, RestoreError,
 };
-
-use crate::clock::OwnClock;
 
 /// Requests are told apart by their random numbers, so all owners have the same name.
 const OWNER: &str = "-";
 
 /// How long a store keeps the cell of a name that is no longer used. Programs may use a name for each order or file.
 ///
-/// The tokens of a new cell start from the time, so they are larger than those of a cell that was deleted. Without a clock in
-/// the store this is the own wall clock, which may have gone back, so such cells are kept forever.
+/// Tokens follow the time, so those of a new cell are larger than those of a cell that was deleted. Without a clock in the
+/// store this is the own wall clock, which may have gone back, so such cells are kept forever.
 const KEEP_UNUSED: Duration = Duration::from_secs(30 * 86_400);
 
-/// What all leases of one process share.
-#[derive(Clone)]
-pub(crate) struct Shared {
-    store: Arc<dyn CellStore>,
-    pub(crate) clock: OwnClock,
-    /// Remembers since when each cell is unchanged. Without a store clock, a dead lease is taken over by that, also by
-    /// callers that never wait.
-    times: Arc<Mutex<CellClock>>,
-}
-
-impl Shared {
-    pub(crate) fn new(store: Arc<dyn CellStore>, clock: OwnClock) -> Self {
-        Self {
-            store,
-            clock,
-            times: Arc::default(),
-        }
-    }
-}
-
-/// The table of one lease.
+/// Executes the requests of one holder.
 pub(crate) struct TableCell {
-    shared: Shared,
+    driver: Driver,
+    table: Table,
     name: Arc<str>,
-    key: Bytes,
-    /// What this process wrote last. As long as nobody else writes, a renewal needs no load.
-    written: Option<Entry>,
+    /// What this holder wrote last. As long as nobody else writes, a renewal needs no load.
+    written: Option<Known>,
+    granted: Granted,
+}
+
+/// The latest grant of a holder.
+#[derive(Clone, Copy)]
+struct Granted {
+    token: FencingToken,
+    request: u128,
 }
 
 /// The answer to a request that was executed.
@@ -62,10 +49,19 @@ pub(crate) struct Answer {
 pub(crate) enum Denied {
     /// The holder knows how to go on.
     Refused(Refusal),
+    /// The lease counts as held, but the other holder may be dead.
+    Doubtful(Doubt),
     /// No retry can help.
     Invalid(AcquireError),
     Unreadable(RestoreError),
     Store(CellError),
+}
+
+/// A grant that no clock vouches for. Its holder is alive if the version of the cell changes before the time has passed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Doubt {
+    pub(crate) version: Option<Version>,
+    pub(crate) remaining: Duration,
 }
 
 impl From<CellError> for Denied {
@@ -92,133 +88,164 @@ impl From<RenewError> for Denied {
 }
 
 impl TableCell {
-    pub(crate) fn new(shared: Shared, name: Arc<str>) -> Self {
+    pub(crate) fn new(driver: Driver, name: Arc<str>) -> Self {
         Self {
-            shared,
-            key: format!("lease/{name}").into(),
+            driver,
+            table: Table(format!("lease/{name}").into()),
             name,
             written: None,
+            granted: Granted {
+                token: FencingToken::NONE,
+                request: 0,
+            },
         }
     }
 
-    /// Executes a request of a holder. If the future is dropped, the request may have been executed.
-    pub(crate) async fn ask(&mut self, ask: Ask) -> Result<Answer, Denied> {
-        let name = Arc::clone(&self.name);
-        let (grant, spent) = match ask {
-            Ask::Acquire { request, ttl } => {
-                // The lease may have been released since.
-                self.written = None;
-                let id = request.as_u128();
-                self.change(|table, now| Ok(table.acquire_once(now, &name, OWNER, ttl, id)?))
-                    .await?
-            }
-            Ask::Renew { token, ttl } => {
-                self.change(|table, now| Ok(table.renew(now, &name, token, ttl)?))
-                    .await?
-            }
-            Ask::Release { token } => {
-                self.change(|table, now| {
-                    let released = table.release(now, &name, token);
-                    released.map_err(|_| Denied::Refused(Refusal::Ended))
-                })
-                .await?;
-                return Ok(Answer {
-                    token,
-                    remaining: Duration::ZERO,
-                });
-            }
-        };
-        Ok(Answer {
-            token: grant.token,
-            remaining: grant.remaining.saturating_sub(spent),
-        })
+    /// The number of the request that was granted last.
+    pub(crate) const fn grant(&self) -> u128 {
+        self.granted.request
     }
 
-    /// Applies a command to the table. Writes nothing if the table refuses it.
-    ///
+    /// Executes a request of a holder, or fails after `within`. Writes nothing if the table refuses the request.
+    pub(crate) async fn ask(&mut self, ask: Ask, within: Duration) -> Result<Answer, Denied> {
+        let written = self.written.take();
+        // Before an acquisition, the lease may have been released by somebody else.
+        let known = written.filter(|_| !matches!(ask, Ask::Acquire { .. }));
+        let decide = |table: &mut LeaseTable, time| match ask {
+            Ask::Acquire { request, ttl } => self.acquire(table, time, request.as_u128(), ttl),
+            Ask::Renew { token, ttl } => self.renew(table, time, token, ttl),
+            Ask::Release { token } => self.release(table, time, token),
+        };
+        let deadline = deadline_after(within);
+        let changed = self
+            .driver
+            .change(&self.table, known, deadline, decide)
+            .await?;
+        let version = changed.known.version();
+        let Answer { token, remaining } = match changed.answer {
+            Step::Executed(answer) => answer,
+            Step::Doubtful(remaining) => {
+                return Err(Denied::Doubtful(Doubt { version, remaining }));
+            }
+        };
+        self.written = Some(changed.known);
+        if let Ask::Acquire { request, .. } = ask {
+            let request = request.as_u128();
+            self.granted = Granted { token, request };
+        }
+        let remaining = remaining.saturating_sub(changed.spent);
+        Ok(Answer { token, remaining })
+    }
+
     /// A request that was granted before is written again. Without a store clock, others count from the first write, whose
     /// answer was lost, and the new version makes them start again.
-    ///
-    /// Also returns how far the clock of the store may have advanced between the instant of the command and the write.
-    async fn change<T>(
-        &mut self,
-        command: impl Fn(&mut LeaseTable, Instant) -> Result<T, Denied>,
-    ) -> Result<(T, Duration), Denied> {
-        let mut entry = match self.written.take() {
-            Some(written) => Some(written),
-            None => self.load().await?,
+    fn acquire(&self, table: &mut LeaseTable, time: Time, request: u128, ttl: Duration) -> Decided {
+        let now = match table.get(time.now, &self.name) {
+            None => following_wall(time, Instant::MAX),
+            Some(other)
+                if other.request != request && !vouches(time, table.now(), other.expires_at) =>
+            {
+                return Ok(Decision::Keep(Step::Doubtful(other.remaining)));
+            }
+            Some(_) => time.now,
         };
-        loop {
-            let (mut table, now, uncertainty) = self.open(entry.as_ref())?;
-            let answer = command(&mut table, now)?;
-            let value = Bytes::from(table.snapshot());
-            let expected = entry.map(|entry| entry.version);
-            let mut swap = Swap::new(self.key.clone(), expected, value.clone());
-            let sent = self.shared.clock.now();
-            if self.times().store_time(sent).is_some() {
-                swap = swap.keep_for(KEEP_UNUSED);
-            }
-            match self.shared.store.swap(&swap).await? {
-                Swapped::Done { version, time } => {
-                    self.answered(time, sent);
-                    self.observe(version, &table);
-                    self.written = Some(Entry { version, value });
-                    let spent = time.map_or(uncertainty, |time| instant(time).since(now));
-                    return Ok((answer, spent));
-                }
-                Swapped::Conflict(Some(seen)) => {
-                    self.answered(seen.time, sent);
-                    entry = seen.entry;
-                }
-                Swapped::Conflict(None) => entry = self.load().await?,
-            }
+        // The store may have lost an earlier grant of this holder, which only accepts larger tokens.
+        table.skip_tokens_to(FencingToken(self.granted.token.0.saturating_add(1)));
+        let grant = table.acquire_once(now, &self.name, OWNER, ttl, request)?;
+        Ok(executed(grant.token, grant.remaining))
+    }
+
+    fn renew(
+        &self,
+        table: &mut LeaseTable,
+        time: Time,
+        token: FencingToken,
+        ttl: Duration,
+    ) -> Decided {
+        let end = self.end_of_own_grant(table, time)?;
+        let now = following_wall(time, end.saturating_sub(Duration::from_nanos(1)));
+        let grant = table.renew(now, &self.name, token, ttl)?;
+        Ok(executed(token, grant.remaining))
+    }
+
+    fn release(&self, table: &mut LeaseTable, time: Time, token: FencingToken) -> Decided {
+        self.end_of_own_grant(table, time)?;
+        let released = table.release(time.now, &self.name, token);
+        released.map_err(|_| Denied::Refused(Refusal::Ended))?;
+        Ok(executed(token, Duration::ZERO))
+    }
+
+    /// Fails unless this holder has the lease. The token alone does not show that: after the store has lost the grant, and with
+    /// a clock that is behind, the next holder gets the same token.
+    fn end_of_own_grant(&self, table: &LeaseTable, time: Time) -> Result<Instant, Denied> {
+        match table.get(time.now, &self.name) {
+            Some(lease) if lease.request == self.granted.request => Ok(lease.expires_at),
+            _ => Err(Denied::Refused(Refusal::Ended)),
         }
-    }
-
-    async fn load(&self) -> Result<Option<Entry>, CellError> {
-        let sent = self.shared.clock.now();
-        let Seen { entry, time } = self.shared.store.load(&self.key).await?;
-        self.answered(time, sent);
-        Ok(entry)
-    }
-
-    /// The table in the cell, the instant for its next command, and by how much the clock of the store may be ahead of
-    /// that.
-    fn open(&self, entry: Option<&Entry>) -> Result<(LeaseTable, Instant, Duration), Denied> {
-        let limits = Limits::default();
-        let table = match entry {
-            Some(Entry { version, value }) => {
-                let table = LeaseTable::restore(limits, value).map_err(Denied::Unreadable)?;
-                self.observe(*version, &table);
-                Some(table)
-            }
-            None => None,
-        };
-        let times = self.times();
-        let now = times.now(&self.key, self.shared.clock.now(), SystemClock::wall());
-        // If the cell was lost, fences have seen its tokens. Microseconds since 1970 are above them.
-        let first = FencingToken(now.as_nanos() / 1_000);
-        let table = table.unwrap_or_else(|| LeaseTable::with_tokens_after(limits, first));
-        Ok((table, now, times.uncertainty()))
-    }
-
-    fn answered(&self, time: Option<WallTime>, sent: Instant) {
-        let received = self.shared.clock.now();
-        self.times().answered(time, sent, received);
-    }
-
-    fn observe(&self, version: Version, table: &LeaseTable) {
-        let own = self.shared.clock.now();
-        self.times().observe(&self.key, version, table.now(), own);
-    }
-
-    fn times(&self) -> MutexGuard<'_, CellClock> {
-        let times = self.shared.times.lock();
-        times.unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The instant for a machine whose time is that of the store.
-const fn instant(time: WallTime) -> Instant {
-    Instant::from_nanos(time.as_nanos())
+type Decided = Result<Decision<Step>, Denied>;
+
+enum Step {
+    Executed(Answer),
+    /// With the time that is left of the other grant.
+    Doubtful(Duration),
+}
+
+const fn executed(token: FencingToken, remaining: Duration) -> Decision<Step> {
+    Decision::Write(Step::Executed(Answer { token, remaining }))
+}
+
+/// The instant for a write. Without a store clock, the table's time catches up with the wall clock, but at most until `latest`.
+/// So other processes can compare it with their wall clocks.
+fn following_wall(time: Time, latest: Instant) -> Instant {
+    match time.store {
+        Some(_) => time.now,
+        None => time.now.max(time.wall.min(latest)),
+    }
+}
+
+/// Whether a clock says that a grant still lasts, which was written at `written` and ends at `end`.
+///
+/// Without a store clock, or with one that went back, a process counts from its first sight of the cell. To a new process,
+/// every grant looks fresh. So its wall clock decides whether to watch the cell. It never decides whether to acquire.
+fn vouches(time: Time, written: Instant, end: Instant) -> bool {
+    time.store.is_some_and(|store| store >= written) || (written..end).contains(&time.wall)
+}
+
+/// The table in the cell with this key.
+struct Table(Bytes);
+
+impl Machine for Table {
+    type State = LeaseTable;
+    type Error = Denied;
+
+    fn key(&self) -> &Bytes {
+        &self.0
+    }
+
+    fn restore(&self, value: Option<&Bytes>) -> Result<LeaseTable, Denied> {
+        let limits = Limits::default();
+        match value {
+            Some(value) => LeaseTable::restore(limits, value).map_err(Denied::Unreadable),
+            None => Ok(LeaseTable::new(limits)),
+        }
+    }
+
+    fn snapshot(table: &LeaseTable) -> Bytes {
+        table.snapshot().into()
+    }
+
+    fn now(table: &LeaseTable) -> Instant {
+        table.now()
+    }
+
+    fn keep(_: &LeaseTable, time: Time) -> Option<Duration> {
+        time.store.map(|_| KEEP_UNUSED)
+    }
+
+    fn skip_tokens_to(table: &mut LeaseTable, next: u64) {
+        table.skip_tokens_to(FencingToken(next));
+    }
 }

@@ -4,21 +4,27 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use quorate_cells::CellError;
+use quorate_cells::driver::{Driver, OwnClock};
 use quorate_clocks::Instant;
 use quorate_leases::{
     Ask, EndReason, FlagPublisher, HolderEvent, HolderRequest, LeaseFlag, LeaseHolder, Refusal,
 };
 use tokio::sync::{oneshot, watch};
-use tokio::time::timeout;
 use tracing::warn;
 
 use crate::LeaseError;
-use crate::cell::{Answer, Denied, Shared, TableCell};
-use crate::clock::OwnClock;
+use crate::cell::{Answer, Denied, Doubt, TableCell};
+use crate::clock::sleep_until;
 use crate::lease::{Term, Until};
 
-/// What became of the request for a lease. `None` if somebody else holds it.
-pub(crate) type Outcome = Result<Option<Term>, LeaseError>;
+/// What became of the request for a lease.
+pub(crate) type Outcome = Result<Decided, LeaseError>;
+
+pub(crate) enum Decided {
+    Granted(Term),
+    /// Somebody else holds the lease, and the caller does not wait.
+    Held(Option<Doubt>),
+}
 
 /// Does the I/O of one [`LeaseHolder`], which makes all decisions.
 pub(crate) struct Keeper {
@@ -44,17 +50,17 @@ impl Keeper {
     pub(crate) fn new(
         name: Arc<str>,
         holder: LeaseHolder,
-        shared: &Shared,
+        driver: &Driver,
         waits: bool,
         outcome: oneshot::Sender<Outcome>,
         guard: oneshot::Sender<Infallible>,
     ) -> Self {
         let (publisher, flag) = LeaseFlag::new();
         Self {
-            cell: TableCell::new(shared.clone(), Arc::clone(&name)),
+            cell: TableCell::new(driver.clone(), Arc::clone(&name)),
             name,
             holder,
-            clock: shared.clock.clone(),
+            clock: driver.own_clock().clone(),
             waits,
             silent_since: None,
             outcome: Some(outcome),
@@ -84,10 +90,14 @@ impl Keeper {
             if self.guard.is_closed() {
                 self.holder.release(now);
                 self.holder.handle_stopped(u64::MAX, now);
+                // The term must end before the release is sent: a successor may start before the answer arrives.
+                self.report(now);
             }
             // One request at a time: if a renewal overtook the release, successors would wait for a whole lease.
             if let Some(request) = self.holder.poll_transmit(now) {
-                let answer = self.ask(request.ask).await;
+                // One slow call must not use up the time that is left for others.
+                let within = self.holder.config().safe_time() / 3;
+                let answer = self.cell.ask(request.ask, within).await;
                 now = self.clock.now();
                 if !self.handle(request, answer, now)? {
                     return Ok(());
@@ -97,7 +107,7 @@ impl Keeper {
                     return Ok(());
                 };
                 tokio::select! {
-                    () = self.clock.sleep_until(next) => {}
+                    () = sleep_until(&self.clock, next) => {}
                     () = self.guard.closed(), if !self.guard.is_closed() => {}
                 }
                 now = self.clock.now();
@@ -107,16 +117,6 @@ impl Keeper {
         }
     }
 
-    /// Asks the store. One slow call must not use up the time that is left for others.
-    async fn ask(&mut self, ask: Ask) -> Result<Answer, Denied> {
-        let within = self.holder.config().safe_time() / 3;
-        let answer = timeout(within, self.cell.ask(ask)).await;
-        answer.unwrap_or_else(|_| {
-            let error = format!("no answer within {within:?}");
-            Err(Denied::Store(CellError::Unknown(error.into())))
-        })
-    }
-
     /// Returns `false` if the lease is held by somebody else, and nobody waits for it.
     fn handle(
         &mut self,
@@ -124,6 +124,7 @@ impl Keeper {
         answer: Result<Answer, Denied>,
         now: Instant,
     ) -> Result<bool, LeaseError> {
+        let mut doubt = None;
         let refusal = match answer {
             Ok(Answer { token, remaining }) => {
                 self.silent_since = None;
@@ -139,6 +140,11 @@ impl Keeper {
             Err(Denied::Refused(refusal)) => {
                 self.silent_since = None;
                 refusal
+            }
+            Err(Denied::Doubtful(found @ Doubt { remaining, .. })) => {
+                self.silent_since = None;
+                doubt = Some(found);
+                Refusal::Held { remaining }
             }
             Err(Denied::Store(source)) => {
                 warn!(lease = %self.name, error = %source, "the store did not answer; trying again");
@@ -156,7 +162,7 @@ impl Keeper {
             && !self.waits
             && let Some(outcome) = self.outcome.take()
         {
-            let _ = outcome.send(Ok(None));
+            let _ = outcome.send(Ok(Decided::Held(doubt)));
             return Ok(false);
         }
         Ok(true)
@@ -201,11 +207,12 @@ impl Keeper {
             let term = Term::new(
                 &self.name,
                 pass,
+                self.cell.grant(),
                 &self.flag,
                 &self.clock,
                 self.until.subscribe(),
             );
-            let _ = outcome.send(Ok(Some(term)));
+            let _ = outcome.send(Ok(Decided::Granted(term)));
         }
     }
 }

@@ -4,12 +4,13 @@ use std::convert::Infallible;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use quorate_cells::driver::OwnClock;
 use quorate_clocks::Instant;
 use quorate_leases::{EndReason, FencingToken, LeaseFlag, Pass};
 use tokio::sync::{oneshot, watch};
 
 use crate::Lost;
-use crate::clock::OwnClock;
+use crate::clock::sleep_until;
 
 /// A lease that this process holds and renews, until it is released or dropped.
 ///
@@ -56,6 +57,7 @@ impl Deref for Lease {
 pub struct Term {
     name: Arc<str>,
     pass: Pass,
+    grant: u128,
     flag: LeaseFlag,
     clock: OwnClock,
     until: watch::Receiver<Until>,
@@ -80,6 +82,7 @@ impl Term {
     pub(crate) fn new(
         name: &Arc<str>,
         pass: Pass,
+        grant: u128,
         flag: &LeaseFlag,
         clock: &OwnClock,
         until: watch::Receiver<Until>,
@@ -87,6 +90,7 @@ impl Term {
         Self {
             name: Arc::clone(name),
             pass,
+            grant,
             flag: flag.clone(),
             clock: clock.clone(),
             until,
@@ -97,6 +101,14 @@ impl Term {
     /// can refuse the writes of earlier holders.
     pub const fn token(&self) -> FencingToken {
         self.pass.token()
+    }
+
+    /// A random number that identifies this term.
+    ///
+    /// If the store loses writes and its clock goes back too, two terms can have the same [`token`](Self::token). A fence
+    /// that also compares this number admits only one of them, as `raise_fence_for` of `quorate-cells-sqlx` does.
+    pub const fn grant(&self) -> u128 {
+        self.grant
     }
 
     /// Whether the lease is still held. Costs no more than reading the clock, and needs no runtime.
@@ -119,7 +131,7 @@ impl Term {
                 };
             }
             tokio::select! {
-                () = self.clock.sleep_until(deadline) => {}
+                () = sleep_until(&self.clock, deadline) => {}
                 _ = until.changed() => {}
             }
         }

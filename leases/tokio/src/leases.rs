@@ -4,15 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_cells::driver::{Driver, OwnClock};
 use quorate_cells::{BoxFuture, CellStore, Source};
 use quorate_clocks::Incarnation;
 use quorate_leases::{AcquireError, FencingToken, HolderConfig, LeaseHolder, Limits};
 use tokio::sync::oneshot;
 use tracing::warn;
 
-use crate::cell::Shared;
-use crate::clock::OwnClock;
-use crate::keeper::Keeper;
+use crate::cell::Doubt;
+use crate::keeper::{Decided, Keeper};
 use crate::renewals::Renewals;
 use crate::{Lease, LeaseError, Term};
 
@@ -21,7 +21,8 @@ const DEFAULT_TTL: Duration = Duration::from_secs(10);
 /// Acquires leases whose records are in a store. Create one for the process, and clone it.
 #[derive(Clone)]
 pub struct Leases {
-    shared: Shared,
+    /// Remembers since when each cell is unchanged. Without a store clock, a dead lease is taken over by that.
+    driver: Driver,
     renewals: Arc<Renewals>,
     ttl: Duration,
     fence: Option<Arc<RaiseFence>>,
@@ -80,7 +81,7 @@ impl Leases {
         renewals: Renewals,
     ) -> Self {
         Self {
-            shared: Shared::new(Arc::new(store), clock),
+            driver: Driver::new(Arc::new(store), clock),
             renewals: Arc::new(renewals),
             ttl: DEFAULT_TTL,
             fence: None,
@@ -96,7 +97,7 @@ impl Leases {
 
     /// Raises a fence before each lease is handed out. From then on the fence refuses the writes of all earlier holders.
     ///
-    /// `raise` gets the name of the lease and its token.
+    /// `raise` gets the name of the lease and its token. If it fails, the lease is released.
     ///
     /// ```
     /// use std::sync::Arc;
@@ -146,7 +147,7 @@ impl Leases {
     /// no answer at all for as long as a lease lasts. A store that fails later is asked again until it answers.
     pub async fn acquire(&self, name: &str) -> Result<Lease, LeaseError> {
         loop {
-            if let Some(lease) = self.request(name, true).await? {
+            if let Ok(lease) = self.request(name, true).await? {
                 return Ok(lease);
             }
         }
@@ -154,11 +155,27 @@ impl Leases {
 
     /// Acquires a lease, or returns `None` if somebody else holds it.
     ///
+    /// On a store without a clock, such as etcd, this can wait. If the wall clock of this process says that the other holder's
+    /// time has run out, the call watches the lease. It returns `None` after the next renewal, and the lease if there is no
+    /// renewal for the holder's time to live.
+    ///
     /// # Errors
     ///
     /// As [`acquire`](Self::acquire).
     pub async fn try_acquire(&self, name: &str) -> Result<Option<Lease>, LeaseError> {
-        self.request(name, false).await
+        let mut watched = None;
+        loop {
+            let doubt = match self.request(name, false).await? {
+                Ok(lease) => return Ok(Some(lease)),
+                Err(Some(doubt)) => doubt,
+                Err(None) => return Ok(None),
+            };
+            let first: &Doubt = watched.get_or_insert(doubt);
+            if doubt.version != first.version {
+                return Ok(None);
+            }
+            tokio::time::sleep(doubt.remaining.min(first.remaining / 10)).await;
+        }
     }
 
     /// Runs `work` on one process at a time, of all those that call this with the same name.
@@ -166,6 +183,25 @@ impl Leases {
     /// Waits until this process leads, runs `work`, and returns its result. If the process loses the lease, `work` is
     /// dropped, and starts again in a later [`Term`] when the process leads again. Dropping the future of `lead` drops the
     /// work, and then releases the lease.
+    ///
+    /// In a spawned task, write `async move |term|`, and let the closure own what it uses. The compiler cannot prove that an async
+    /// closure which borrows is `Send`, and reports "implementation of `Send` is not general enough".
+    ///
+    /// ```
+    /// use quorate_cells::MemoryCells;
+    /// use quorate_leases_tokio::Leases;
+    ///
+    /// # async fn write(title: &str, token: u64) -> String { format!("{title} {token}") }
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let (leases, title) = (Leases::new(MemoryCells::new()), String::from("sales"));
+    /// let task = tokio::spawn(async move {
+    ///     leases.lead("report", async move |term| write(&title, term.token().0).await).await
+    /// });
+    /// assert!(task.await??.starts_with("sales"));
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///
@@ -195,33 +231,37 @@ impl Leases {
         }
     }
 
-    /// Returns `None` if somebody else holds the lease, or got it before the fence was raised.
-    async fn request(&self, name: &str, waits: bool) -> Result<Option<Lease>, LeaseError> {
+    /// The inner error says that somebody else holds the lease, or got it before the fence was raised.
+    async fn request(
+        &self,
+        name: &str,
+        waits: bool,
+    ) -> Result<Result<Lease, Option<Doubt>>, LeaseError> {
         let holder = self.holder()?;
         let (outcome, decided) = oneshot::channel();
         // Closed when this future or the lease is dropped.
         let (in_use, guard) = oneshot::channel();
-        let keeper = Keeper::new(name.into(), holder, &self.shared, waits, outcome, in_use);
+        let keeper = Keeper::new(name.into(), holder, &self.driver, waits, outcome, in_use);
         self.renewals.spawn(keeper.run());
         let Ok(decided) = decided.await else {
             return Err(LeaseError::Stopped { name: name.into() });
         };
-        let Some(term) = decided? else {
-            return Ok(None);
+        let lease = match decided? {
+            Decided::Granted(term) => Lease::new(term, guard),
+            Decided::Held(doubt) => return Ok(Err(doubt)),
         };
-        let lease = Lease::new(term, guard);
         let Some(raise) = &self.fence else {
-            return Ok(Some(lease));
+            return Ok(Ok(lease));
         };
         let token = lease.token();
         match lease.run_while_held(raise(name.into(), token)).await {
-            Ok(Ok(())) => Ok(Some(lease)),
+            Ok(Ok(())) => Ok(Ok(lease)),
             Ok(Err(source)) => Err(LeaseError::Fence {
                 name: name.into(),
                 token,
                 source,
             }),
-            Err(_) => Ok(None),
+            Err(_) => Ok(Err(None)),
         }
     }
 

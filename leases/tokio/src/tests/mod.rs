@@ -1,6 +1,9 @@
 //! Known bugs of other lock clients, and simulations of many clients.
 
+mod clocks;
 mod crashes;
+mod formats;
+mod losses;
 mod simulation;
 mod store;
 mod traps;

@@ -1,13 +1,14 @@
 //! Many processes with wrong clocks and bad connections want the same lease.
 //!
 //! Each one writes to a resource with a fence while it holds the lease. Some are paused between the check and the write,
-//! and some die.
+//! and some die. In some runs, the store fails over to servers that have missed writes, or whose clocks differ.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_cells::{Faults, FaultyCells, MemoryCells};
-use quorate_clocks::{Instant, SplitMix64};
+use quorate_cells::driver::OwnClock;
+use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells};
+use quorate_clocks::{Instant, SplitMix64, WallTime};
 use quorate_consistency::{
     Budget, FencedLease, FencedLeaseInput as In, FencedLeaseOutput as Out, History, Operation,
     Verdict, check,
@@ -17,21 +18,33 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::store::{BreakableCells, State};
-use crate::clock::OwnClock;
 use crate::renewals::Renewals;
 use crate::{Lease, Leases, Term};
 
 const PROCESSES: u64 = 4;
 const ROUNDS: u64 = 5;
+/// The variable `QUORATE_SEEDS` sets another number.
 const SEEDS: u64 = 50;
+/// The most writes that a failover loses.
+const HISTORY: usize = 12;
 const TTL: Duration = Duration::from_secs(10);
 /// As `Drift::SLEWED`, in parts per million.
 const DRIFT: u64 = 600;
 
 type Recorded = Operation<In<u64>, Out<u64>>;
 
+/// What the failovers of a store do.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+enum Failovers {
+    Never,
+    LoseWrites,
+    /// The wall clocks of the processes are wrong, too.
+    LoseWritesAndMoveClock,
+}
+
 struct World {
-    cells: MemoryCells,
+    cells: Arc<FaultyCells<MemoryCells>>,
+    failovers: Failovers,
     started: tokio::time::Instant,
     state: Mutex<Seen>,
 }
@@ -42,21 +55,26 @@ struct Seen {
     newest: Option<FencingToken>,
     terms: Vec<Term>,
     history: Vec<Recorded>,
+    last_failover: Option<u64>,
 }
 
-/// A clock that is too fast or too slow, by up to the bound, and that started at another time.
-fn wrong_clock(random: &mut SplitMix64) -> OwnClock {
-    let speed = 1_000_000 - DRIFT + random.below(2 * DRIFT + 1);
-    clock(speed, random.below(1 << 40))
-}
+/// The wall clock at the start of a simulation.
+pub(super) const EPOCH: WallTime = WallTime::from_millis(1_800_000_000_000);
 
-/// `speed` is what it counts in a second, in microseconds.
-fn clock(speed: u64, offset: u64) -> OwnClock {
+/// `speed` is what the monotonic clock counts in a second, in microseconds. The wall clock starts at `wall`.
+pub(super) fn clock(speed: u64, offset: u64, wall: WallTime) -> OwnClock {
     let started = tokio::time::Instant::now();
-    OwnClock::new(move || {
+    let now = move || {
         let nanos = started.elapsed().as_nanos() * u128::from(speed) / 1_000_000;
         Instant::from_nanos(offset + nanos as u64)
-    })
+    };
+    OwnClock::new(now, move || wall.saturating_add(started.elapsed()))
+}
+
+/// From a millisecond to several hours.
+fn jump(random: &mut SplitMix64) -> Duration {
+    let longest = 1 << random.below(25);
+    Duration::from_millis(1 + random.below(longest))
 }
 
 impl World {
@@ -64,18 +82,59 @@ impl World {
         self.started.elapsed().as_nanos() as u64
     }
 
-    /// At most one process believes that it holds the lease.
+    /// A clock that is too fast or too slow, by up to the bound, and that started at another time.
+    fn wrong_clock(&self, random: &mut SplitMix64) -> OwnClock {
+        let speed = 1_000_000 - DRIFT + random.below(2 * DRIFT + 1);
+        let mut wall = EPOCH.saturating_add(self.started.elapsed());
+        if self.failovers != Failovers::LoseWrites {
+            wall = wall
+                .saturating_add(jump(random))
+                .saturating_sub(jump(random));
+        }
+        clock(speed, random.below(1 << 40), wall)
+    }
+
+    /// At most one process believes that it holds the lease, except for one time to live after a failover.
     fn check_that_one_holds(&self) {
         let mut state = self.state.lock().unwrap();
         state.terms.retain(Term::is_held);
-        assert!(state.terms.len() <= 1, "{:?}", state.terms);
+        let settled = state
+            .last_failover
+            .map_or(0, |at| at + TTL.as_nanos() as u64);
+        assert!(
+            state.terms.len() <= 1 || self.now() < settled,
+            "{:?}",
+            state.terms
+        );
     }
 
-    fn begin(&self, term: Term) {
+    /// Notes a term that was requested at `called`.
+    fn begin(&self, term: Term, called: u64) {
         let mut state = self.state.lock().unwrap();
-        assert!(state.newest < Some(term.token()), "tokens only grow");
-        state.newest = Some(term.token());
+        let must_grow = state
+            .last_failover
+            .is_none_or(|at| self.failovers == Failovers::LoseWrites && at < called);
+        assert!(
+            !must_grow || state.newest < Some(term.token()),
+            "tokens only grow"
+        );
+        state.newest = state.newest.max(Some(term.token()));
         state.terms.push(term);
+    }
+
+    async fn fail_over_for_ever(&self, mut random: SplitMix64) {
+        if self.failovers == Failovers::Never {
+            return std::future::pending().await;
+        }
+        loop {
+            sleep(Duration::from_millis(random.below(40_000))).await;
+            self.cells.lose_last_writes(random.index(HISTORY)).await;
+            if self.failovers == Failovers::LoseWritesAndMoveClock {
+                self.cells.move_clock_forward(jump(&mut random));
+                self.cells.move_clock_back(jump(&mut random));
+            }
+            self.state.lock().unwrap().last_failover = Some(self.now());
+        }
     }
 
     fn record(&self, operation: Recorded) {
@@ -109,7 +168,7 @@ impl World {
 
 /// One life of a process. Dies when the store hangs.
 struct Life {
-    store: BreakableCells<Arc<FaultyCells<MemoryCells>>>,
+    store: BreakableCells<Arc<dyn CellStore>>,
     leases: Leases,
 }
 
@@ -122,8 +181,8 @@ impl Life {
             ..Faults::COMMON
         };
         let cells = FaultyCells::new(world.cells.clone(), faults, random.next_u64());
-        let store = BreakableCells::new(Arc::new(cells));
-        let clock = wrong_clock(random);
+        let store = BreakableCells::new(Arc::new(cells) as Arc<dyn CellStore>);
+        let clock = world.wrong_clock(random);
         let leases = Leases::with(store.clone(), clock, Renewals::on_this_runtime());
         Self { store, leases }
     }
@@ -135,10 +194,11 @@ async fn run_process(world: Arc<World>, number: u64, mut random: SplitMix64) {
         // An operation without an answer may still be executed, so the next one belongs to another client.
         let process = number * 1_000 + round;
         sleep(Duration::from_millis(random.below(5_000))).await;
+        let called = world.now();
         let Some(lease) = acquire(&world, &life.leases, process, &mut random).await else {
             continue;
         };
-        world.begin(Term::clone(&lease));
+        world.begin(Term::clone(&lease), called);
         world.check_that_one_holds();
         work(&world, &lease, process, &mut random).await;
         match random.below(3) {
@@ -215,10 +275,11 @@ async fn release(world: &World, lease: Lease, process: u64) {
     }
 }
 
-async fn simulate(cells: MemoryCells, seed: u64) {
+async fn simulate(cells: MemoryCells, failovers: Failovers, seed: u64) {
     let mut random = SplitMix64::new(seed);
     let world = Arc::new(World {
-        cells,
+        cells: Arc::new(FaultyCells::new(cells, Faults::NONE, 0).with_history(HISTORY)),
+        failovers,
         started: tokio::time::Instant::now(),
         state: Mutex::default(),
     });
@@ -236,13 +297,26 @@ async fn simulate(cells: MemoryCells, seed: u64) {
     tokio::select! {
         done = processes.join_all() => drop(done),
         () = watching => unreachable!("it never ends"),
+        () = world.fail_over_for_ever(SplitMix64::new(random.next_u64())) => unreachable!("it never ends"),
     }
 
-    let last = Leases::on_this_runtime(world.cells.clone());
-    let last = timeout(2 * TTL, last.acquire("job")).await;
+    let clock = world.wrong_clock(&mut random);
+    let last = Leases::with(world.cells.clone(), clock, Renewals::on_this_runtime());
+    // A store clock that went back by less than a lease makes the lease longer by that time.
+    let patience = if failovers == Failovers::LoseWritesAndMoveClock {
+        3 * TTL
+    } else {
+        2 * TTL
+    };
+    let called = world.now();
+    let last = timeout(patience, last.acquire("job")).await;
     let last = last.expect("a lease of a dead process ends").unwrap();
-    world.begin(Term::clone(&last));
+    world.begin(Term::clone(&last), called);
     world.check_that_one_holds();
+    if failovers != Failovers::Never {
+        // A store that loses writes is not linearizable.
+        return;
+    }
 
     let history = History::from(std::mem::take(&mut world.state.lock().unwrap().history));
     let verdict = check(&FencedLease::new(), &history, Budget::default());
@@ -254,7 +328,22 @@ async fn simulate(cells: MemoryCells, seed: u64) {
 
 #[test]
 fn one_process_holds_the_lease_and_the_fence_stops_the_others() {
-    for seed in 0..SEEDS {
+    simulate_seeds(Failovers::Never);
+}
+
+#[test]
+fn tokens_grow_although_the_store_loses_writes() {
+    simulate_seeds(Failovers::LoseWrites);
+}
+
+#[test]
+fn one_process_holds_the_lease_soon_after_each_failover_whatever_the_clocks_show() {
+    simulate_seeds(Failovers::LoseWritesAndMoveClock);
+}
+
+fn simulate_seeds(failovers: Failovers) {
+    let seeds = std::env::var("QUORATE_SEEDS").map_or(SEEDS, |seeds| seeds.parse().unwrap());
+    for seed in 0..seeds {
         for cells in [MemoryCells::new, MemoryCells::without_clock] {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_time()
@@ -262,7 +351,7 @@ fn one_process_holds_the_lease_and_the_fence_stops_the_others() {
                 .build()
                 .unwrap();
             let run = std::panic::AssertUnwindSafe(|| {
-                runtime.block_on(async { simulate(cells(), seed).await })
+                runtime.block_on(async { simulate(cells(), failovers, seed).await })
             });
             if let Err(panic) = std::panic::catch_unwind(run) {
                 eprintln!("seed {seed}, {:?}", cells());
@@ -278,7 +367,7 @@ async fn drift_does_not_shorten_the_margin() {
     for cells in [MemoryCells::new(), MemoryCells::without_clock()] {
         let ttl = Duration::from_secs(3_600);
         let start = |store, speed| {
-            Leases::with(store, clock(speed, 0), Renewals::on_this_runtime()).with_ttl(ttl)
+            Leases::with(store, clock(speed, 0, EPOCH), Renewals::on_this_runtime()).with_ttl(ttl)
         };
         let store = BreakableCells::new(cells.clone());
         let lease = start(store.clone(), 1_000_000 - DRIFT)

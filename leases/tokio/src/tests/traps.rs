@@ -224,6 +224,19 @@ async fn l6_a_release_during_a_renewal_frees_the_lease() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_term_ends_before_its_release_is_answered() {
+    let store = BreakableCells::new(MemoryCells::new());
+    let lease = process(&store).acquire("job").await.unwrap();
+    let term = crate::Term::clone(&lease);
+    store.set(State::Slow(Duration::from_secs(2)));
+    drop(lease);
+    sleep(Duration::from_millis(1_500)).await;
+    let next = process(&BreakableCells::new(store.inner.clone()));
+    assert!(next.try_acquire("job").await.unwrap().is_some());
+    assert!(!term.is_held());
+}
+
 /// The work was still running when the lease was released (kubernetes #139991).
 #[tokio::test(start_paused = true)]
 async fn l7_the_work_is_dropped_before_the_release() {

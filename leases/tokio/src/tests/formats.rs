@@ -1,0 +1,95 @@
+//! The cells in `cells/` were written by commit 30c7e66, while the store's clock showed [`EPOCH`]. Processes of that release
+//! share their cells with today's.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells, Swap};
+use quorate_leases::{FencingToken, LeaseTable, Limits, Mode};
+use tokio::time::{Instant, sleep};
+
+use super::simulation::EPOCH;
+use crate::Leases;
+
+const HELD: &[u8] = include_bytes!("cells/held.bin");
+const RELEASED: &[u8] = include_bytes!("cells/released.bin");
+const TOKEN: FencingToken = FencingToken(1_800_000_000_000_001);
+const GRANT: u128 = 0x581d_e4d3_14e4_8b11_0000_0000_0000_0001;
+const TTL: Duration = Duration::from_secs(10);
+
+/// A store whose clock shows [`EPOCH`], with `value` in the cell of the lease `job`.
+async fn store_with(value: Vec<u8>) -> Arc<FaultyCells<MemoryCells>> {
+    let store = FaultyCells::new(MemoryCells::new(), Faults::NONE, 0);
+    let now = store.load(b"any").await.unwrap().time.unwrap();
+    store.move_clock_forward(EPOCH.since(now));
+    store.move_clock_back(now.since(EPOCH));
+    store
+        .swap(&Swap::new("lease/job", None, value))
+        .await
+        .unwrap();
+    Arc::new(store)
+}
+
+#[test]
+fn released_cells_keep_their_content() {
+    let written = quorate_clocks::Instant::from_nanos(EPOCH.as_nanos());
+    let table = LeaseTable::restore(Limits::default(), HELD).unwrap();
+    let leases: Vec<_> = table.leases(written).collect();
+    let [lease] = leases[..] else {
+        panic!("{leases:?}")
+    };
+    assert_eq!(
+        (lease.name, lease.owner, lease.mode),
+        ("job", "-", Mode::Exclusive)
+    );
+    assert_eq!(
+        (lease.token, lease.request, lease.remaining),
+        (TOKEN, GRANT, TTL)
+    );
+    assert_eq!((table.now(), table.last_token()), (written, TOKEN));
+
+    let mut released = table.clone();
+    released.release(written, "job", TOKEN).unwrap();
+    assert_eq!(
+        LeaseTable::restore(Limits::default(), RELEASED).unwrap(),
+        released
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_grant_of_the_release_is_respected_until_it_ends() {
+    for (value, ends_after) in [(HELD, TTL), (RELEASED, Duration::ZERO)] {
+        let leases = Leases::on_this_runtime(store_with(value.into()).await);
+        let started = Instant::now();
+        let lease = loop {
+            match leases.try_acquire("job").await.unwrap() {
+                Some(lease) => break lease,
+                None => sleep(Duration::from_secs(1)).await,
+            }
+        };
+        assert_eq!(started.elapsed(), ends_after);
+        assert!(lease.token() > TOKEN);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn todays_cells_have_the_bytes_of_the_release() {
+    let unused = LeaseTable::with_tokens_after(Limits::default(), FencingToken(TOKEN.0 - 1));
+    let store = store_with(unused.snapshot()).await;
+    let value = async || store.load(b"lease/job").await.unwrap().entry.unwrap().value;
+    let lease = Leases::on_this_runtime(Arc::clone(&store))
+        .acquire("job")
+        .await
+        .unwrap();
+    let grant = lease.grant().to_le_bytes();
+    let with_own_grant = |cell: &[u8]| {
+        let at = cell
+            .windows(16)
+            .position(|bytes| bytes == GRANT.to_le_bytes())
+            .unwrap();
+        [&cell[..at], &grant, &cell[at + 16..]].concat()
+    };
+    assert_eq!(value().await, with_own_grant(HELD));
+    lease.release().await;
+    assert_eq!(value().await, with_own_grant(RELEASED));
+}
