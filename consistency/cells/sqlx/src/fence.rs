@@ -1,36 +1,69 @@
 use std::ops::{Deref, DerefMut};
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
-use sqlx::{PgConnection, PgPool, Postgres, Transaction, raw_sql};
+use sqlx::postgres::PgTransactionManager;
+use sqlx::{AssertSqlSafe, PgConnection, PgPool, SqlSafeStr, raw_sql};
+use sqlx_core::transaction::TransactionManager;
 use thiserror::Error;
+use tokio::time::timeout;
+use tracing::warn;
 
-use crate::cells::first_text;
-use crate::{PgCells, sql};
+use crate::PgCells;
+use crate::connection::{Pooled, has_code};
+use crate::refusal::{self, Step};
+use crate::sql::Schema;
+
+/// A raise that takes longer is logged.
+const SLOW_RAISE: Duration = Duration::from_secs(1);
+
+const SERIALIZATION_FAILURE: &str = "40001";
+const UNDEFINED_COLUMN: &str = "42703";
 
 impl PgCells {
-    /// Refuses all older holders of `resource` from now on. Call it when you got the lease, before you read or write what
-    /// it protects.
+    /// Refuses all other holders of `resource` whose tokens are not larger. Call it when you got the lease, before you read or
+    /// write what it protects. `token` and `grant` are those of the lease's `Term`.
     ///
-    /// Waits until the transactions of older holders have ended. A holder that hangs in a transaction blocks its successor
-    /// until the server ends it, so set `idle_in_transaction_session_timeout`.
+    /// A store that has lost writes can give one token to two holders. The id of the grant tells them apart, and only the first
+    /// one to raise the fence passes.
+    ///
+    /// Waits for the open transactions of earlier holders, and logs a warning after a second. Transactions that begin later queue
+    /// behind it. To limit the wait for a holder that hangs, see [`PgFence::with_stall_timeout`].
     ///
     /// Repeating it is harmless, and does not wait. A token must be above zero and fit into a `bigint`.
     ///
     /// # Errors
     ///
-    /// [`FenceError::Stale`] if a newer token was raised before.
+    /// - [`FenceError::Stale`] if a larger token was raised before, or the same token for another grant. Release the lease.
+    /// - [`FenceError::NeedsMigration`] if the table has no columns for grants.
+    pub async fn raise_fence_for(
+        &self,
+        resource: &str,
+        token: u64,
+        grant: u128,
+    ) -> Result<PgFence, FenceError> {
+        self.fence(resource, token, Some(grant)).raise().await
+    }
+
+    /// Like [`raise_fence_for`](Self::raise_fence_for), but compares only tokens. Two holders with the same token both pass.
+    ///
+    /// # Errors
+    ///
+    /// [`FenceError::Stale`] if a larger token was raised before.
     pub async fn raise_fence(&self, resource: &str, token: u64) -> Result<PgFence, FenceError> {
-        let mut connection = self.pool.acquire().await?;
-        let newest = first_text(&mut connection, sql::raise_fence(resource, token)).await?;
-        let fence = PgFence {
+        self.fence(resource, token, None).raise().await
+    }
+
+    fn fence(&self, resource: &str, token: u64, grant: Option<u128>) -> PgFence {
+        PgFence {
             pool: self.pool.clone(),
+            schema: self.schema.clone(),
             resource: resource.into(),
             token,
-        };
-        if newest != Some(token.to_string()) {
-            return Err(fence.stale());
+            grant,
+            stall_timeout: None,
         }
-        Ok(fence)
     }
 }
 
@@ -54,29 +87,131 @@ impl PgCells {
 #[derive(Clone, Debug)]
 pub struct PgFence {
     pool: PgPool,
+    schema: Schema,
     resource: Arc<str>,
     token: u64,
+    grant: Option<u128>,
+    stall_timeout: Option<Duration>,
 }
 
 impl PgFence {
+    /// Lets the server end a transaction whose client sends no statement, or reads none of a result, for this time. By default
+    /// the settings of the connection apply, and without them a frozen holder blocks its successor for ever.
+    ///
+    /// Sets `idle_in_transaction_session_timeout` and `tcp_user_timeout` within each transaction, so it also works behind a pooler.
+    /// The second one needs TCP and a server on Linux. The time is rounded into the range from 1 ms to 24 days.
+    #[must_use]
+    pub fn with_stall_timeout(self, timeout: Duration) -> Self {
+        Self {
+            stall_timeout: Some(timeout),
+            ..self
+        }
+    }
+
     /// Begins a transaction in which the token is the newest. No successor can raise the fence before it has ended.
+    ///
+    /// Transactions may overlap, but one must not wait for another to begin: the second one queues behind a successor that waits
+    /// for the first one.
     ///
     /// # Errors
     ///
-    /// [`FenceError::Stale`] if a successor has raised the fence.
+    /// [`FenceError::Stale`] if a successor has raised the fence, or if the fence went back. Release the lease.
     pub async fn begin(&self) -> Result<FencedTransaction, FenceError> {
-        let mut transaction = self.pool.begin().await?;
-        let check = sql::check_fence(&self.resource, self.token);
-        if first_text(&mut transaction, check).await?.is_none() {
-            return Err(self.stale());
-        }
-        Ok(FencedTransaction { transaction })
+        self.begin_with("BEGIN").await
     }
 
-    fn stale(&self) -> FenceError {
-        FenceError::Stale {
-            resource: self.resource.clone(),
-            token: self.token,
+    /// Like [`begin`](Self::begin), with your own statements before the check, such as `begin isolation level serializable`.
+    ///
+    /// # Errors
+    ///
+    /// As [`begin`](Self::begin). Also fails unless `statements` begin a transaction that can write.
+    pub async fn begin_with(
+        &self,
+        statements: impl SqlSafeStr,
+    ) -> Result<FencedTransaction, FenceError> {
+        let mut statements = statements.into_sql_str().as_str().to_owned();
+        if let Some(timeout) = self.stall_timeout {
+            let millis = timeout.as_millis().clamp(1, i32::MAX as u128);
+            // The line break ends a comment of the caller.
+            statements += &format!(
+                "\n; set local idle_in_transaction_session_timeout = {millis}; set local tcp_user_timeout = {millis}"
+            );
+        }
+        match self.try_begin(&statements).await {
+            // Above READ COMMITTED, this is the answer to a check that has waited for a raise. A new snapshot shows the raise.
+            Err(FenceError::Sql(error)) if has_code(&error, SERIALIZATION_FAILURE) => {
+                self.try_begin(&statements).await
+            }
+            begun => begun,
+        }
+    }
+
+    async fn try_begin(&self, statements: &str) -> Result<FencedTransaction, FenceError> {
+        let mut transaction = FencedTransaction {
+            connection: Pooled::acquire(&self.pool).await?,
+        };
+        let connection = &mut transaction.connection;
+        let statements = AssertSqlSafe(statements).into_sql_str();
+        let begun = PgTransactionManager::begin(connection, Some(statements)).await;
+        begun.inspect_err(|error| connection.discard_if_read_only(error))?;
+        let check = match self.grant {
+            Some(grant) => self
+                .schema
+                .check_fence_for(&self.resource, self.token, grant),
+            None => self.schema.check_fence(&self.resource, self.token),
+        };
+        self.pass(connection, Step::Begin, check).await?;
+        Ok(transaction)
+    }
+
+    async fn raise(self) -> Result<Self, FenceError> {
+        let (resource, token) = (&*self.resource, self.token);
+        let raise = match self.grant {
+            Some(grant) => self.schema.raise_fence_for(resource, token, grant),
+            None => self.schema.raise_fence(resource, token),
+        };
+        let mut connection = Pooled::acquire(&self.pool).await?;
+        {
+            let mut raised = pin!(self.pass(&mut connection, Step::Raise, raise));
+            if let Ok(answer) = timeout(SLOW_RAISE, &mut raised).await {
+                answer?;
+            } else {
+                warn!(
+                    resource,
+                    token,
+                    "still waiting to raise the fence; `pg_blocking_pids` shows whether an earlier holder has a transaction open"
+                );
+                raised.await?;
+            }
+        }
+        Ok(self)
+    }
+
+    /// Runs a raise or a check. Both answer with the token if the holder passes.
+    async fn pass(
+        &self,
+        connection: &mut Pooled,
+        step: Step,
+        statements: String,
+    ) -> Result<(), FenceError> {
+        match connection.first_text(statements).await {
+            Ok(answer) if answer == Some(self.token.to_string()) => Ok(()),
+            Ok(_) => {
+                // The refusal stands, also if its cause cannot be read.
+                let read = refusal::read_fence(&self.schema, &self.resource);
+                let fence = connection.first_text(read).await.ok().flatten();
+                Err(refusal::stale(
+                    &self.resource,
+                    self.token,
+                    step,
+                    fence.as_deref(),
+                ))
+            }
+            Err(error) if self.grant.is_some() && has_code(&error, UNDEFINED_COLUMN) => {
+                let migration = self.schema.add_grant_columns();
+                Err(FenceError::NeedsMigration { migration })
+            }
+            Err(error) => Err(error.into()),
         }
     }
 }
@@ -84,7 +219,8 @@ impl PgFence {
 /// A transaction that only the newest lease holder can have. Use it like a [`PgConnection`]. Dropping it rolls it back.
 #[derive(Debug)]
 pub struct FencedTransaction {
-    transaction: Transaction<'static, Postgres>,
+    /// A `sqlx::Transaction` would keep its place in the pool for as long as the server is silent.
+    connection: Pooled,
 }
 
 impl FencedTransaction {
@@ -96,8 +232,8 @@ impl FencedTransaction {
     /// lost connection, the transaction may be committed.
     pub async fn commit(mut self) -> sqlx::Result<()> {
         // PostgreSQL answers the commit of a failed transaction with a rollback, which sqlx reports as success.
-        raw_sql("select 1").execute(&mut *self.transaction).await?;
-        self.transaction.commit().await
+        raw_sql("select 1").execute(&mut *self.connection).await?;
+        PgTransactionManager::commit(&mut self.connection).await
     }
 
     /// Ends the transaction without any change.
@@ -105,8 +241,15 @@ impl FencedTransaction {
     /// # Errors
     ///
     /// Fails if the connection is lost. Nothing was changed then, either.
-    pub async fn rollback(self) -> sqlx::Result<()> {
-        self.transaction.rollback().await
+    pub async fn rollback(mut self) -> sqlx::Result<()> {
+        PgTransactionManager::rollback(&mut self.connection).await
+    }
+}
+
+impl Drop for FencedTransaction {
+    fn drop(&mut self) {
+        // Does nothing after a commit or a rollback.
+        PgTransactionManager::start_rollback(&mut self.connection);
     }
 }
 
@@ -114,13 +257,13 @@ impl Deref for FencedTransaction {
     type Target = PgConnection;
 
     fn deref(&self) -> &PgConnection {
-        &self.transaction
+        &self.connection
     }
 }
 
 impl DerefMut for FencedTransaction {
     fn deref_mut(&mut self) -> &mut PgConnection {
-        &mut self.transaction
+        &mut self.connection
     }
 }
 
@@ -128,11 +271,24 @@ impl DerefMut for FencedTransaction {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum FenceError {
-    /// Another holder has a newer token. Stop the work that this lease protects.
-    #[error("token {token} of {resource:?} is too old: a newer lease holder has raised the fence")]
+    /// The fence refuses this holder. Stop the work that the lease protects, and release the lease.
+    ///
+    /// The message names the cause: a newer holder, another grant with the same token, a fence that went back, or tokens that
+    /// are behind after the store of the leases lost writes.
+    #[error(
+        "the fence of {resource:?} refuses token {token}: {}. Stop the work and release the lease",
+        refusal::cause(resource)
+    )]
     #[allow(missing_docs)]
     Stale { resource: Arc<str>, token: u64 },
     /// The database did not answer as expected.
     #[error(transparent)]
     Sql(#[from] sqlx::Error),
+    /// The table `quorate_fence` has no columns for grants, which [`PgCells::raise_fence_for`] needs.
+    #[error("the table of the fences has no columns for grants; let its owner run `{migration}`")]
+    #[non_exhaustive]
+    NeedsMigration {
+        /// The statement that adds the columns.
+        migration: String,
+    },
 }

@@ -2,7 +2,10 @@
 
 mod call;
 mod cells;
+mod connection;
 mod fence;
+mod refusal;
+mod schema;
 pub mod sql;
 
 pub use cells::PgCells;

@@ -4,6 +4,8 @@
 //! by the **simple query protocol**. Prepared statements break behind a pooler in transaction mode, because the pooler may
 //! prepare a statement on one server connection and run it on another.
 //!
+//! The `search_path` of the connection finds the tables. [`Schema`] has the same statements for a schema that you name.
+//!
 //! Every answer is a single column of text, which [`parse`] reads. With `tokio-postgres`, cells need these lines:
 //!
 //! ```
@@ -15,23 +17,20 @@ use quorate_cells::{Entry, Seen, Swap, Swapped, Version};
 use quorate_clocks::WallTime;
 use thiserror::Error;
 
-use crate::call::Call;
+use crate::call;
+pub use crate::schema::{Schema, SchemaError};
 
-/// Creates the tables `quorate_cell` and `quorate_fence`. Several clients may run it at the same time, and again later.
-pub const CREATE_TABLES: &str = "\
-select pg_advisory_xact_lock(8100250170115);
-create table if not exists quorate_cell (
-    key bytea primary key,
-    write_id uuid not null,
-    value bytea not null,
-    keep_until timestamptz
-);
-create index if not exists quorate_cell_keep_until on quorate_cell (keep_until)
-    where keep_until is not null;
-create table if not exists quorate_fence (
-    resource text primary key,
-    newest bigint not null check (newest > 0)
-);";
+/// Creates the tables `quorate_cell` and `quorate_fence`, unless the `search_path` finds them. It is a single `do` statement.
+/// Several clients may run it at the same time, and again later. It never locks or alters a table that exists.
+///
+/// If the role may, it also creates the function `quorate_cell_1`, which makes [`PgCells`](crate::PgCells) faster.
+pub const CREATE_TABLES: &str = call::CREATE_TABLES;
+
+/// Adds the columns that [`raise_fence_for`] needs to a table that lacks them. Clients that raise fences without grants keep working.
+///
+/// It waits for all open fenced transactions and blocks new ones meanwhile, so set a `lock_timeout`.
+pub const ADD_GRANT_COLUMNS: &str = "\
+alter table quorate_fence add column if not exists grant_id uuid, add column if not exists grant_token bigint";
 
 /// Deletes up to 1,000 expired cells. Repeat it until no row is affected.
 pub const DELETE_EXPIRED: &str = "\
@@ -42,14 +41,14 @@ delete from quorate_cell where key in (
 
 /// Reads a cell. The answer has one row.
 pub fn load(key: &[u8]) -> String {
-    Call::load(key).statement()
+    Schema::default().load(key)
 }
 
 /// Writes a cell if it has the expected version. The answer has one row if the write is done, and none after a conflict.
 ///
 /// Outside of a transaction of your own, load the cell if there is no row, and call [`after_conflict`].
 pub fn swap(swap: &Swap) -> String {
-    Call::swap(swap).statement()
+    Schema::default().swap(swap)
 }
 
 /// The answer to a write for which [`swap`] had no row. `seen` was loaded after that, in a statement of its own: within one
@@ -69,24 +68,24 @@ pub fn after_conflict(swap: &Swap, seen: Seen) -> Swapped {
 /// Refuses all older tokens from now on, and waits until their transactions have ended. Run it outside of a transaction. The
 /// answer has one row, with the newest token. If that is not `token`, the token is too old.
 pub fn raise_fence(resource: &str, token: u64) -> String {
-    let resource = text(resource);
-    format!(
-        "insert into quorate_fence (resource, newest) select {resource}, {token} where not exists \
-         (select from quorate_fence where resource = {resource} and newest >= {token}) \
-         on conflict (resource) do update set newest = excluded.newest \
-         where quorate_fence.newest < excluded.newest; \
-         select newest::text from quorate_fence where resource = {resource}"
-    )
+    Schema::default().raise_fence(resource, token)
+}
+
+/// Like [`raise_fence`], and also refuses other grants with the same token. The answer has one row if the fence belongs to this
+/// grant, and none if it refuses the grant.
+pub fn raise_fence_for(resource: &str, token: u64, grant: u128) -> String {
+    Schema::default().raise_fence_for(resource, token, grant)
 }
 
 /// Checks a token in the transaction that it protects, before any other statement. The answer has one row if the token is the
 /// newest. If it has none, roll back. A newer token can only be raised when the transaction has ended.
 pub fn check_fence(resource: &str, token: u64) -> String {
-    let resource = text(resource);
-    format!(
-        "select newest::text from quorate_fence \
-         where resource = {resource} and newest = {token} for share"
-    )
+    Schema::default().check_fence(resource, token)
+}
+
+/// Like [`check_fence`], for a fence that [`raise_fence_for`] has raised. Also checks the grant.
+pub fn check_fence_for(resource: &str, token: u64, grant: u128) -> String {
+    Schema::default().check_fence_for(resource, token, grant)
 }
 
 /// An answer that cannot be used.
@@ -141,8 +140,14 @@ pub(crate) fn bytes(bytes: &[u8]) -> String {
     [r"E'\\x", digits, "'"].concat()
 }
 
-fn text(text: &str) -> String {
-    format!("convert_from({}, 'UTF8')", bytes(text.as_bytes()))
+/// The result of `convert_from` has the collation "C", with which a comparison cannot use the index of a column.
+pub(crate) fn text(text: &str) -> String {
+    let bytes = bytes(text.as_bytes());
+    format!("convert_from({bytes}, 'UTF8') collate \"default\"")
+}
+
+pub(crate) fn uuid(number: u128) -> String {
+    format!("'{number:032x}'")
 }
 
 #[cfg(test)]

@@ -1,24 +1,17 @@
 //! Fences: what an old lease holder can still do.
 
-use quorate_cells_sqlx::{FenceError, PgCells};
-use sqlx::PgPool;
+use std::time::Duration;
 
-use crate::server::{SERVER, cells, execute, number, pool};
+use quorate_cells_sqlx::{FenceError, PgCells, sql};
+use sqlx::{AssertSqlSafe, Connection, PgPool, Row, raw_sql};
+
+use crate::server::{SERVER, cells, execute, in_schema, number, pool, soon, stale, until_waiting};
 
 async fn setup(table: &str) -> Option<(PgCells, PgPool)> {
     let cells = cells().await?;
     let pool = pool(&SERVER.as_ref()?.url(), &[]).await;
     execute(&pool, &format!("create table {table} (holder bigint)")).await;
     Some((cells, pool))
-}
-
-#[track_caller]
-fn stale<T>(answer: Result<T, FenceError>) {
-    match answer {
-        Err(FenceError::Stale { .. }) => {}
-        Err(error) => panic!("expected Stale, got {error}"),
-        Ok(_) => panic!("an old token was accepted"),
-    }
 }
 
 #[tokio::test]
@@ -43,9 +36,10 @@ async fn only_the_newest_token_begins_transactions() -> Result<(), FenceError> {
 /// The successor's first read must see everything that its predecessor wrote.
 #[tokio::test]
 async fn a_successor_waits_for_open_transactions() -> Result<(), FenceError> {
-    let Some((cells, pool)) = setup("report").await else {
+    let Some((cells, pool)) = in_schema("successor").await else {
         return Ok(());
     };
+    execute(&pool, "create table report (holder bigint)").await;
     let old = cells.raise_fence("report", 1).await?;
     // Transactions of one holder do not block each other.
     let (mut first, second) = (old.begin().await?, old.begin().await?);
@@ -56,11 +50,7 @@ async fn a_successor_waits_for_open_transactions() -> Result<(), FenceError> {
             Ok::<_, FenceError>(number(&pool, "select count(*) from report").await)
         }
     });
-    let waiting = "select count(*) from pg_stat_activity \
-         where wait_event_type = 'Lock' and query like 'insert into quorate_fence%'";
-    while number(&pool, waiting).await == 0 {
-        tokio::task::yield_now().await;
-    }
+    until_waiting(&pool, 1).await;
     sqlx::query("insert into report values (1)")
         .execute(&mut *first)
         .await?;
@@ -127,4 +117,96 @@ async fn a_row_with_its_own_fence_refuses_old_tokens() {
     assert_eq!(write(34).await, 1);
     assert_eq!(write(34).await, 1);
     assert_eq!(write(33).await, 0, "an old holder wrote the row");
+}
+
+/// Otherwise a holder whose transactions overlap keeps its successor waiting for ever.
+#[tokio::test]
+async fn a_waiting_successor_comes_before_later_transactions() -> Result<(), FenceError> {
+    let Some((cells, pool)) = in_schema("fair").await else {
+        return Ok(());
+    };
+    for (token, begin) in [(1, "begin"), (3, "begin isolation level serializable")] {
+        let old = cells.raise_fence_for("job", token, 1).await?;
+        let open = old.begin().await?;
+        // The two holders need not agree on how they find the table.
+        let named = cells.clone().with_schema("fair").expect("a valid name");
+        let successor = tokio::spawn(async move { named.raise_fence("job", token + 1).await });
+        until_waiting(&pool, 1).await;
+        let later = tokio::spawn(async move { old.begin_with(begin).await });
+        until_waiting(&pool, 2).await;
+        let unrelated = soon(cells.raise_fence("other job", token)).await?;
+        soon(unrelated.begin()).await?.commit().await?;
+        open.commit().await?;
+        successor.await.expect("no panic")?;
+        stale(later.await.expect("no panic"));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_fenced_transaction_can_choose_its_isolation_level() -> Result<(), FenceError> {
+    let Some(cells) = cells().await else {
+        return Ok(());
+    };
+    let fence = cells.raise_fence("isolation", 1).await?;
+    let fence = fence.with_stall_timeout(Duration::MAX);
+    let begin = "begin isolation level serializable; -- a comment";
+    let mut tx = fence.begin_with(begin).await?;
+    let level = raw_sql("show transaction_isolation").fetch_one(&mut *tx);
+    assert_eq!(level.await?.get::<&str, _>(0), "serializable");
+    tx.commit().await?;
+    let no_transaction = fence.begin_with("select 1").await;
+    assert!(matches!(no_transaction, Err(FenceError::Sql(_))));
+    Ok(())
+}
+
+#[tokio::test]
+async fn dropping_a_fenced_transaction_also_undoes_its_savepoints() -> Result<(), FenceError> {
+    let Some((cells, pool)) = setup("nested").await else {
+        return Ok(());
+    };
+    let mut tx = cells.raise_fence("nested", 1).await?.begin().await?;
+    let mut inner = tx.begin().await?;
+    raw_sql("insert into nested values (1)")
+        .execute(&mut *inner)
+        .await?;
+    inner.commit().await?;
+    drop(tx);
+    soon(cells.raise_fence("nested", 2)).await?;
+    assert_eq!(number(&pool, "select count(*) from nested").await, 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_stall_timeout_ends_a_holder_that_is_idle_or_stops_reading() -> Result<(), FenceError> {
+    let Some((cells, _)) = in_schema("stalled").await else {
+        return Ok(());
+    };
+    let timeout = Duration::from_secs(2);
+    let fence = cells.raise_fence("job", 1).await?;
+    let idle = fence.with_stall_timeout(timeout).begin().await?;
+    let fence = soon(cells.raise_fence("job", 2)).await?;
+    assert!(idle.commit().await.is_err());
+
+    let mut frozen = fence.with_stall_timeout(timeout).begin().await?;
+    let large = "select repeat('x', 100000) from generate_series(1, 10000)";
+    let mut rows = raw_sql(large).fetch(&mut *frozen);
+    let first = std::future::poll_fn(|context| rows.as_mut().poll_next(context)).await;
+    first.expect("there are rows")?;
+    soon(cells.raise_fence("job", 3)).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_fence_is_found_by_the_index() -> sqlx::Result<()> {
+    let Some((_, pool)) = in_schema("indexed").await else {
+        return Ok(());
+    };
+    let fill = "insert into quorate_fence select n::text, 1 from generate_series(1, 5000) as n; analyze quorate_fence";
+    execute(&pool, fill).await;
+    let explain = AssertSqlSafe(format!("explain {}", sql::check_fence("7", 1)));
+    let plan = raw_sql(explain).fetch_all(&pool).await?;
+    let plan: String = plan.iter().map(|row| row.get::<&str, _>(0)).collect();
+    assert!(plan.contains("Index Scan"), "{plan}");
+    Ok(())
 }

@@ -22,14 +22,12 @@ async fn a_write_whose_answer_was_lost_is_done_once() {
     let mut version = None;
     for number in 1..=12_u64 {
         let swap = Swap::new(key.clone(), version, number.to_le_bytes().to_vec());
-        let statement = if version.is_none() {
-            "execute quorate_create"
-        } else {
-            "execute quorate_replace"
-        };
         // Its repetition is cut, too.
         for cut in 0..2 {
-            proxy.cut(statement, CUTS[(number as usize + cut) % CUTS.len()]);
+            proxy.cut(
+                "select quorate_cell_1(",
+                CUTS[(number as usize + cut) % CUTS.len()],
+            );
         }
         version = Some(done(settle(&cells, &swap, PATIENCE).await));
         assert_eq!(proxy.planned(), 0);

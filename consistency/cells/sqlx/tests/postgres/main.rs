@@ -1,8 +1,14 @@
 //! Cells and fences on private PostgreSQL servers.
 
+mod connections;
 mod contract;
+mod deploys;
+mod failovers;
 mod fence;
+mod grants;
 mod lost_answers;
+mod neighbours;
+mod schemas;
 mod server;
 mod settings;
 #[allow(unreachable_pub, reason = "the docs of the library show this file")]

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use quorate_cells::{Swap, Swapped, Version};
-use quorate_cells_sqlx::PgCells;
+use quorate_cells_sqlx::{FenceError, PgCells};
 use quorate_test_servers::Postgres;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, PgPool};
@@ -14,6 +14,26 @@ pub(crate) static SERVER: LazyLock<Option<Postgres>> = LazyLock::new(Postgres::s
 /// Cells on the shared server, with tables. `None` if PostgreSQL is not installed.
 pub(crate) async fn cells() -> Option<PgCells> {
     Some(cells_at(&SERVER.as_ref()?.url()).await)
+}
+
+/// A pool on the shared server whose `search_path` and `application_name` are a new, empty schema.
+pub(crate) async fn empty_schema(name: &str) -> Option<PgPool> {
+    let settings = [("search_path", name), ("application_name", name)];
+    let pool = pool(&SERVER.as_ref()?.url(), &settings).await;
+    execute(&pool, &format!("create schema {name}")).await;
+    Some(pool)
+}
+
+/// Cells whose tables no other test uses.
+pub(crate) async fn in_schema(name: &str) -> Option<(PgCells, PgPool)> {
+    let pool = empty_schema(name).await?;
+    let cells = PgCells::new(pool.clone());
+    cells.create_tables().await.expect("tables can be created");
+    Some((cells, pool))
+}
+
+pub(crate) fn url_at(port: u16) -> String {
+    format!("postgres://postgres@127.0.0.1:{port}/postgres")
 }
 
 pub(crate) async fn cells_at(url: &str) -> PgCells {
@@ -46,6 +66,44 @@ pub(crate) async fn execute(pool: &PgPool, statements: &str) {
 pub(crate) async fn number(pool: &PgPool, query: &'static str) -> i64 {
     let number = sqlx::query_scalar(query).fetch_one(pool).await;
     number.expect("the query returns a number")
+}
+
+/// Fails the test if `future` hangs.
+pub(crate) async fn soon<T>(future: impl Future<Output = T>) -> T {
+    let answer = tokio::time::timeout(Duration::from_secs(60), future).await;
+    answer.expect("the call ends within a minute")
+}
+
+/// Waits until `query` returns `expected`.
+pub(crate) async fn until(pool: &PgPool, query: &'static str, expected: i64) {
+    soon(async {
+        while number(pool, query).await != expected {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    })
+    .await;
+}
+
+/// Waits until so many connections of a pool from [`empty_schema`] wait for a lock.
+pub(crate) async fn until_waiting(pool: &PgPool, connections: i64) {
+    let waiting = "select count(*) from pg_stat_activity \
+        where wait_event_type = 'Lock' and application_name = current_setting('application_name')";
+    until(pool, waiting, connections).await;
+}
+
+/// The message of a refusal by a fence.
+#[track_caller]
+pub(crate) fn stale<T>(answer: Result<T, FenceError>) -> String {
+    match answer {
+        Err(
+            error @ FenceError::Stale {
+                resource: _,
+                token: _,
+            },
+        ) => error.to_string(),
+        Err(error) => panic!("expected Stale, got {error}"),
+        Ok(_) => panic!("the fence has let the wrong holder pass"),
+    }
 }
 
 /// The version of a write that must be done.

@@ -180,3 +180,28 @@ async fn a_cancelled_write_can_be_settled() {
         done(settle(&cells, &swap, Duration::from_secs(60)).await);
     }
 }
+
+#[tokio::test]
+async fn a_write_for_a_transaction_is_refused_without_one() -> Result<(), Box<dyn std::error::Error>>
+{
+    let Some(cells) = cells().await else {
+        return Ok(());
+    };
+    let pool = pool(&SERVER.as_ref().expect("it runs").url(), &[]).await;
+    let mut connection = pool.acquire().await?;
+    let record = create("paid");
+    let refused = cells.swap_in(&mut *connection, &record).await;
+    let Err(CellError::NotDone(error)) = refused else {
+        panic!("{refused:?}");
+    };
+    assert!(error.to_string().contains("Call `begin` first"), "{error}");
+    assert_eq!(cells.load(&record.key).await?.entry, None);
+
+    // sqlx does not know of this transaction.
+    sqlx::raw_sql("begin").execute(&mut *connection).await?;
+    done(cells.swap_in(&mut *connection, &record).await);
+    assert_eq!(cells.load(&record.key).await?.entry, None);
+    sqlx::raw_sql("commit").execute(&mut *connection).await?;
+    assert!(cells.load(&record.key).await?.entry.is_some());
+    Ok(())
+}

@@ -1,0 +1,165 @@
+//! The statements for the tables of one schema.
+
+use std::sync::Arc;
+
+use quorate_cells::Swap;
+use thiserror::Error;
+
+use crate::call::{self, Call};
+use crate::sql::{self, text, uuid};
+
+/// The name of the function contains that of the schema, and PostgreSQL cuts names at 63 bytes.
+const LONGEST_NAME: usize = 48;
+
+/// The schema of the tables. Each method is like the function or constant of [`sql`] with the same name.
+///
+/// The default names no schema, so the `search_path` of each connection finds the tables.
+#[derive(Clone, Debug)]
+pub struct Schema {
+    /// Empty, or the quoted name and a dot.
+    prefix: Arc<str>,
+    function: Arc<str>,
+}
+
+/// The name of a schema is not supported.
+#[derive(Clone, Debug, Eq, Error, PartialEq)]
+#[error(
+    "cannot use the schema {name:?}: a name has 1 to {LONGEST_NAME} ASCII letters, digits, `_` or `-`"
+)]
+#[non_exhaustive]
+pub struct SchemaError {
+    name: String,
+}
+
+impl Default for Schema {
+    fn default() -> Self {
+        Self {
+            prefix: "".into(),
+            function: call::FUNCTION.into(),
+        }
+    }
+}
+
+impl Schema {
+    /// The schema with this name, which is case-sensitive. The schema must exist.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless the name has 1 to 48 ASCII letters, digits, `_` or `-`.
+    pub fn named(name: &str) -> Result<Self, SchemaError> {
+        let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
+        if !(1..=LONGEST_NAME).contains(&name.len()) || !name.bytes().all(allowed) {
+            return Err(SchemaError { name: name.into() });
+        }
+        Ok(Self {
+            prefix: format!("\"{name}\".").into(),
+            // The text of the function names the schema. After a schema was renamed, its old function must not be found.
+            function: format!("\"{name}\".\"{}_{name}\"", call::FUNCTION).into(),
+        })
+    }
+
+    /// See [`sql::CREATE_TABLES`].
+    pub fn create_tables(&self) -> String {
+        let statement = call::CREATE_TABLES_IN_SCHEMA.replace("$0", &self.prefix);
+        statement.replace("$9", &self.function)
+    }
+
+    /// See [`sql::ADD_GRANT_COLUMNS`].
+    pub fn add_grant_columns(&self) -> String {
+        sql::ADD_GRANT_COLUMNS.replace("quorate_fence", &self.fences())
+    }
+
+    /// See [`sql::DELETE_EXPIRED`].
+    pub fn delete_expired(&self) -> String {
+        sql::DELETE_EXPIRED.replace("quorate_cell", &format!("{}quorate_cell", self.prefix))
+    }
+
+    /// See [`sql::load`].
+    pub fn load(&self, key: &[u8]) -> String {
+        Call::load(key).statement(self)
+    }
+
+    /// See [`sql::swap`].
+    pub fn swap(&self, swap: &Swap) -> String {
+        Call::swap(swap).statement(self)
+    }
+
+    /// See [`sql::raise_fence`].
+    pub fn raise_fence(&self, resource: &str, token: u64) -> String {
+        let changes = format!("fence.newest < {token}");
+        let raise = self.raise(resource, "newest", &token.to_string(), &changes);
+        format!("{raise}; {}", self.select_fence("newest::text", resource))
+    }
+
+    /// See [`sql::raise_fence_for`].
+    pub fn raise_fence_for(&self, resource: &str, token: u64, grant: u128) -> String {
+        // A raise without a grant leaves the id of an earlier holder in the row. So the id only counts for `grant_token`.
+        let changes = format!(
+            "fence.newest < {token} or fence.newest = {token} and fence.grant_token is distinct from {token}"
+        );
+        let values = format!("{token}, {token}, {}::uuid", uuid(grant));
+        let raise = self.raise(resource, "newest, grant_token, grant_id", &values, &changes);
+        let select = self.select_fence("newest::text", resource);
+        format!("{raise}; {select} and {}", is_grant(token, grant))
+    }
+
+    /// See [`sql::check_fence`].
+    pub fn check_fence(&self, resource: &str, token: u64) -> String {
+        self.check(resource, &format!("newest = {token}"))
+    }
+
+    /// See [`sql::check_fence_for`].
+    pub fn check_fence_for(&self, resource: &str, token: u64, grant: u128) -> String {
+        self.check(resource, &is_grant(token, grant))
+    }
+
+    /// Sets `columns` to `values` if the fence is missing or `changes` is true. Only then does it wait for transactions.
+    fn raise(&self, resource: &str, columns: &str, values: &str, changes: &str) -> String {
+        let (table, lock) = (self.fences(), self.lock_key(resource));
+        let select = self.select_fence("", resource);
+        format!(
+            "insert into {table} as fence (resource, {columns}) select {}, {values} \
+             from (select pg_advisory_xact_lock({lock}) where not exists ({select} and not ({changes}))) as turn \
+             on conflict (resource) do update set ({columns}) = row({values}) where {changes}",
+            text(resource)
+        )
+    }
+
+    /// The lock on the row protects the transaction. But new transactions get that lock before a raise that waits for it, and
+    /// could starve the raise. The advisory lock comes first, and has a fair queue.
+    fn check(&self, resource: &str, passes: &str) -> String {
+        let select = self.select_fence("newest::text", resource);
+        let lock = self.lock_key(resource);
+        format!(
+            "{select} and {passes} and (select pg_advisory_xact_lock_shared({lock})) is not null for share"
+        )
+    }
+
+    /// The same for all clients of a table, whether they name its schema or not.
+    fn lock_key(&self, resource: &str) -> String {
+        let (table, resource) = (self.fences(), text(resource));
+        format!("'{table}'::regclass::oid::int, hashtext({resource})")
+    }
+
+    pub(crate) fn select_fence(&self, columns: &str, resource: &str) -> String {
+        let (table, resource) = (self.fences(), text(resource));
+        format!("select {columns} from {table} as fence where resource = {resource}")
+    }
+
+    fn fences(&self) -> String {
+        format!("{}quorate_fence", self.prefix)
+    }
+
+    pub(crate) fn prefix(&self) -> &str {
+        &self.prefix
+    }
+
+    pub(crate) fn function(&self) -> &str {
+        &self.function
+    }
+}
+
+fn is_grant(token: u64, grant: u128) -> String {
+    let grant = uuid(grant);
+    format!("newest = {token} and grant_token = {token} and grant_id = {grant}")
+}
