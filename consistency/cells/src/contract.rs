@@ -1,12 +1,16 @@
 //! A test kit: does your store keep the contract of [`CellStore`]?
 
 mod cell;
+mod expiry;
+mod keys;
 mod race;
+mod time;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_clocks::WallTime;
 use thiserror::Error;
 
 use crate::{CellError, CellStore, Entry, Seen, Swap, Swapped, Version, WriteId};
@@ -16,8 +20,11 @@ use crate::{CellError, CellStore, Entry, Seen, Swap, Swapped, Version, WriteId};
 /// `largest_value` is the size in bytes that the store promises to take. `delete_expired` is called now and then while the
 /// kit waits for a cell whose [`keep`](Swap::keep) is over. It does nothing for stores that delete such cells themselves.
 ///
-/// Run it on a runtime with several threads, because it also tests 32 writers at the same time. It leaves a few cells
-/// behind, and can be repeated on the same store.
+/// Run it on a runtime with several threads, because it also tests 32 writers at the same time. It takes a few seconds,
+/// leaves about 300 cells behind, and can be repeated on the same store.
+///
+/// The kit measures the store's clock and the ends of cells by tokio's clock. Slow calls make these checks less exact, and
+/// never make them fail. If a test pauses time, the store must follow tokio's clock, too.
 ///
 /// # Errors
 ///
@@ -41,7 +48,7 @@ pub async fn check(
 ) -> Result<(), Violation> {
     let kit = Kit::new(store);
     kit.check(largest_value).await?;
-    cell::expiry(&kit, &delete_expired).await
+    expiry::check(&kit, &delete_expired).await
 }
 
 /// Like [`check`], for a store that never deletes cells, whatever their [`keep`](Swap::keep) says.
@@ -139,6 +146,21 @@ pub enum Violation {
     /// Writers that count together overwrote each other.
     #[error("{writes} writes that add 1 were done, but the count is {count}")]
     LostUpdate { writes: u64, count: u64 },
+    /// The cell was gone before its [`keep`](Swap::keep) had passed.
+    #[error(
+        "a cell that had to be kept for {keep:?} was gone after {after:?}; count from the last write, check the unit, and round up"
+    )]
+    DeletedEarly { keep: Duration, after: Duration },
+    /// The times in two answers do not fit the time that passed between the calls.
+    #[error(
+        "the store's clock went from {earlier:?} to {later:?} while {least:?} to {most:?} passed; read the clock during each call, to the millisecond, and check the unit"
+    )]
+    WrongTime {
+        earlier: WallTime,
+        later: WallTime,
+        least: Duration,
+        most: Duration,
+    },
 }
 
 /// The beginning of a value, because some have megabytes.
@@ -170,8 +192,9 @@ impl Kit {
     async fn check(&self, largest_value: usize) -> Result<(), Violation> {
         cell::create_and_replace(self).await?;
         cell::repeated_writes(self).await?;
-        cell::every_key(self).await?;
+        keys::every_key(self).await?;
         cell::every_value(self, largest_value).await?;
+        time::clock_runs_evenly(self).await?;
         race::count_together(self).await
     }
 

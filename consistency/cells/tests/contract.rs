@@ -1,16 +1,20 @@
 //! The contract kit: correct stores pass, and each wrong store fails for its own reason.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hasher};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_cells::contract::{Violation, check};
+use quorate_cells::contract::{Violation, check, check_permanent};
 use quorate_cells::{
-    BoxFuture, CellError, CellStore, Entry, MemoryCells, Seen, Swap, Swapped, Version, WriteId,
+    BoxFuture, CellError, CellStore, Entry, Faults, FaultyCells, MemoryCells, Seen, Swap, Swapped,
+    Version, WriteId,
 };
+use quorate_clocks::WallTime;
 use tokio::task::yield_now;
+use tokio::time::{Instant, sleep};
 
 const LARGEST: usize = 100_000;
 
@@ -26,6 +30,20 @@ async fn cells_in_memory_keep_the_contract() {
     both.unwrap_or_else(|violation| panic!("{violation}"));
 }
 
+/// Calls take up to 3 s, so cells expire between two calls, and each answer carries an old time.
+#[tokio::test(start_paused = true)]
+async fn a_slow_store_keeps_the_contract() {
+    for (seed, millis) in [(1, 100), (2, 1_000), (3, 3_000), (4, 3_000)] {
+        let faults = Faults {
+            longest_delay: Duration::from_millis(millis),
+            ..Faults::NONE
+        };
+        let cells = FaultyCells::new(MemoryCells::new(), faults, seed);
+        let checked = check(Arc::new(cells), LARGEST, async || {}).await;
+        checked.unwrap_or_else(|violation| panic!("{millis} ms: {violation}"));
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Bug {
     Fails,
@@ -33,9 +51,8 @@ enum Bug {
     ReplacesWhatIsAbsent,
     ForgetsWriteIds,
     ComparesSizes,
+    ComparesHashes,
     CountsVersions,
-    LowersKeys,
-    CutsKeys,
     TakesLongKeys,
     KeepsValuesAsText,
     HidesItsLimit,
@@ -58,8 +75,6 @@ struct Wrong {
 impl Wrong {
     fn key(&self, key: &[u8]) -> Bytes {
         match self.bug {
-            Bug::LowersKeys => key.to_ascii_lowercase().into(),
-            Bug::CutsKeys => Bytes::copy_from_slice(&key[..key.len().min(255)]),
             Bug::TakesLongKeys => Bytes::copy_from_slice(&key[key.len().saturating_sub(1_000)..]),
             _ => Bytes::copy_from_slice(key),
         }
@@ -69,6 +84,11 @@ impl Wrong {
     fn version(&self, entry: &Entry) -> Version {
         match self.bug {
             Bug::ComparesSizes => Version(entry.value.len() as u128),
+            Bug::ComparesHashes => {
+                let mut hasher = DefaultHasher::new();
+                hasher.write(&entry.value);
+                Version(hasher.finish().into())
+            }
             Bug::CountsVersions => Version(entry.value[0].into()),
             _ => entry.version,
         }
@@ -112,7 +132,9 @@ impl Wrong {
             Bug::CreatesTwice if swap.expected.is_none() => swap.expected = actual,
             Bug::ReplacesWhatIsAbsent if actual.is_none() => swap.expected = None,
             Bug::ForgetsWriteIds => swap.write = WriteId::random(),
-            Bug::ComparesSizes | Bug::CountsVersions if shown == swap.expected => {
+            Bug::ComparesSizes | Bug::ComparesHashes | Bug::CountsVersions
+                if shown == swap.expected =>
+            {
                 swap.expected = actual;
             }
             Bug::KeepsValuesAsText => {
@@ -194,9 +216,8 @@ async fn each_wrong_store_fails_for_its_own_reason() {
         ReplacesWhatIsAbsent: Violation::Overwritten { what: "replacing an absent cell", .. },
         ForgetsWriteIds: Violation::RepeatRefused,
         ComparesSizes: Violation::VersionCameBack { what: "writing an equal value", .. },
+        ComparesHashes: Violation::VersionCameBack { what: "writing an equal value", .. },
         CountsVersions: Violation::VersionCameBack { what: "creating a cell that was deleted", .. },
-        LowersKeys: Violation::Refused { what: "keys of any bytes", .. },
-        CutsKeys: Violation::Refused { what: "keys of any bytes", .. },
         TakesLongKeys: Violation::LimitIgnored { what: "a key", .. },
         KeepsValuesAsText: Violation::WrongContent { what: "values of any bytes", .. },
         HidesItsLimit: Violation::LimitIgnored { what: "a value", .. },
@@ -206,4 +227,200 @@ async fn each_wrong_store_fails_for_its_own_reason() {
         KeepsNothingForever: Violation::NotKept { keep: "forever" },
         KeepsEverything: Violation::NeverDeleted { .. },
     }
+}
+
+/// Passes calls to cells in memory, and translates a key, a `keep` or a time on the way.
+struct Adapter {
+    cells: MemoryCells,
+    key: fn(&[u8]) -> Vec<u8>,
+    keep: fn(Option<Duration>, Option<Row>) -> Option<Duration>,
+    /// Takes the nanoseconds since 1970, and the name of the answer that carries them.
+    time: fn(u64, &str) -> u64,
+    rows: Mutex<BTreeMap<Bytes, Row>>,
+}
+
+/// An existing cell, before a write replaces it.
+#[derive(Clone, Copy)]
+struct Row {
+    created: Instant,
+    until: Option<Instant>,
+}
+
+impl Row {
+    fn left(self) -> Option<Duration> {
+        self.until.map(|until| until - Instant::now())
+    }
+}
+
+impl Adapter {
+    fn correct() -> Self {
+        Self {
+            cells: MemoryCells::new(),
+            key: <[u8]>::to_vec,
+            keep: |keep, _| keep,
+            time: |nanos, _| nanos,
+            rows: Mutex::default(),
+        }
+    }
+
+    fn shown(&self, time: Option<WallTime>, answer: &str) -> Option<WallTime> {
+        time.map(|time| WallTime::from_nanos((self.time)(time.as_nanos(), answer)))
+    }
+
+    /// A hash, because the translation of a legal key may be too long.
+    fn stored_key(&self, key: &[u8]) -> Result<Bytes, CellError> {
+        quorate_cells::check_key(key)?;
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&(self.key)(key));
+        Ok(hasher.finish().to_string().into())
+    }
+
+    async fn check(self) -> Result<(), Violation> {
+        check(Arc::new(self), LARGEST, async || {}).await
+    }
+}
+
+impl CellStore for Adapter {
+    fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
+        Box::pin(async {
+            let seen = self.cells.load(&self.stored_key(key)?).await?;
+            let time = self.shown(seen.time, "load");
+            // The answer needs some time, too.
+            sleep(Duration::from_millis(1)).await;
+            Ok(Seen { time, ..seen })
+        })
+    }
+
+    fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        Box::pin(async {
+            let key = self.stored_key(&swap.key)?;
+            let old = self.rows.lock().expect("no panic").get(&key).copied();
+            let old = swap.expected.and(old);
+            let keep = (self.keep)(swap.keep, old);
+            let stored = Swap {
+                key,
+                keep,
+                ..swap.clone()
+            };
+            Ok(match self.cells.swap(&stored).await? {
+                Swapped::Done { version, time } => {
+                    let row = Row {
+                        created: old.map_or_else(Instant::now, |old| old.created),
+                        until: keep.map(|keep| Instant::now() + keep),
+                    };
+                    self.rows.lock().expect("no panic").insert(stored.key, row);
+                    let time = self.shown(time, "write");
+                    Swapped::Done { version, time }
+                }
+                Swapped::Conflict(seen) => Swapped::Conflict(seen.map(|seen| Seen {
+                    time: self.shown(seen.time, "conflict"),
+                    ..seen
+                })),
+            })
+        })
+    }
+}
+
+/// Asserts which violation the kit reports for each translation. The message names all that it does not find.
+macro_rules! finds {
+    ($field:ident, $expected:pat, $($mistake:literal: $translation:expr,)*) => {
+        let mut missed = Vec::new();
+        $(
+            let adapter = Adapter { $field: $translation, ..Adapter::correct() };
+            let found = adapter.check().await;
+            if !matches!(found, Err($expected)) {
+                missed.push(format!("{}: {found:?}", $mistake));
+            }
+        )*
+        assert!(missed.is_empty(), "{missed:#?}");
+    };
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_adapter_may_keep_cells_longer_and_have_its_own_clock() {
+    let adapter = Adapter {
+        keep: |keep, _| keep.map(|keep| keep * 2),
+        time: |nanos, _| (nanos - HOUR) / MILLISECOND * MILLISECOND,
+        ..Adapter::correct()
+    };
+    let checked = adapter.check().await;
+    checked.unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+fn replaced(key: &[u8], from: &str, to: &str) -> Vec<u8> {
+    str::from_utf8(key).map_or_else(|_| key.to_vec(), |text| text.replace(from, to).into())
+}
+
+#[tokio::test(start_paused = true)]
+async fn mappings_that_make_two_keys_equal_are_found() {
+    finds! {
+        key, Violation::Refused { what: "keys of any bytes", .. },
+        "ignores case": <[u8]>::to_ascii_lowercase,
+        "ignores trailing spaces": |key| key.trim_ascii_end().to_vec(),
+        "ignores leading spaces": |key| key.trim_ascii_start().to_vec(),
+        "cuts at 255 bytes": |key| key[..key.len().min(255)].to_vec(),
+        "cuts the middle out": |key| [&key[..key.len().min(200)], &key[key.len().saturating_sub(200)..]].concat(),
+        "stores lossy text": |key| String::from_utf8_lossy(key).into_owned().into(),
+        "replaces one character": |key| replaced(key, ":", "_"),
+        "composes accents": |key| replaced(key, "a\u{308}", "ä"),
+        "ignores accents": |key| replaced(key, "ä", "a"),
+        "ignores the case of other letters": |key| replaced(key, "Ä", "ä"),
+        "cleans paths": |key| replaced(key, "//", "/"),
+        "escapes without escaping the escape": |key| replaced(key, " ", "%20"),
+        "writes hex without padding": |key| key.iter().flat_map(|byte| format!("{byte:x}").into_bytes()).collect(),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn cells_that_end_too_early_are_found() {
+    finds! {
+        keep, Violation::DeletedEarly { .. },
+        "a thousand times shorter": |keep, _| keep.map(|keep| keep / 1_000),
+        "shorter when created": |keep, old| keep.map(|keep| if old.is_none() { keep / 2 } else { keep }),
+        "rounded down to seconds": |keep, _| keep.map(|keep| Duration::from_secs(keep.as_secs())),
+        "counted from the creation": |keep, old| Some(keep?.saturating_sub(old.map_or(Duration::ZERO, |old| old.created.elapsed()))),
+        "not renewed": |keep, old| keep.map(|keep| old.and_then(Row::left).unwrap_or(keep)),
+        "milliseconds in 32 bits": |keep, _| keep.map(|keep| Duration::from_millis((keep.as_millis() as u32).into())),
+    }
+    finds! {
+        keep, Violation::NotKept { keep: "forever" },
+        "not cleared": |keep, old| keep.or_else(|| old?.left()),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn cells_that_end_too_late_are_found() {
+    finds! {
+        keep, Violation::NeverDeleted { .. },
+        "a thousand times longer": |keep, _| keep.map(|keep| keep * 1_000),
+        "forever stays forever": |keep, old| keep.filter(|_| old.is_none_or(|old| old.until.is_some())),
+    }
+}
+
+const MILLISECOND: u64 = 1_000_000;
+const SECOND: u64 = 1_000 * MILLISECOND;
+const HOUR: u64 = 3_600 * SECOND;
+
+#[tokio::test(start_paused = true)]
+async fn wrong_clocks_are_found() {
+    finds! {
+        time, Violation::WrongTime { .. },
+        "seconds as milliseconds": |nanos, _| nanos / 1_000,
+        "a thousand times too fast": |nanos, _| nanos % HOUR * 1_000,
+        "a fifth too fast": |nanos, _| nanos + nanos / 5,
+        "stands still": |_, _| HOUR,
+        "runs backwards": |nanos, _| u64::MAX - nanos,
+        "whole seconds": |nanos, _| nanos / SECOND * SECOND,
+        "writes in another time zone": |nanos, answer| if answer == "write" { nanos + HOUR } else { nanos },
+        "conflicts without a real time": |nanos, answer| if answer == "conflict" { 0 } else { nanos },
+    }
+    let stands_still = Adapter {
+        time: |_, _| HOUR,
+        ..Adapter::correct()
+    };
+    let found = check_permanent(Arc::new(stands_still), LARGEST).await;
+    assert!(
+        matches!(found, Err(Violation::WrongTime { .. })),
+        "{found:?}"
+    );
 }
