@@ -12,13 +12,18 @@ pub struct Etcd {
 impl Etcd {
     /// Starts an empty cluster.
     pub fn start() -> Option<Self> {
+        Self::start_with(&[])
+    }
+
+    /// Like [`start`](Self::start), with more flags for `etcd`.
+    pub fn start_with(flags: &[&str]) -> Option<Self> {
         let etcd = find("etcd")?;
         let home = Home::new();
         let port = free_port();
         let data = home.path().join("data").display().to_string();
         let clients = format!("http://127.0.0.1:{port}");
         let peers = format!("http://127.0.0.1:{}", free_port());
-        let arguments = [
+        let arguments: Vec<_> = [
             "--data-dir",
             &data,
             "--listen-client-urls",
@@ -32,7 +37,10 @@ impl Etcd {
             "--initial-cluster",
             &format!("default={peers}"),
         ]
-        .map(str::to_owned);
+        .iter()
+        .chain(flags)
+        .map(|&word| word.to_owned())
+        .collect();
         let ready = |_: &_| {
             let answer = TcpStream::connect(("127.0.0.1", port)).and_then(|mut stream| {
                 stream.write_all(b"GET /health HTTP/1.0\r\n\r\n")?;

@@ -24,9 +24,11 @@ mod postgres;
 mod process;
 mod proxy;
 mod redis;
+mod sentinel;
 
 pub use etcd::Etcd;
 pub use pgbouncer::PgBouncer;
 pub use postgres::Postgres;
 pub use proxy::{Cut, Proxy};
 pub use redis::Redis;
+pub use sentinel::Sentinel;

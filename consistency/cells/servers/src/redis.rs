@@ -1,32 +1,55 @@
+use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::path::PathBuf;
 
 use crate::process::{Home, Server, find, free_port};
 
-/// A Redis server that keeps its data in memory only.
+/// Where Redis saves its data, in its working directory.
+const FILE: &str = "dump.rdb";
+
+/// A Redis server that saves its data only when a test says so.
 pub struct Redis {
     _server: Server,
     port: u16,
+    file: PathBuf,
 }
 
 impl Redis {
     /// Starts an empty server.
     pub fn start() -> Option<Self> {
-        let redis = find("redis-server")?;
-        let port = free_port();
-        let number = port.to_string();
-        let arguments = ["--bind", "127.0.0.1", "--port", &number, "--save", ""].map(str::to_owned);
-        let ready = |_: &_| {
-            let answer = TcpStream::connect(("127.0.0.1", port)).and_then(|mut stream| {
-                stream.write_all(b"PING\r\n")?;
-                let mut answer = [0; 7];
-                stream.read_exact(&mut answer).map(|()| answer)
-            });
-            answer.is_ok_and(|answer| answer == *b"+PONG\r\n")
-        };
+        Self::start_in(Home::new(), free_port(), &[])
+    }
+
+    /// Starts a server that replicates this one. Its first synchronisation may still be running.
+    pub fn replica(&self) -> Option<Self> {
+        let follow = ["--replicaof", "127.0.0.1", &self.port.to_string()];
+        Self::start_in(Home::new(), free_port(), &follow)
+    }
+
+    /// Saves the data, and returns the RDB file.
+    pub fn save(&self) -> Vec<u8> {
+        assert!(answers(self.port, "SAVE", "+OK"), "SAVE failed");
+        fs::read(&self.file).expect("the server has saved its data")
+    }
+
+    /// Stops the server, and starts it on the same port with a file from [`save`](Self::save).
+    #[must_use]
+    pub fn restart_from(self, saved: &[u8]) -> Self {
+        let (home, port) = (Home::new(), self.port);
+        fs::write(home.path().join(FILE), saved).expect("the directory can be written");
+        drop(self);
+        Self::start_in(home, port, &[]).expect("the program has run before")
+    }
+
+    fn start_in(home: Home, port: u16, first_arguments: &[&str]) -> Option<Self> {
+        let file = home.path().join(FILE);
+        let own = ["--save", "", "--repl-diskless-sync-delay", "0"];
+        let _server = serve(home, port, &[first_arguments, &own].concat())?;
         Some(Self {
-            _server: Home::new().serve("TERM", &redis, &arguments, ready),
+            _server,
             port,
+            file,
         })
     }
 
@@ -39,4 +62,25 @@ impl Redis {
     pub fn url(&self) -> String {
         format!("redis://127.0.0.1:{}", self.port)
     }
+}
+
+/// Runs `redis-server` on a port of 127.0.0.1.
+pub(crate) fn serve(home: Home, port: u16, first_arguments: &[&str]) -> Option<Server> {
+    let redis = find("redis-server")?;
+    let address = ["--bind", "127.0.0.1", "--port", &port.to_string()];
+    let arguments = first_arguments.iter().chain(&address);
+    let arguments: Vec<_> = arguments.map(|&word| word.to_owned()).collect();
+    Some(home.serve("TERM", &redis, &arguments, |_| {
+        answers(port, "PING", "+PONG")
+    }))
+}
+
+/// Whether the answer to `command` begins with `expected`.
+fn answers(port: u16, command: &str, expected: &str) -> bool {
+    let answer = TcpStream::connect(("127.0.0.1", port)).and_then(|mut stream| {
+        stream.write_all(format!("{command}\r\n").as_bytes())?;
+        let mut answer = vec![0; expected.len()];
+        stream.read_exact(&mut answer).map(|()| answer)
+    });
+    answer.is_ok_and(|answer| answer == expected.as_bytes())
 }
