@@ -1,161 +1,154 @@
 #![doc = include_str!("../README.md")]
 
-use std::fmt;
-use std::sync::{Arc, LazyLock};
-use std::time::Duration;
+mod check;
+mod commands;
+mod connection;
 
-use bytes::{Buf, Bytes};
-use quorate_cells::{
-    BoxFuture, CellError, CellStore, Entry, Seen, Swap, Swapped, Version, check_key,
-};
-use quorate_clocks::WallTime;
-use redis::aio::ConnectionLike;
-use redis::{Pipeline, RedisError, RedisResult, Script, cmd};
+use std::fmt;
+use std::sync::Arc;
+
+use quorate_cells::{BoxFuture, CellError, CellStore, Seen, Swap, Swapped, check_key};
+use redis::aio::{ConnectionLike, MultiplexedConnection};
+use redis::{RedisError, RedisResult};
 use thiserror::Error;
 
-/// The value under a key is the write id in 16 bytes, and then the value of the cell. `GETEX` without options reads like
-/// `GET`, but replicas refuse it.
-static LOAD: LazyLock<Script> =
-    LazyLock::new(|| Script::new("return {redis.call('TIME'), redis.call('GETEX', KEYS[1])}"));
-
-/// Takes the expected write id or nothing, the new content, and the options of `SET`. Returns one string, which is faster to
-/// parse than a list: the time, and then `y` if it has written, or `n` and the content that it has found.
-///
-/// Only calls `GETEX` if it writes nothing, because Redis lets a script exceed `maxmemory` after that.
-static SWAP: LazyLock<Script> = LazyLock::new(|| {
-    Script::new(
-        "local time = redis.call('TIME')
-        time = struct.pack('>I4I4', time[1], time[2])
-        if string.sub(redis.call('GET', KEYS[1]) or '', 1, 16) == ARGV[1] then
-            redis.call('SET', KEYS[1], unpack(ARGV, 2))
-            return time .. 'y'
-        end
-        return time .. 'n' .. (redis.call('GETEX', KEYS[1]) or '')",
-    )
-});
-
-/// The answer to `TIME`: seconds and microseconds.
-type Time = (u64, u64);
-
-/// The value under a key, if there is one.
-type Content = Option<Vec<u8>>;
-
-/// `keep` is limited to this time, because Redis refuses much longer ones.
-const LONGEST_KEEP: Duration = Duration::from_secs(1_000 * 365 * 86_400);
+use check::{Check, Unfit};
+use connection::Connection;
 
 /// Cells in Redis or Valkey. Clones share the connection.
-///
-/// `C` is a connection that can be shared, such as `ConnectionManager`, which also reconnects.
 #[derive(Clone)]
 pub struct RedisCells<C> {
-    connection: C,
+    connection: Connection<C>,
     prefix: Arc<[u8]>,
+    check: Option<Arc<Check>>,
+    /// Whether the connection may send a command twice, and return only the error of the second copy.
+    may_resend: bool,
+}
+
+impl RedisCells<MultiplexedConnection> {
+    /// Cells under keys that begin with `prefix`, on whichever server is the primary.
+    ///
+    /// `connect` must open a new connection to the current primary, or fail within a limited time. The cells call it again
+    /// after the connection breaks, times out or is silent for a second, and after the server turns out to be a replica or
+    /// to lack the replicas that it needs. The call that notices this fails, and the next call uses the new connection.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `connect` does, and for the reasons of [`new`](Self::new).
+    pub async fn connect<F>(
+        connect: impl Fn() -> F + Send + 'static,
+        prefix: &str,
+    ) -> Result<Self, SetupError>
+    where
+        F: Future<Output = RedisResult<MultiplexedConnection>> + Send + 'static,
+    {
+        Self::connect_without_check(connect, prefix).checked().await
+    }
+
+    /// Like [`connect`](Self::connect), for services that deny `INFO`. The first call opens the connection.
+    ///
+    /// You must ensure that `maxmemory-policy` is `noeviction`, and that replicas are read-only.
+    pub fn connect_without_check<F>(connect: impl Fn() -> F + Send + 'static, prefix: &str) -> Self
+    where
+        F: Future<Output = RedisResult<MultiplexedConnection>> + Send + 'static,
+    {
+        Self {
+            connection: Connection::replaced(move || Box::pin(connect())),
+            prefix: prefix.as_bytes().into(),
+            check: None,
+            may_resend: false,
+        }
+    }
 }
 
 impl<C: ConnectionLike + Clone> RedisCells<C> {
     /// The largest value of a cell.
     pub const MAX_VALUE_BYTES: usize = 4 << 20;
 
-    /// Cells under keys that begin with `prefix`.
+    /// Cells under keys that begin with `prefix`, on a connection to one server. The connection must send each command
+    /// once, as `ConnectionManager` and `MultiplexedConnection` do.
+    ///
+    /// These cells cannot replace their connection. `ConnectionManager` reopens one that was closed, but stays with a server
+    /// that is silent or has become a replica. To follow a failover, use [`connect`](RedisCells::connect).
     ///
     /// # Errors
     ///
-    /// Fails if the server may delete cells when its memory is full.
-    pub async fn new(mut connection: C, prefix: &str) -> Result<Self, SetupError> {
-        let memory: String = cmd("INFO")
-            .arg("memory")
-            .query_async(&mut connection)
-            .await?;
-        let policy = memory
-            .lines()
-            .find_map(|line| line.strip_prefix("maxmemory_policy:"))
-            .unwrap_or("unknown");
-        if policy != "noeviction" {
-            let policy = policy.to_owned();
-            return Err(SetupError::Evicts { policy });
-        }
-        Ok(Self::without_check(connection, prefix))
+    /// Fails if the server may delete cells when its memory is full, or does not answer `INFO`.
+    pub async fn new(connection: C, prefix: &str) -> Result<Self, SetupError> {
+        let cells = Self {
+            may_resend: false,
+            ..Self::without_check(connection, prefix)
+        };
+        cells.checked().await
     }
 
-    /// Like [`new`](Self::new), for clusters and for services that do not show their `maxmemory-policy`. It must be
-    /// `noeviction`.
+    /// Like [`new`](Self::new), for clusters and for services that deny `INFO`. You must ensure that `maxmemory-policy` is
+    /// `noeviction`, and that replicas are read-only.
+    ///
+    /// The connection may send commands again, as `ClusterConnection` does. So each write that fails on it is
+    /// [`CellError::Unknown`].
     pub fn without_check(connection: C, prefix: &str) -> Self {
-        let prefix = prefix.as_bytes().into();
-        Self { connection, prefix }
+        Self {
+            connection: Connection::Given(connection),
+            prefix: prefix.as_bytes().into(),
+            check: None,
+            may_resend: true,
+        }
+    }
+
+    async fn checked(mut self) -> Result<Self, SetupError> {
+        let (connection, number) = self.connection.begin().await?;
+        let verdict = check::ask(connection).await.map_err(explain_denial)?;
+        self.connection.ended(number, None);
+        if let Some(Unfit::Evicts { policy }) = verdict {
+            return Err(SetupError::Evicts { policy });
+        }
+        // A program may start during a failover, so a replica fails only the calls.
+        self.check = Some(Arc::new(Check::new(verdict.is_none())));
+        Ok(self)
     }
 
     fn key(&self, key: &[u8]) -> Vec<u8> {
         [&self.prefix, key].concat()
     }
 
-    async fn load_cell(&self, key: &[u8]) -> Result<Seen, CellError> {
-        check_key(key)?;
-        let script = LOAD.key(self.key(key));
-        let answer = script.invoke_async(&mut self.connection.clone()).await;
-        let (time, content) = answer.map_err(fate)?;
-        seen(time, content)
-    }
-
-    async fn swap_cell(&self, swap: &Swap) -> Result<Swapped, CellError> {
-        swap.check(Self::MAX_VALUE_BYTES)?;
-        if swap.expected.is_none()
-            && let Some(swapped) = self.create(swap).await?
-        {
-            return Ok(swapped);
-        }
-        let expected = swap.expected.map(|Version(write)| write.to_be_bytes());
-        let mut script = SWAP.key(self.key(&swap.key));
-        script
-            .arg(expected.as_ref().map_or(&[][..], |expected| expected))
-            .arg(content(swap))
-            .arg(expiry(swap));
-        let answer = script.invoke_async(&mut self.connection.clone()).await;
-        let answer: Vec<u8> = answer.map_err(fate)?;
-        let mut rest = &answer[..];
-        let mut number = || rest.try_get_u32().map(u64::from);
-        match (number(), number(), rest) {
-            (Ok(seconds), Ok(micros), b"y") => Ok(done(swap, (seconds, micros))),
-            (Ok(seconds), Ok(micros), [b'n', found @ ..]) => {
-                let found = (!found.is_empty()).then(|| found.to_vec());
-                refused(swap, (seconds, micros), found)
-            }
-            _ => {
-                let message = format!("cannot read the script's answer of {} bytes", answer.len());
-                Err(CellError::Unknown(message.into()))
-            }
-        }
-    }
-
-    /// Creates a cell without a script, which would cost the server more than the rest of the call.
-    ///
-    /// Returns `None` if the server refuses the command: Redis 6.2 does not know it, and a full server refuses it even if the cell exists.
-    async fn create(&self, swap: &Swap) -> Result<Option<Swapped>, CellError> {
-        let mut commands = Pipeline::with_capacity(2);
-        commands
-            .ignore_errors()
-            .cmd("SET")
-            .arg(self.key(&swap.key))
-            .arg(content(swap))
-            .arg(("NX", "GET", expiry(swap)))
-            .cmd("TIME");
-        let answers = commands.query_async(&mut self.connection.clone()).await;
-        let (found, time): (RedisResult<Content>, RedisResult<Time>) = answers.map_err(fate)?;
-        let Ok(found) = found else { return Ok(None) };
-        let time = time.map_err(|error| CellError::Unknown(error.into()))?;
-        match found {
-            None => Ok(Some(done(swap, time))),
-            found => refused(swap, time, found).map(Some),
-        }
+    async fn call<T, F>(&self, send: impl FnOnce(C) -> F) -> Result<T, CellError>
+    where
+        F: Future<Output = Result<T, CellError>>,
+    {
+        let begun = self.connection.begin().await;
+        let (connection, number) = begun.map_err(|error| CellError::NotDone(error.into()))?;
+        let answer = match &self.check {
+            Some(check) => check.guard(connection.clone(), send(connection)).await,
+            None => send(connection).await,
+        };
+        self.connection.ended(number, answer.as_ref().err());
+        answer
     }
 }
 
 impl<C: ConnectionLike + Clone + Send + Sync> CellStore for RedisCells<C> {
     fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
-        Box::pin(self.load_cell(key))
+        Box::pin(async {
+            check_key(key)?;
+            let key = self.key(key);
+            self.call(|connection| commands::load(connection, &key))
+                .await
+        })
     }
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(self.swap_cell(swap))
+        Box::pin(async {
+            swap.check(Self::MAX_VALUE_BYTES)?;
+            let key = self.key(&swap.key);
+            let answer = self.call(|connection| commands::swap(connection, &key, swap));
+            match answer.await {
+                Err(CellError::NotDone(source)) if self.may_resend => {
+                    Err(CellError::Unknown(source))
+                }
+                answer => answer,
+            }
+        })
     }
 }
 
@@ -167,63 +160,14 @@ impl<C> fmt::Debug for RedisCells<C> {
     }
 }
 
-fn content(swap: &Swap) -> Vec<u8> {
-    [&swap.write.0.to_be_bytes(), &swap.value[..]].concat()
-}
-
-/// The options of `SET` that keep a cell long enough.
-fn expiry(swap: &Swap) -> Option<(&'static str, u64)> {
-    let millis = swap.keep?.min(LONGEST_KEEP).as_millis() as u64;
-    Some(("PX", millis + 1))
-}
-
-fn done(swap: &Swap, time: Time) -> Swapped {
-    Swapped::Done {
-        version: Version(swap.write.0),
-        time: Some(wall_time(time)),
+fn explain_denial(error: RedisError) -> RedisError {
+    // A server that has renamed the command answers `ERR`.
+    if !matches!(error.code(), Some("NOPERM" | "ERR")) {
+        return error;
     }
-}
-
-/// The answer to a write that has found another version. An earlier copy of the same write may have left it.
-fn refused(swap: &Swap, time: Time, found: Content) -> Result<Swapped, CellError> {
-    let seen = seen(time, found)?;
-    Ok(match &seen.entry {
-        Some(entry) if entry.version == Version(swap.write.0) => done(swap, time),
-        _ => Swapped::Conflict(Some(seen)),
-    })
-}
-
-fn seen(time: Time, content: Content) -> Result<Seen, CellError> {
-    Ok(Seen {
-        entry: content.map(entry).transpose()?,
-        time: Some(wall_time(time)),
-    })
-}
-
-fn entry(content: Vec<u8>) -> Result<Entry, CellError> {
-    let Some(write) = content.first_chunk().copied() else {
-        let message = "the key contains something else than a cell; choose another prefix";
-        return Err(CellError::NotDone(message.into()));
-    };
-    Ok(Entry {
-        version: Version(u128::from_be_bytes(write)),
-        value: Bytes::from(content).slice(write.len()..),
-    })
-}
-
-fn wall_time((seconds, micros): Time) -> WallTime {
-    let since_1970 = Duration::from_secs(seconds).saturating_add(Duration::from_micros(micros));
-    WallTime::from_nanos(0).saturating_add(since_1970)
-}
-
-/// The scripts write with their last command, so a script that fails has done nothing. The commands of a pipeline return their
-/// own errors, which do not come here.
-fn fate(error: RedisError) -> CellError {
-    if error.code().is_some() || error.is_connection_refusal() {
-        CellError::NotDone(error.into())
-    } else {
-        CellError::Unknown(error.into())
-    }
+    let advice = "the server denies INFO, which shows its maxmemory-policy and role; \
+        allow the command, or use `without_check` or `connect_without_check`";
+    (error.kind(), advice, error.to_string()).into()
 }
 
 /// Why a server cannot be used.
@@ -236,7 +180,7 @@ pub enum SetupError {
     )]
     #[allow(missing_docs)]
     Evicts { policy: String },
-    /// The server did not answer.
+    /// The server did not answer, or denies `INFO`.
     #[error(transparent)]
     Redis(#[from] RedisError),
 }

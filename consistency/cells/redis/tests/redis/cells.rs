@@ -1,47 +1,16 @@
-//! Cells on private Redis servers.
+//! Reads and writes on one server.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
 use quorate_cells::{CellError, CellStore, Swap, Swapped, Version, contract, settle};
 use quorate_cells_redis::{RedisCells, SetupError};
 use quorate_test_servers::{Cut, Proxy, Redis};
-use redis::RedisResult;
-use redis::aio::ConnectionManager;
+use redis::aio::{ConnectionLike, ConnectionManager};
+use redis::{Cmd, Pipeline, RedisError, RedisFuture, RedisResult, ServerErrorKind, Value};
 
-async fn connect(port: u16) -> ConnectionManager {
-    let client = redis::Client::open(("127.0.0.1", port)).expect("a valid address");
-    let connection = client.get_connection_manager().await;
-    connection.expect("the server accepts connections")
-}
-
-async fn command(connection: &mut ConnectionManager, words: &str) -> RedisResult<String> {
-    let mut words = words.split(' ');
-    let mut command = redis::cmd(words.next().expect("a command"));
-    words.for_each(|word| {
-        command.arg(word);
-    });
-    command.query_async(connection).await
-}
-
-async fn setup() -> Option<(Redis, ConnectionManager, RedisCells<ConnectionManager>)> {
-    let server = Redis::start()?;
-    let connection = connect(server.port()).await;
-    let cells = RedisCells::new(connection.clone(), "cells:").await;
-    Some((
-        server,
-        connection,
-        cells.expect("noeviction is the default"),
-    ))
-}
-
-#[track_caller]
-fn done(answer: Result<Swapped, CellError>) -> Version {
-    match answer {
-        Ok(Swapped::Done { version, .. }) => version,
-        other => panic!("expected Done, got {other:?}"),
-    }
-}
+use crate::support::{command, connect, done, setup};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cells_keep_the_contract() {
@@ -55,18 +24,18 @@ async fn cells_keep_the_contract() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn servers_that_lose_or_hide_cells_are_refused() -> RedisResult<()> {
-    let Some((server, mut connection, cells)) = setup().await else {
+    let Some((server, connection, cells)) = setup().await else {
         return Ok(());
     };
     // After a restart or a failover, the server does not know the scripts.
     let created = Swap::new("key", None, "value").keep_for(Duration::MAX);
     let version = done(cells.swap(&created).await);
-    command(&mut connection, "SCRIPT FLUSH").await?;
+    command(&connection, "SCRIPT FLUSH").await?;
     let replaced = Swap::new("key", Some(version), "other");
     done(cells.swap(&replaced).await);
 
     // A full server refuses writes, and still answers reads.
-    command(&mut connection, "CONFIG SET maxmemory 1").await?;
+    command(&connection, "CONFIG SET maxmemory 1").await?;
     let refused = cells.swap(&Swap::new("full", None, "value")).await;
     assert!(matches!(refused, Err(CellError::NotDone(_))), "{refused:?}");
     let seen = cells.load(b"key").await.expect("reads work");
@@ -75,22 +44,22 @@ async fn servers_that_lose_or_hide_cells_are_refused() -> RedisResult<()> {
     let known = cells.swap(&Swap::new("key", None, "again")).await;
     let found = matches!(&known, Ok(Swapped::Conflict(Some(seen))) if seen.entry.is_some());
     assert!(found, "{known:?}");
-    command(&mut connection, "CONFIG SET maxmemory 0").await?;
+    command(&connection, "CONFIG SET maxmemory 0").await?;
 
-    command(&mut connection, "SET cells:other text").await?;
+    command(&connection, "SET cells:other text").await?;
     let other = cells.load(b"other").await;
     assert!(matches!(other, Err(CellError::NotDone(_))), "{other:?}");
 
     for policy in ["allkeys-lru", "volatile-ttl"] {
         let set = format!("CONFIG SET maxmemory-policy {policy}");
-        command(&mut connection, &set).await?;
+        command(&connection, &set).await?;
         let refused = RedisCells::new(connection.clone(), "cells:").await;
         assert!(matches!(refused, Err(SetupError::Evicts { .. })));
     }
 
     let primary = Redis::start().expect("it is installed");
     let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port());
-    command(&mut connection, &follow).await?;
+    command(&connection, &follow).await?;
     let read = cells.load(b"key").await;
     assert!(matches!(read, Err(CellError::NotDone(_))), "{read:?}");
     let write = cells.swap(&replaced).await;
@@ -104,14 +73,14 @@ async fn servers_that_lose_or_hide_cells_are_refused() -> RedisResult<()> {
 /// Needs Redis 7 or Valkey.
 #[tokio::test(flavor = "multi_thread")]
 async fn creating_a_cell_needs_no_script_and_is_unknown_without_the_time() -> RedisResult<()> {
-    let Some((_server, mut connection, cells)) = setup().await else {
+    let Some((_server, connection, cells)) = setup().await else {
         return Ok(());
     };
-    command(&mut connection, "ACL SETUSER default -@scripting -time").await?;
+    command(&connection, "ACL SETUSER default -@scripting -time").await?;
     let create = Swap::new("key", None, "value");
     let written = cells.swap(&create).await;
     assert!(matches!(written, Err(CellError::Unknown(_))), "{written:?}");
-    command(&mut connection, "ACL SETUSER default +time").await?;
+    command(&connection, "ACL SETUSER default +time").await?;
     done(cells.swap(&create).await);
     let second = cells.swap(&Swap::new("key", None, "other")).await;
     let Ok(Swapped::Conflict(Some(seen))) = second else {
@@ -138,5 +107,84 @@ async fn a_write_whose_answer_was_lost_is_done_once() {
         assert_eq!(proxy.planned(), 0);
         let seen = direct.load(b"cut").await.expect("the server is up");
         assert_eq!(seen.entry.expect("it was written").value, swap.value);
+    }
+}
+
+/// Acts like a `ClusterConnection` that loses an answer, sends the command again, and returns the error of that copy.
+#[derive(Clone)]
+struct Resending {
+    connection: ConnectionManager,
+    error: RedisError,
+    fails: Arc<AtomicBool>,
+}
+
+impl Resending {
+    fn last_answer<T>(&self, first: RedisResult<T>) -> RedisResult<T> {
+        if self.fails.load(SeqCst) {
+            Err(self.error.clone())
+        } else {
+            first
+        }
+    }
+}
+
+impl ConnectionLike for Resending {
+    fn req_packed_command<'a>(&'a mut self, command: &'a Cmd) -> RedisFuture<'a, Value> {
+        Box::pin(async {
+            let first = self.connection.req_packed_command(command).await;
+            self.last_answer(first)
+        })
+    }
+
+    fn req_packed_commands<'a>(
+        &'a mut self,
+        commands: &'a Pipeline,
+        offset: usize,
+        count: usize,
+    ) -> RedisFuture<'a, Vec<Value>> {
+        Box::pin(async move {
+            let first = self.connection.req_packed_commands(commands, offset, count);
+            let first = first.await;
+            self.last_answer(first)
+        })
+    }
+
+    fn get_db(&self) -> i64 {
+        self.connection.get_db()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_is_unknown_if_the_connection_may_have_sent_it_twice() {
+    let Some((_server, connection, direct)) = setup().await else {
+        return;
+    };
+    let errors: [RedisError; 3] = [
+        (ServerErrorKind::ClusterDown.into(), "the cluster is down").into(),
+        (ServerErrorKind::ReadOnly.into(), "this is a replica").into(),
+        std::io::Error::from(std::io::ErrorKind::ConnectionRefused).into(),
+    ];
+    for error in errors {
+        let (key, fails) = (error.to_string(), Arc::new(AtomicBool::new(false)));
+        let resending = Resending {
+            connection: connection.clone(),
+            error,
+            fails: fails.clone(),
+        };
+        let cells = RedisCells::without_check(resending, "cells:");
+        let mut version = None;
+        for value in ["created", "replaced"] {
+            let swap = Swap::new(key.clone(), version, value);
+            // The server must know the script.
+            let other = Swap::new("other", Some(Version(1)), "");
+            direct.swap(&other).await.expect("the server is up");
+            fails.store(true, SeqCst);
+            let answer = cells.swap(&swap).await;
+            let seen = direct.load(&swap.key).await.expect("the server is up");
+            assert_eq!(seen.entry.expect("it was written").value, value);
+            assert!(matches!(answer, Err(CellError::Unknown(_))), "{answer:?}");
+            fails.store(false, SeqCst);
+            version = Some(done(cells.swap(&swap).await));
+        }
     }
 }

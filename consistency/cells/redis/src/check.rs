@@ -1,0 +1,96 @@
+//! Finds servers that take writes and may lose them. Their settings and roles can change at any time.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join;
+use quorate_cells::CellError;
+use quorate_clocks::{Instant, SystemClock};
+use redis::aio::ConnectionLike;
+use redis::{RedisResult, cmd};
+use thiserror::Error;
+
+/// The shortest time between two checks of a server that has passed.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, Error)]
+pub(crate) enum Unfit {
+    #[error("maxmemory-policy is {policy}, so the server may delete cells; set it to noeviction")]
+    Evicts { policy: String },
+    #[error(
+        "the server is a replica, which may be behind and loses its own writes; connect to the primary"
+    )]
+    Replica,
+}
+
+/// Asks the server, and returns `None` if it can keep cells.
+pub(crate) async fn ask(mut connection: impl ConnectionLike) -> RedisResult<Option<Unfit>> {
+    let info: String = cmd("INFO").query_async(&mut connection).await?;
+    let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
+    let policy = field("maxmemory_policy:").unwrap_or("unknown");
+    if policy != "noeviction" {
+        let policy = policy.to_owned();
+        return Ok(Some(Unfit::Evicts { policy }));
+    }
+    Ok((field("role:") == Some("slave")).then_some(Unfit::Replica))
+}
+
+/// Repeats the check while calls are made.
+pub(crate) struct Check {
+    clock: SystemClock,
+    latest: Mutex<Latest>,
+}
+
+struct Latest {
+    asked: Instant,
+    has_passed: bool,
+}
+
+impl Check {
+    pub(crate) fn new(has_passed: bool) -> Self {
+        let clock = SystemClock::new();
+        let asked = clock.now();
+        let latest = Mutex::new(Latest { asked, has_passed });
+        Self { clock, latest }
+    }
+
+    /// Runs `call`, unless the server is known to be unfit.
+    pub(crate) async fn guard<T>(
+        &self,
+        connection: impl ConnectionLike,
+        call: impl Future<Output = Result<T, CellError>>,
+    ) -> Result<T, CellError> {
+        if !self.latest().has_passed {
+            match ask(connection).await {
+                Ok(None) => self.latest().has_passed = true,
+                Ok(Some(unfit)) => return Err(CellError::NotDone(unfit.into())),
+                Err(error) => return Err(CellError::NotDone(error.into())),
+            }
+        } else if self.start_if_due() {
+            // Both share one round trip. So the call is sent before the verdict is known, and may have written.
+            let (verdict, answer) = join(ask(connection), call).await;
+            let Ok(Some(unfit)) = verdict else {
+                return answer;
+            };
+            self.latest().has_passed = false;
+            return Err(match answer {
+                Err(CellError::NotDone(_)) => CellError::NotDone(unfit.into()),
+                _ => CellError::Unknown(unfit.into()),
+            });
+        }
+        call.await
+    }
+
+    fn start_if_due(&self) -> bool {
+        let (mut latest, now) = (self.latest(), self.clock.now());
+        let is_due = now.since(latest.asked) >= INTERVAL;
+        if is_due {
+            latest.asked = now;
+        }
+        is_due
+    }
+
+    fn latest(&self) -> MutexGuard<'_, Latest> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,172 @@
+//! The name of the primary moves to another server.
+
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
+
+use quorate_cells::{CellError, CellStore, Swap, WriteId, contract};
+use quorate_cells_redis::{RedisCells, SetupError};
+use redis::aio::MultiplexedConnection;
+use redis::{AsyncConnectionConfig, RedisResult};
+use tokio::time::{sleep, timeout};
+
+use crate::support::{client, command, done, eventually, setup};
+
+/// Stands for a name in the DNS.
+struct Name {
+    port: AtomicU16,
+}
+
+impl Name {
+    fn of(port: u16) -> Arc<Self> {
+        Arc::new(Self { port: port.into() })
+    }
+
+    /// A lookup takes longer than the callers in `follows` wait.
+    async fn connect(
+        self: Arc<Self>,
+        limit: Option<Duration>,
+    ) -> RedisResult<MultiplexedConnection> {
+        sleep(2 * CALL).await;
+        let config = AsyncConnectionConfig::new()
+            .set_connection_timeout(None)
+            .set_response_timeout(limit);
+        let client = client(self.port.load(SeqCst));
+        client
+            .get_multiplexed_async_connection_with_config(&config)
+            .await
+    }
+
+    async fn cells(self: &Arc<Self>) -> Result<RedisCells<MultiplexedConnection>, SetupError> {
+        let name = self.clone();
+        RedisCells::connect(move || name.clone().connect(None), "cells:").await
+    }
+}
+
+/// How long a caller waits before it drops a call.
+const CALL: Duration = Duration::from_millis(100);
+
+/// Writes until a write arrives in `primary`.
+async fn follows(cells: &impl CellStore, primary: &impl CellStore, patience: Duration) {
+    let arrived = async || {
+        let swap = Swap::new(format!("{:?}", WriteId::random()), None, "value");
+        let _ = timeout(patience, cells.swap(&swap)).await;
+        primary.load(&swap.key).await.expect("it is up").entry
+    };
+    eventually("a write on the new primary", arrived).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_connection_keeps_the_contract() {
+    let Some((server, ..)) = setup().await else {
+        return;
+    };
+    let cells = Name::of(server.port()).cells().await.expect("it is up");
+    let checked = contract::check_permanent(Arc::new(cells), 1_000).await;
+    checked.unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_leave_a_server_that_cannot_write() -> RedisResult<()> {
+    let Some((new, _, primary)) = setup().await else {
+        return Ok(());
+    };
+    let follow = format!("REPLICAOF 127.0.0.1 {}", new.port());
+    let changes: [(&[&str], bool); 6] = [
+        (&[&follow], false),
+        (&["CONFIG SET replica-serve-stale-data no", &follow], false),
+        (&["CONFIG SET min-replicas-to-write 1"], false),
+        (&["CLIENT KILL TYPE normal"], false),
+        (&["CLIENT PAUSE 600000 WRITE"], false),
+        (&["CONFIG SET replica-read-only no", &follow], true),
+    ];
+    for (change, needs_check) in changes {
+        let (old, admin, _) = setup().await.expect("it is installed");
+        let name = Name::of(old.port());
+        let cells = if needs_check {
+            name.cells().await.expect("it is up")
+        } else {
+            let name = name.clone();
+            RedisCells::connect_without_check(move || name.clone().connect(None), "cells:")
+        };
+        done(cells.swap(&Swap::new("before", None, "value")).await);
+        name.port.store(new.port(), SeqCst);
+        for words in change {
+            command(&admin, words).await?;
+        }
+        println!("after {change:?}");
+        follows(&cells, &primary, CALL).await;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_leave_a_server_after_a_timeout_of_the_connection() -> RedisResult<()> {
+    let Some((old, admin, _)) = setup().await else {
+        return Ok(());
+    };
+    let (new, _, primary) = setup().await.expect("it is installed");
+    let name = Name::of(old.port());
+    let shared = name.clone();
+    let connect = move || shared.clone().connect(Some(CALL));
+    let cells = RedisCells::connect_without_check(connect, "cells:");
+    eventually("an answer", async || cells.load(b"key").await.ok()).await;
+    command(&admin, "CLIENT PAUSE 600000 WRITE").await?;
+    let silent = cells.swap(&Swap::new("key", None, "value")).await;
+    assert!(matches!(silent, Err(CellError::Unknown(_))), "{silent:?}");
+    name.port.store(new.port(), SeqCst);
+    follows(&cells, &primary, Duration::MAX).await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_share_one_connection_and_survive_a_failed_attempt() -> RedisResult<()> {
+    let Some((server, admin, _)) = setup().await else {
+        return Ok(());
+    };
+    let attempts = Arc::new(AtomicUsize::new(0));
+    let (name, counted) = (Name::of(server.port()), attempts.clone());
+    let connect = move || {
+        let (name, attempt) = (name.clone(), counted.fetch_add(1, SeqCst));
+        async move {
+            if attempt == 0 {
+                return Err(std::io::Error::other("no primary is known").into());
+            }
+            name.connect(None).await
+        }
+    };
+    let cells = RedisCells::connect_without_check(connect, "cells:");
+    let unsent = cells.swap(&Swap::new("key", None, "value")).await;
+    assert!(matches!(unsent, Err(CellError::NotDone(_))), "{unsent:?}");
+
+    let clone = cells.clone();
+    let both = tokio::try_join!(cells.load(b"key"), clone.load(b"key"));
+    both.expect("the server is up");
+    // A full server is still the primary.
+    command(&admin, "CONFIG SET maxmemory 1").await?;
+    for _ in 0..3 {
+        let full = cells.swap(&Swap::new("key", None, "value")).await;
+        assert!(matches!(full, Err(CellError::NotDone(_))), "{full:?}");
+    }
+    assert_eq!(attempts.load(SeqCst), 2);
+    Ok(())
+}
+
+/// `Leases::connect` opens the store on its own thread.
+#[tokio::test(flavor = "multi_thread")]
+async fn cells_can_be_opened_in_another_task() {
+    fn keeps_auto_traits<T: Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
+    keeps_auto_traits::<RedisCells<()>>();
+
+    let Some((server, connection, _)) = setup().await else {
+        return;
+    };
+    let name = Name::of(server.port());
+    let connected = tokio::spawn(async move { name.cells().await });
+    let given = tokio::spawn(async { RedisCells::new(connection, "cells:").await });
+    assert!(matches!(
+        tokio::join!(connected, given),
+        (Ok(Ok(_)), Ok(Ok(_)))
+    ));
+}

@@ -1,0 +1,7 @@
+//! Cells on private Redis servers.
+
+mod cells;
+mod checks;
+mod connection;
+mod failover;
+mod support;

@@ -1,0 +1,67 @@
+use std::time::Duration;
+
+use quorate_cells::{CellError, Swapped, Version};
+use quorate_cells_redis::RedisCells;
+use quorate_test_servers::Redis;
+use redis::aio::{ConnectionManager, ConnectionManagerConfig};
+use redis::{Client, FromRedisValue, RedisResult};
+use tokio::time::{sleep, timeout};
+
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
+pub(crate) fn client(port: u16) -> Client {
+    Client::open(("127.0.0.1", port)).expect("a valid address")
+}
+
+/// A connection without timeouts, because the machine may be busy.
+pub(crate) async fn connect(port: u16) -> ConnectionManager {
+    let config = ConnectionManagerConfig::new()
+        .set_connection_timeout(None)
+        .set_response_timeout(None);
+    let connection = ConnectionManager::new_with_config(client(port), config).await;
+    connection.expect("the server accepts connections")
+}
+
+pub(crate) async fn query<T: FromRedisValue>(
+    connection: &ConnectionManager,
+    words: &str,
+) -> RedisResult<T> {
+    let mut words = words.split(' ');
+    let mut command = redis::cmd(words.next().expect("a command"));
+    command.arg(words.collect::<Vec<_>>());
+    command.query_async(&mut connection.clone()).await
+}
+
+pub(crate) async fn command(connection: &ConnectionManager, words: &str) -> RedisResult<()> {
+    query(connection, words).await
+}
+
+pub(crate) async fn setup() -> Option<(Redis, ConnectionManager, RedisCells<ConnectionManager>)> {
+    let server = Redis::start()?;
+    let connection = connect(server.port()).await;
+    let cells = RedisCells::new(connection.clone(), "cells:").await;
+    let cells = cells.expect("noeviction is the default");
+    Some((server, connection, cells))
+}
+
+#[track_caller]
+pub(crate) fn done(answer: Result<Swapped, CellError>) -> Version {
+    match answer {
+        Ok(Swapped::Done { version, .. }) => version,
+        other => panic!("expected Done, got {other:?}"),
+    }
+}
+
+/// Calls `look` until it returns something.
+pub(crate) async fn eventually<T>(awaited: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
+    let found = timeout(PATIENCE, async {
+        loop {
+            if let Some(found) = look().await {
+                return found;
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+    });
+    let found = found.await;
+    found.unwrap_or_else(|_| panic!("did not see {awaited} within {PATIENCE:?}"))
+}
