@@ -1,11 +1,12 @@
-//! Data directories of older versions.
+//! Data directories and backups of older versions.
 
 use std::fs::{self, File};
 use std::path::Path;
 
 use axum::http::Method;
-use quorate::api::{KeyEntry, List};
+use quorate::api::{CounterEntry, KeyEntry, LeaseGranted, List};
 
+use super::backup::{backup, cluster_in, restore};
 use super::process::start;
 use super::support::directory;
 
@@ -71,4 +72,47 @@ async fn a_directory_of_format_1_keeps_everything() {
             (&"ann".into(), &1.into())
         );
     }
+}
+
+/// The commit 30c7e66 has written the file.
+#[tokio::test]
+async fn a_backup_of_format_1_keeps_everything() {
+    let dir = directory();
+    let data = dir.path().join("data");
+    let written = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/backup-format-1.jsonl");
+    let (said, _) = restore(&written, "1", &data);
+    let node = start(&data, &["--cluster", cluster_in(&said)]);
+    let http = &node.http;
+    while !http.get("/readyz").await.status.is_success() {}
+
+    let list: List<KeyEntry> = http.get("/v1/kv").await.ok().json();
+    let keys: Vec<_> = list
+        .entries
+        .iter()
+        .map(|entry| (&entry.key[..], entry.revision, entry.value.as_deref()))
+        .collect();
+    assert_eq!(
+        keys,
+        [
+            ("colour", 4, Some("red\n\"é\"".as_bytes())),
+            ("dir/binary", 5, Some(&[0, 255])),
+            ("empty", 6, Some(&[])),
+        ]
+    );
+    let counters: List<CounterEntry> = http.get("/v1/counters").await.json();
+    let counters = counters.entries.iter();
+    let counters = counters.map(|entry| (&entry.name[..], entry.revision, entry.value));
+    assert_eq!(counters.collect::<Vec<_>>(), [("visits", 9, -5)]);
+
+    // The old cluster has reached revision 10 and token 1.
+    let ahead = 1_000_000_000_000;
+    let body = r#"{"owner":"bob","ttl_ms":600000}"#;
+    let lease: LeaseGranted = http.post("/v1/leases/disk", body).await.json();
+    assert!(lease.token > ahead + 1 && lease.revision > ahead + 10);
+
+    // A new backup shows the limits.
+    let again = dir.path().join("again.jsonl");
+    backup(http.address(), &again);
+    let limits = r#"{"bytes":80740352,"leases":500,"idempotency_keys":6000}"#;
+    assert!(fs::read_to_string(again).unwrap().contains(limits));
 }
