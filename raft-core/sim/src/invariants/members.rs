@@ -45,7 +45,7 @@ impl Invariant for Members {
         let right = self.right.of(id);
         let index = raft.membership_index();
         let is_right = |(named, at, members): &(usize, Index, Membership)| {
-            *named == until && *at == index && members == raft.membership()
+            *named == until && *at == index && members.is_identical(raft.membership())
         };
         if right.as_ref().is_some_and(is_right) {
             return Ok(());
@@ -62,6 +62,11 @@ impl Invariant for Members {
                 "{id} has applied entries up to {} and uses the members {}, but the log names {expected}",
                 raft.applied(),
                 raft.membership()
+            ));
+        }
+        if !raft.membership().is_identical(expected) {
+            return Err(format!(
+                "{id} has other contacts or removed members than entry {index} records"
             ));
         }
         *right = Some((until, index, raft.membership().clone()));
