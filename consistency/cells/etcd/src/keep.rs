@@ -1,52 +1,66 @@
 //! Leases of etcd, which delete expired cells.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use etcd_client::{Client, Error};
+use quorate_cells::WriteId;
 use quorate_clocks::{Instant, SystemClock};
+use tokio::sync::Mutex;
 
 /// About 136 years. etcd refuses much longer leases.
 const LONGEST_SECONDS: u64 = 1 << 32;
 
-/// A lease for each power of two in seconds, shared by all cells with about this time.
+/// The most writes that share a lease. etcd deletes all keys of a lease in one transaction, and all other writes wait for it.
+const MAX_WRITES: u32 = 1_000;
+
+/// The current lease for each power of two in seconds, shared by the cells with about this time.
 ///
 /// A lease for each write would double the number of writes, and etcd would keep millions of them. Instead a lease lasts
-/// twice its time, and is used for new cells during the first half. So each cell is kept long enough, and is deleted after at
-/// most four times its time.
+/// longer than its power of two, and takes new cells during the extra time. So each cell is kept long enough, and its lease
+/// lasts at most four times as long.
 #[derive(Default)]
 pub(crate) struct Leases {
     clock: SystemClock,
-    granted: Mutex<BTreeMap<u64, (i64, Instant)>>,
+    /// Stays locked during a grant, so that concurrent writes share the new lease.
+    current: Mutex<BTreeMap<u64, Lease>>,
+}
+
+struct Lease {
+    id: i64,
+    usable_until: Instant,
+    writes: u32,
 }
 
 impl Leases {
-    /// The id of a lease that lasts for at least `keep`.
+    /// The id of a lease for one write. It lasts for at least `keep`.
     pub(crate) async fn lasting(&self, keep: Duration, client: &Client) -> Result<i64, Error> {
         let limited = keep.min(Duration::from_secs(LONGEST_SECONDS));
         let seconds = (limited.as_secs_f64().ceil() as u64).next_power_of_two();
+        let mut current = self.current.lock().await;
         let now = self.clock.now();
-        let known = self.granted().get(&seconds).copied();
-        if let Some((lease, granted)) = known
-            && now.since(granted) < Duration::from_secs(seconds)
+        if let Some(lease) = current.get_mut(&seconds)
+            && now < lease.usable_until
+            && lease.writes < MAX_WRITES
         {
-            return Ok(lease);
+            lease.writes += 1;
+            return Ok(lease.id);
         }
-        let answer = client
-            .lease_client()
-            .grant(2 * seconds as i64, None)
-            .await?;
-        self.granted().insert(seconds, (answer.id(), now));
-        Ok(answer.id())
+        // A new leader of etcd restarts all leases at once. Random times keep them from ending together.
+        let extra = seconds - WriteId::random().0 as u64 % (seconds / 2 + 1);
+        let mut client = client.lease_client();
+        let id = client.grant((seconds + extra) as i64, None).await?.id();
+        let lease = Lease {
+            id,
+            usable_until: now + Duration::from_secs(extra),
+            writes: 1,
+        };
+        current.insert(seconds, lease);
+        Ok(id)
     }
 
-    /// Grants new leases for the next cells, because the server may have lost the old ones.
-    pub(crate) fn forget(&self) {
-        self.granted().clear();
-    }
-
-    fn granted(&self) -> MutexGuard<'_, BTreeMap<u64, (i64, Instant)>> {
-        self.granted.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Stops using a lease that the server does not know.
+    pub(crate) async fn forget(&self, id: i64) {
+        self.current.lock().await.retain(|_, lease| lease.id != id);
     }
 }

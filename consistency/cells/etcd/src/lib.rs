@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 mod keep;
+mod login;
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,13 +13,17 @@ use etcd_client::{
 use quorate_cells::{
     BoxFuture, CellError, CellStore, Entry, Seen, Swap, Swapped, Version, check_key,
 };
+use tonic::Code;
 
 use keep::Leases;
+use login::Login;
 
 /// The revision of a key that does not exist.
 const ABSENT: i64 = 0;
 /// No key has this revision.
 const IMPOSSIBLE: i64 = -1;
+/// The lease of a key that is kept forever.
+const NO_LEASE: i64 = 0;
 
 /// Cells in etcd. Clones share the connection.
 #[derive(Clone)]
@@ -26,6 +31,7 @@ pub struct EtcdCells {
     client: Client,
     prefix: Arc<[u8]>,
     leases: Arc<Leases>,
+    login: Arc<Login>,
 }
 
 impl EtcdCells {
@@ -33,11 +39,15 @@ impl EtcdCells {
     pub const MAX_VALUE_BYTES: usize = 1 << 20;
 
     /// Cells under keys that begin with `prefix`, which must not be empty.
+    ///
+    /// If the client has a password, the cells log in again when its token has expired. They cannot replace a silent
+    /// connection: give the client a keep-alive, as the [example](crate) does.
     pub fn new(client: Client, prefix: &str) -> Self {
         Self {
             client,
             prefix: prefix.as_bytes().into(),
             leases: Arc::default(),
+            login: Arc::default(),
         }
     }
 
@@ -55,13 +65,13 @@ impl EtcdCells {
 
     async fn swap_cell(&self, swap: &Swap) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
-        let mut options = PutOptions::new();
+        let mut lease = NO_LEASE;
         if let Some(keep) = swap.keep {
-            let lease = self.leases.lasting(keep, &self.client).await;
+            let lasting = self.leases.lasting(keep, &self.client).await;
             // Only the cell of this write matters, and it was not sent.
-            let lease = lease.map_err(|error| CellError::NotDone(error.into()))?;
-            options = options.with_lease(lease);
+            lease = lasting.map_err(|error| CellError::NotDone(error.into()))?;
         }
+        let options = PutOptions::new().with_lease(lease);
         let expected = swap.expected.map_or(ABSENT, |Version(revision)| {
             i64::try_from(revision).unwrap_or(IMPOSSIBLE)
         });
@@ -76,11 +86,12 @@ impl EtcdCells {
             .and_then([TxnOp::put(key.clone(), content, Some(options))])
             .or_else([TxnOp::get(key, None)]);
         let answer = self.client.kv_client().txn(transaction).await;
-        let answer = answer.map_err(|error| {
-            // The lease may be the reason.
-            self.leases.forget();
-            fate(error)
-        })?;
+        if let Err(Error::GRpcStatus(status)) = &answer
+            && status.code() == Code::NotFound
+        {
+            self.leases.forget(lease).await;
+        }
+        let answer = answer.map_err(fate)?;
         if answer.succeeded() {
             let revision = answer.header().map_or(ABSENT, |header| header.revision());
             let version = version(revision);
@@ -110,11 +121,11 @@ impl EtcdCells {
 
 impl CellStore for EtcdCells {
     fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
-        Box::pin(self.load_cell(key))
+        Box::pin(self.login.call(&self.client, || self.load_cell(key)))
     }
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(self.swap_cell(swap))
+        Box::pin(self.login.call(&self.client, || self.swap_cell(swap)))
     }
 }
 
@@ -143,15 +154,15 @@ fn entry(found: &KeyValue) -> Result<Entry, CellError> {
 }
 
 /// Only these answers say that the server refused the request. All others may hide that it was done.
+///
+/// `ResourceExhausted` is not among them, because a full server can apply a write and still answer with this code.
 fn fate(error: Error) -> CellError {
-    use tonic::Code;
     let refused = match &error {
         Error::GRpcStatus(status) => matches!(
             status.code(),
             Code::InvalidArgument
                 | Code::NotFound
                 | Code::FailedPrecondition
-                | Code::ResourceExhausted
                 | Code::PermissionDenied
                 | Code::Unauthenticated
         ),
