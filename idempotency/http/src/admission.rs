@@ -2,12 +2,13 @@
 
 use http::{HeaderValue, Response, StatusCode};
 use quorate_cells::BoxFuture;
+use quorate_cells::driver::deadline_after;
 use quorate_idempotency::{Claim, Fingerprint, Key, Request};
 use tokio::time::{timeout, timeout_at};
 
 use crate::attempt::Attempt;
 use crate::body::Body;
-use crate::keys::{Decision, KeysError, Known, PATIENCE, deadline_after};
+use crate::keys::{Claimed, KeysError, PATIENCE};
 use crate::service::{IDEMPOTENT_OMITTED, IDEMPOTENT_REPLAYED};
 use crate::{IdempotencyLayer, Problem, grpc, recorded};
 
@@ -27,8 +28,6 @@ pub(crate) enum Admission<'a> {
     Late(BoxFuture<'a, Result<Claimed, KeysError>>),
 }
 
-pub(crate) type Claimed = (Claim, Known);
-
 impl IdempotencyLayer {
     /// Claims the key of a request. If another request runs, this waits for its answer as long as the layer allows.
     pub(crate) async fn admit<'a>(&'a self, identity: &'a Identity) -> Admission<'a> {
@@ -37,7 +36,10 @@ impl IdempotencyLayer {
         } = identity;
         let deadline = deadline_after(self.longest_wait);
         loop {
-            let mut claiming: BoxFuture<'a, _> = Box::pin(self.claim(identity));
+            let claiming = self
+                .keys
+                .claim(Request::new(key, *fingerprint), self.is_repeatable);
+            let mut claiming: BoxFuture<'a, _> = Box::pin(claiming);
             let claimed = match timeout(PATIENCE, &mut claiming).await {
                 // The lease ends the claim, too, and can be shorter than the patience.
                 Ok(Err(KeysError::Cell(_))) | Err(_) if self.fails_open => {
@@ -77,31 +79,13 @@ impl IdempotencyLayer {
         }
     }
 
-    /// Writes the claim if the request may run.
-    async fn claim(&self, identity: &Identity) -> Result<Claimed, KeysError> {
-        let request = Request::new(&identity.key, identity.fingerprint);
-        let within = self.keys.policy.lease;
-        let changing = self
-            .keys
-            .change(&identity.key, None, within, |machine, now| {
-                let claim = machine.claim(now, request)?;
-                let runs = match claim {
-                    Claim::Run(_) => true,
-                    Claim::TakeOver(_) => self.is_repeatable,
-                    _ => false,
-                };
-                Ok(if runs {
-                    Decision::Write(claim)
-                } else {
-                    Decision::Keep(claim)
-                })
-            });
-        changing.await
-    }
-
     /// The attempt that was claimed. Returns the claim if the request does not run.
     pub(crate) fn start(&self, identity: &Identity, claimed: Claimed) -> Result<Attempt, Claim> {
-        let (claim, known) = claimed;
+        let Claimed {
+            claim,
+            known,
+            since,
+        } = claimed;
         let (claimed, in_doubt) = match claim {
             Claim::Run(claimed) => (claimed, false),
             Claim::TakeOver(in_doubt) if self.is_repeatable => (in_doubt.accept(), true),
@@ -115,7 +99,9 @@ impl IdempotencyLayer {
             }
             _ => return Err(claim),
         };
-        Ok(Attempt::new(self, identity, claimed, in_doubt, known))
+        Ok(Attempt::new(
+            self, identity, claimed, in_doubt, known, since,
+        ))
     }
 }
 

@@ -1,23 +1,30 @@
 //! A running request, as its handler sees it.
 
 use std::fmt;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Extensions, HeaderMap, HeaderName, Response};
 use http_body_util::BodyExt as _;
+use quorate_cells::driver::{Decision, Known, deadline_after};
 use quorate_cells::{CellError, SwapIn, Swapped};
 use quorate_clocks::Instant;
 use quorate_idempotency::{
     AttemptToken, Claim, Class, CompleteError, Completion, Fingerprint, Key, KeyStore, Request,
 };
 use thiserror::Error;
-use tokio::time::timeout;
+use tokio::time::{self, sleep, timeout};
 
 use crate::admission::Identity;
 use crate::class::class_of;
-use crate::keys::{Decision, Keys, KeysError, Known, PATIENCE};
+use crate::heartbeat::Heartbeat;
+use crate::keys::{KeyCell, Keys, KeysError, PATIENCE};
 use crate::{BoxError, IdempotencyLayer, grpc, recorded};
 
 /// A request that runs under its `Idempotency-Key`.
@@ -30,6 +37,7 @@ pub struct Attempt(Arc<State>);
 struct State {
     keys: Keys,
     key: Key,
+    cell: KeyCell,
     fingerprint: Fingerprint,
     token: AttemptToken,
     in_doubt: bool,
@@ -37,6 +45,10 @@ struct State {
     own_headers: Arc<[HeaderName]>,
     /// The state of the key after the attempt was claimed.
     known: Known,
+    /// When the lease began, at the earliest.
+    since: time::Instant,
+    /// Whether the attempt has freed its key, or has written its outcome in a transaction.
+    has_ended: AtomicBool,
 }
 
 /// Marks a response that [`Attempt::record_in`] returned.
@@ -60,16 +72,20 @@ impl Attempt {
         claimed: quorate_idempotency::Attempt,
         in_doubt: bool,
         known: Known,
+        since: time::Instant,
     ) -> Self {
         Self(Arc::new(State {
             keys: layer.keys.clone(),
             key: identity.key.clone(),
+            cell: layer.keys.cell(&identity.key),
             fingerprint: identity.fingerprint,
             token: claimed.token,
             in_doubt,
             most_bytes: layer.room.most,
             own_headers: layer.own_headers.clone(),
             known,
+            since,
+            has_ended: AtomicBool::new(false),
         }))
     }
 
@@ -226,14 +242,20 @@ impl Attempt {
     ) -> Result<(), RecordError> {
         let state = &self.0;
         let superseded = || RecordError::Superseded { token: state.token };
-        let (completed, swap) = state
+        let prepared = state
             .keys
-            .prepare(&state.key, &state.known, |machine, now| {
-                state.complete(machine, now, class, record.clone())
+            .driver
+            .prepare(&state.cell, &state.known, |machine, time| {
+                state.complete(machine, time.now, state.token, class, record)
             });
-        completed.map_err(|_| superseded())?;
+        let Ok((Ok(_), swap)) = prepared else {
+            return Err(superseded());
+        };
         let seen = match store.swap_in(connection, &swap).await? {
-            Swapped::Done { .. } => return Ok(()),
+            Swapped::Done { .. } => {
+                state.has_ended.store(true, Ordering::Relaxed);
+                return Ok(());
+            }
             Swapped::Conflict(Some(seen)) => Some(seen),
             // The open transaction may hold the store's only connection.
             Swapped::Conflict(None) => {
@@ -248,28 +270,62 @@ impl Attempt {
         Err(superseded())
     }
 
+    /// Runs `work`, and renews the lease meanwhile, until the attempt is `longest_run` old.
+    pub(crate) async fn renewing(&self, longest_run: Duration, work: impl Future<Output = ()>) {
+        let State {
+            keys,
+            cell,
+            token,
+            since,
+            ..
+        } = &*self.0;
+        let mut renewals = pin!(async {
+            let lease = keys.policy.lease;
+            sleep((lease / 3).saturating_sub(since.elapsed())).await;
+            // After `abandoned`, the store forgets a key whose lease has expired.
+            let longest_run = longest_run.min(keys.policy.abandoned);
+            let end = deadline_after(longest_run.saturating_sub(since.elapsed()));
+            // In a box, since few requests come this far.
+            Box::pin(Heartbeat::of(cell, *token).keep_up(&keys.driver, lease, end)).await;
+            std::future::pending().await
+        });
+        let mut work = pin!(work);
+        poll_fn(|context| match work.as_mut().poll(context) {
+            Poll::Pending => renewals.as_mut().poll(context),
+            done => done,
+        })
+        .await;
+    }
+
     /// Reports the outcome, for at most the lease of the attempt.
     pub(crate) async fn report(&self, class: Class, record: Bytes) -> Result<Reported, KeysError> {
         let state = &self.0;
         let request = Request::new(&state.key, state.fingerprint);
         let change = |machine: &mut KeyStore, now| {
-            let completed = state.complete(machine, now, class, record.clone());
-            let other = match completed {
+            let other = match state.complete(machine, now, state.token, class, &record) {
                 Ok(Completion::Repeated) => Reported::Before,
                 Ok(_) => return Ok(Decision::Write(Reported::Now)),
                 Err(_) => Reported::Superseded,
             };
-            Ok(Decision::Keep(other(machine.claim(now, request)?)))
+            let retry = machine.claim(now, request)?;
+            // The store has lost the claim, and would let a retry run. A new claim carries the outcome.
+            if let Claim::Run(again) = retry
+                && !state.has_ended.load(Ordering::Relaxed)
+                && state
+                    .complete(machine, now, again.token, class, &record)
+                    .is_ok()
+            {
+                return Ok(Decision::Write(Reported::Now));
+            }
+            Ok(Decision::Keep(other(retry)))
         };
-        let within = state.keys.policy.lease;
-        let known = Some(state.known.clone());
-        let changed = state.keys.change(&state.key, known, within, change).await;
+        let changed = state.keys.change(&state.cell, &state.known, change).await;
         if let Err(KeysError::Cell(CellError::TooLarge { .. })) = changed
             && let Some(shorter) = recorded::without_body(&record)
         {
             return Box::pin(self.report(class, shorter)).await;
         }
-        Ok(changed?.0)
+        changed
     }
 
     /// Frees the key of an attempt that did not run. If the store does not answer, the lease ends.
@@ -279,9 +335,8 @@ impl Attempt {
             let failed = machine.fail(now, &state.key, state.token);
             Ok(failed.map_or(Decision::Keep(()), Decision::Write))
         };
-        let within = state.keys.policy.lease;
-        let known = Some(state.known.clone());
-        let freed = state.keys.change(&state.key, known, within, free).await;
+        state.has_ended.store(true, Ordering::Relaxed);
+        let freed = state.keys.change(&state.cell, &state.known, free).await;
         if let Err(error) = freed {
             let key = state.key.name();
             tracing::warn!(key, %error, "a request that did not run stays in doubt");
@@ -294,17 +349,18 @@ impl State {
         &self,
         machine: &mut KeyStore,
         now: Instant,
+        token: AttemptToken,
         class: Class,
-        record: Bytes,
+        record: &Bytes,
     ) -> Result<Completion, CompleteError> {
         // A transient outcome keeps the key for the same fingerprint, but a redirected request returns with another path.
         if class == Class::Transient
-            && recorded::is_redirect(&record)
-            && machine.fail(now, &self.key, self.token).is_ok()
+            && recorded::is_redirect(record)
+            && machine.fail(now, &self.key, token).is_ok()
         {
             return Ok(Completion::Freed);
         }
-        machine.complete(now, &self.key, self.token, class, record)
+        machine.complete(now, &self.key, token, class, record.clone())
     }
 }
 
@@ -322,7 +378,7 @@ impl fmt::Debug for Attempt {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RecordError {
-    /// Another attempt took over because this one took longer than its lease, or this one has recorded an answer before.
+    /// Another attempt took over because the lease of this one was not renewed, or this one has recorded an answer before.
     #[error("{token} was replaced, or has recorded an answer before. Roll back the transaction")]
     #[allow(missing_docs)]
     Superseded { token: AttemptToken },

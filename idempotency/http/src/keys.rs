@@ -1,28 +1,26 @@
 //! Runs a [`KeyStore`] whose state is in a cell. Each key has a cell of its own.
-//!
-//! The store decides everything about a key. This file brings its state and the time, and writes what it decided.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_cells::{CellClock, CellError, CellStore, Seen, Swap, Swapped, Version, settle};
-use quorate_clocks::{Instant, SystemClock, WallTime};
+use quorate_cells::driver::{
+    Changed, Decision, Driver, Known, Machine, OwnClock, Time, deadline_after,
+};
+use quorate_cells::{CellError, CellStore};
+use quorate_clocks::Instant;
 use quorate_idempotency::{
     AttemptToken, Claim, ClaimError, Key, KeyStore, Limits, Policy, Request, RestoreError,
 };
 use thiserror::Error;
-use tokio::time::{self, timeout_at};
+use tokio::time;
+
+use crate::heartbeat::Heartbeat;
 
 /// How long a client waits for the store.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
-/// Longer times are cut to this one, because an instant that is much later cannot be represented.
-const YEAR: Duration = Duration::from_secs(365 * 86_400);
-/// The delay between two tries to read a cell.
-const LOAD_AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// Cells are kept longer than needed by this time, since the clocks of a store's servers differ.
-const CLOCKS_DIFFER: Duration = Duration::from_secs(5 * 60);
+pub(crate) const CLOCKS_DIFFER: Duration = Duration::from_secs(5 * 60);
 /// A cell has one key, and [`Room`](crate::body::Room) limits its answer.
 const LIMITS: Limits = Limits {
     keys: 1,
@@ -41,31 +39,21 @@ const LIMITS: Limits = Limits {
 #[derive(Clone)]
 pub(crate) struct Keys {
     pub(crate) policy: Policy,
-    store: Arc<dyn CellStore>,
-    clock: Arc<Clock>,
+    pub(crate) driver: Driver,
 }
 
-struct Clock {
-    cells: Mutex<CellClock>,
-    /// Whether the store has answered. Before that nobody knows which time it shows.
-    has_answered: AtomicBool,
-    started: time::Instant,
+/// The cell of one key.
+pub(crate) struct KeyCell {
+    name: Bytes,
+    policy: Policy,
 }
 
-/// The state of a key, and the version of its cell.
-#[derive(Clone)]
-pub(crate) struct Known {
-    version: Option<Version>,
-    /// In a box, because futures move it often.
-    machine: Box<KeyStore>,
-}
-
-/// What to do after a call of the machine.
-pub(crate) enum Decision<T> {
-    /// Write the new state, then return this.
-    Write(T),
-    /// Return this at once.
-    Keep(T),
+/// The answer to a claim.
+pub(crate) struct Claimed {
+    pub(crate) claim: Claim,
+    pub(crate) known: Known,
+    /// The lease of a new attempt began at this instant or later.
+    pub(crate) since: time::Instant,
 }
 
 /// Why the state of a key could not be read or written.
@@ -77,169 +65,150 @@ pub(crate) enum KeysError {
     Restore(#[from] RestoreError),
     #[error(transparent)]
     Claim(#[from] ClaimError),
+    #[error(
+        "cannot read the heartbeat of the running attempt: it is damaged, or a newer version of this program wrote it"
+    )]
+    Heartbeat,
 }
 
 impl Keys {
     pub(crate) fn new(store: Arc<dyn CellStore>, policy: Policy) -> Self {
-        let clock = Clock {
-            cells: Mutex::default(),
-            has_answered: AtomicBool::new(false),
-            started: time::Instant::now(),
-        };
-        Self {
-            policy,
-            store,
-            clock: Arc::new(clock),
-        }
+        let driver = Driver::new(store, OwnClock::tokio());
+        Self { policy, driver }
     }
 
-    /// Lets `decide` call the machine of a key, and writes the new state. If another write comes first, `decide` is called
-    /// again with the state that it left.
-    ///
-    /// Without a `known` state, this first tries to create the cell, which saves a read for new keys.
-    pub(crate) async fn change<T>(
+    /// Claims the key of a request, and writes the claim if the request may run. This first tries to create the cell, which
+    /// saves a load for new keys.
+    pub(crate) async fn claim(
         &self,
-        key: &Key,
-        known: Option<Known>,
-        within: Duration,
-        mut decide: impl FnMut(&mut KeyStore, Instant) -> Result<Decision<T>, ClaimError>,
-    ) -> Result<(T, Known), KeysError> {
-        let deadline = deadline_after(within);
-        let cell = cell_of(key);
-        let mut known = match known {
-            Some(known) => known,
-            None if self.clock.has_answered.load(Ordering::Relaxed) => self.absent(&cell)?,
-            None => self.load(&cell, deadline).await?,
+        request: Request<'_>,
+        is_repeatable: bool,
+    ) -> Result<Claimed, KeysError> {
+        let runs = |claim: &Claim| match claim {
+            Claim::Run(_) => true,
+            Claim::TakeOver(_) => is_repeatable,
+            _ => false,
         };
-        loop {
-            let answer = match decide(&mut known.machine, self.clock.now(&cell))? {
-                Decision::Keep(answer) => return Ok((answer, known)),
-                Decision::Write(answer) => answer,
-            };
-            let swap = known.swap(&cell);
-            let sent = self.clock.own();
-            let left = deadline.saturating_duration_since(time::Instant::now());
-            match settle(&*self.store, &swap, left).await? {
-                Swapped::Done { version, time } => {
-                    self.clock.answered(time, sent);
-                    self.clock.observe(&cell, version, &known.machine);
-                    known.version = Some(version);
-                    return Ok((answer, known));
-                }
-                Swapped::Conflict(Some(seen)) => known = self.open(&cell, seen, sent)?,
-                Swapped::Conflict(None) => known = self.load(&cell, deadline).await?,
-            }
-        }
+        self.decide(request, Some(Known::default()), self.policy.lease, runs)
+            .await
     }
 
     /// What a claim of this request would return. Claims and writes nothing.
     pub(crate) async fn look(&self, request: Request<'_>) -> Result<Claim, KeysError> {
-        let cell = cell_of(request.key());
-        let mut known = self.load(&cell, time::Instant::now() + PATIENCE).await?;
-        Ok(known.machine.claim(self.clock.now(&cell), request)?)
+        Ok(self.decide(request, None, PATIENCE, |_| false).await?.claim)
     }
 
-    /// The next write of a `known` key, for a transaction of the caller. `call` changes the machine.
-    pub(crate) fn prepare<T>(
+    /// An attempt whose lease has expired in the key's cell is still in progress while it has a heartbeat.
+    async fn decide(
         &self,
-        key: &Key,
-        known: &Known,
-        call: impl FnOnce(&mut KeyStore, Instant) -> T,
-    ) -> (T, Swap) {
-        let cell = cell_of(key);
-        let mut known = known.clone();
-        let answer = call(&mut known.machine, self.clock.now(&cell));
-        (answer, known.swap(&cell))
-    }
-
-    async fn load(&self, cell: &Bytes, deadline: time::Instant) -> Result<Known, KeysError> {
+        request: Request<'_>,
+        mut known: Option<Known>,
+        within: Duration,
+        writes: impl Fn(&Claim) -> bool,
+    ) -> Result<Claimed, KeysError> {
+        let (started, deadline) = (time::Instant::now(), deadline_after(within));
+        let cell = self.cell(request.key());
+        let mut without_heartbeat = None;
         loop {
-            let sent = self.clock.own();
-            let error = match timeout_at(deadline, self.store.load(cell)).await {
-                Ok(Ok(seen)) => return self.open(cell, seen, sent),
-                Ok(Err(error)) => error,
-                Err(elapsed) => CellError::Unknown(elapsed.into()),
+            let decide = |machine: &mut KeyStore, time: Time| {
+                let unreported =
+                    unreported(machine, request).filter(|token| Some(*token) != without_heartbeat);
+                let claim = machine.claim(time.now, request)?;
+                let overdue = unreported.filter(|_| matches!(claim, Claim::TakeOver(_)));
+                Ok(if overdue.is_none() && writes(&claim) {
+                    Decision::Write((claim, None))
+                } else {
+                    Decision::Keep((claim, overdue))
+                })
             };
-            if time::Instant::now() + LOAD_AGAIN_AFTER >= deadline {
-                return Err(error.into());
+            let changed = self.driver.change(&cell, known, deadline, decide).await?;
+            let (mut claim, overdue) = changed.answer;
+            if let Some(token) = overdue {
+                let heartbeat = Heartbeat::of(&cell, token);
+                let Some(in_progress) = heartbeat.in_progress(&self.driver, deadline).await? else {
+                    (known, without_heartbeat) = (Some(changed.known), overdue);
+                    continue;
+                };
+                claim = in_progress;
             }
-            time::sleep(LOAD_AGAIN_AFTER).await;
+            // The store's clock can be further ahead than this process knew, as after a suspend.
+            let by_store = time::Instant::now().checked_sub(changed.spent.min(within));
+            return Ok(Claimed {
+                claim,
+                known: changed.known,
+                since: by_store.map_or(started, |by_store| by_store.min(started)),
+            });
         }
     }
 
-    fn open(&self, cell: &Bytes, seen: Seen, sent: Instant) -> Result<Known, KeysError> {
-        self.clock.answered(seen.time, sent);
-        let Some(entry) = seen.entry else {
-            return self.absent(cell);
-        };
-        let machine = KeyStore::restore_with(&entry.value, LIMITS, self.policy)?;
-        self.clock.observe(cell, entry.version, &machine);
-        Ok(Known {
-            version: Some(entry.version),
-            machine: Box::new(machine),
-        })
+    /// Lets `decide` call the machine of a `known` key, and writes the new state, for at most a lease. If another write comes
+    /// first, `decide` is called again with the state that it left.
+    pub(crate) async fn change<T>(
+        &self,
+        cell: &KeyCell,
+        known: &Known,
+        mut decide: impl FnMut(&mut KeyStore, Instant) -> Result<Decision<T>, ClaimError>,
+    ) -> Result<T, KeysError> {
+        let (known, deadline) = (Some(known.clone()), deadline_after(self.policy.lease));
+        let decide = |machine: &mut KeyStore, time: Time| Ok(decide(machine, time.now)?);
+        let Changed { answer, .. } = self.driver.change(cell, known, deadline, decide).await?;
+        Ok(answer)
     }
 
-    /// The state of a key without a cell. The cell may have existed before, so the tokens go on with the time.
-    fn absent(&self, cell: &Bytes) -> Result<Known, KeysError> {
-        let micros = self.clock.now(cell).as_nanos() / 1_000;
-        let mut machine = KeyStore::with_tokens_after(LIMITS, AttemptToken(micros));
+    pub(crate) fn cell(&self, key: &Key) -> KeyCell {
+        // The length keeps scope `a/b` with name `c` apart from scope `a` with name `b/c`.
+        let (scope, name) = (key.scope(), key.name());
+        KeyCell {
+            name: format!("idempotency/{}/{scope}/{name}", scope.len()).into(),
+            policy: self.policy,
+        }
+    }
+}
+
+/// The attempt that was running when the cell was written. An attempt that has reported a failure is not running.
+fn unreported(machine: &KeyStore, request: Request<'_>) -> Option<AttemptToken> {
+    if machine.running() == 0 {
+        return None;
+    }
+    match machine.clone().claim(machine.now(), request) {
+        Ok(Claim::InProgress { token, .. }) => Some(token),
+        _ => None,
+    }
+}
+
+impl Machine for KeyCell {
+    type State = KeyStore;
+    type Error = KeysError;
+
+    fn key(&self) -> &Bytes {
+        &self.name
+    }
+
+    fn restore(&self, value: Option<&Bytes>) -> Result<KeyStore, KeysError> {
+        if let Some(value) = value {
+            return Ok(KeyStore::restore_with(value, LIMITS, self.policy)?);
+        }
+        let mut machine = KeyStore::new(LIMITS);
         machine
             .set_policy(self.policy)
             .map_err(RestoreError::from)?;
-        Ok(Known {
-            version: None,
-            machine: Box::new(machine),
-        })
-    }
-}
-
-impl Known {
-    fn swap(&self, cell: &Bytes) -> Swap {
-        let machine = &self.machine;
-        let swap = Swap::new(
-            cell.clone(),
-            self.version,
-            machine.snapshot_without_settings(),
-        );
-        match machine.keep_until() {
-            Instant::MAX => swap,
-            until => swap.keep_for(until.since(machine.now()) + CLOCKS_DIFFER),
-        }
-    }
-}
-
-impl Clock {
-    /// The time since this process started, for [`CellClock`].
-    fn own(&self) -> Instant {
-        Instant::ORIGIN + self.started.elapsed()
+        Ok(machine)
     }
 
-    fn cells(&self) -> MutexGuard<'_, CellClock> {
-        self.cells.lock().unwrap_or_else(PoisonError::into_inner)
+    fn snapshot(machine: &KeyStore) -> Bytes {
+        machine.snapshot_without_settings()
     }
 
-    fn now(&self, cell: &Bytes) -> Instant {
-        self.cells().now(cell, self.own(), SystemClock::wall())
+    fn now(machine: &KeyStore) -> Instant {
+        machine.now()
     }
 
-    fn answered(&self, time: Option<WallTime>, sent: Instant) {
-        self.cells().answered(time, sent, self.own());
-        self.has_answered.store(true, Ordering::Relaxed);
+    fn keep(machine: &KeyStore, _: Time) -> Option<Duration> {
+        let until = machine.keep_until();
+        (until != Instant::MAX).then(|| until.since(machine.now()) + CLOCKS_DIFFER)
     }
 
-    fn observe(&self, cell: &Bytes, version: Version, machine: &KeyStore) {
-        let own = self.own();
-        self.cells().observe(cell, version, machine.now(), own);
+    fn skip_tokens_to(machine: &mut KeyStore, next: u64) {
+        machine.skip_tokens_to(AttemptToken(next));
     }
-}
-
-pub(crate) fn deadline_after(within: Duration) -> time::Instant {
-    time::Instant::now() + within.min(YEAR)
-}
-
-/// The name of a key's cell. The length keeps scope `a/b` with name `c` apart from scope `a` with name `b/c`.
-fn cell_of(key: &Key) -> Bytes {
-    let (scope, name) = (key.scope(), key.name());
-    format!("idempotency/{}/{scope}/{name}", scope.len()).into()
 }

@@ -58,6 +58,7 @@ pub struct IdempotencyLayer {
     pub(crate) is_repeatable: bool,
     pub(crate) fails_open: bool,
     pub(crate) longest_wait: Duration,
+    pub(crate) longest_run: Duration,
     pub(crate) room: Room,
     pub(crate) waiting: Arc<Waiting>,
     /// Limits the claims that go on after their clients were told that the store is down.
@@ -86,6 +87,7 @@ impl IdempotencyLayer {
             is_repeatable: false,
             fails_open: false,
             longest_wait: Duration::ZERO,
+            longest_run: Duration::from_secs(10 * 60),
             room: Room::new(1 << 20),
             waiting: Arc::default(),
             late: Arc::new(Semaphore::new(100)),
@@ -162,6 +164,17 @@ impl IdempotencyLayer {
         self
     }
 
+    /// Sets for how long the lease of a running request is renewed. Default: 10 minutes. At most [`Policy::abandoned`] counts,
+    /// and zero disables renewals.
+    ///
+    /// A handler that runs longer counts as hung. It goes on, but within one more [lease](Policy::lease) its request is in doubt,
+    /// and on a [`repeatable`](Self::repeatable) route a retry replaces it.
+    #[must_use]
+    pub fn longest_run(mut self, longest: Duration) -> Self {
+        self.longest_run = longest;
+        self
+    }
+
     /// Sets the most bytes of a request and of a recorded answer. Default: 1 MiB.
     ///
     /// A larger request gets status 413. A larger answer reaches its client, and retries get its status without the body.
@@ -173,7 +186,7 @@ impl IdempotencyLayer {
         self
     }
 
-    /// Sets how long answers are kept, which ones, and how long a handler may run before its request is in doubt.
+    /// Sets how long answers are kept, which ones, and how long after a crash a request counts as running.
     ///
     /// Default: success and final refusals for 24 hours, and a lease of 30 seconds. For answers that contain secrets, set
     /// [`Policy::success`] to [`Remember::Applied`](crate::Remember::Applied).

@@ -9,6 +9,7 @@ mod axum;
 mod body;
 mod class;
 mod grpc;
+mod heartbeat;
 mod keys;
 mod layer;
 mod problem;

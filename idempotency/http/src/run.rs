@@ -58,23 +58,36 @@ pub(crate) async fn run<E>(
         }
     };
     request.extensions_mut().insert(attempt.clone());
+    let work = work(&layer, &attempt, handler, request, identity.is_grpc, reply);
+    attempt.renewing(layer.longest_run, pin!(work)).await;
+}
+
+/// Calls the handler, and records its outcome.
+async fn work<E>(
+    layer: &IdempotencyLayer,
+    attempt: &Attempt,
+    handler: Handler<E>,
+    request: Request<Body>,
+    is_grpc: bool,
+    reply: impl FnOnce(Result<Response<Body>, E>),
+) {
     let work = async {
         let answer = handler(request).await?;
-        Ok(Answer::read(answer, &layer, identity.is_grpc).await)
+        Ok(Answer::read(answer, layer, is_grpc).await)
     };
     let (answer, error) = match catch_panic(work).await {
         Some(Ok(Read::Ended(answer))) => (answer, None),
         Some(Ok(Read::Begun(response, stream, finish))) => {
             reply(Ok(response));
-            let answer = stream.pass_on(&layer, identity.is_grpc).await;
+            let answer = stream.pass_on(layer, is_grpc).await;
             let reply = |end| drop(finish.send(end));
-            return record(&attempt, answer, identity.is_grpc, reply).await;
+            return record(attempt, answer, is_grpc, reply).await;
         }
-        Some(Err(error)) => (Answer::failed(identity.is_grpc), Some(error)),
-        None => (Answer::failed(identity.is_grpc), None),
+        Some(Err(error)) => (Answer::failed(is_grpc), Some(error)),
+        None => (Answer::failed(is_grpc), None),
     };
     let reply = |answer| reply(error.map_or(Ok(answer), Err));
-    record(&attempt, answer, identity.is_grpc, reply).await;
+    record(attempt, answer, is_grpc, reply).await;
 }
 
 /// Records an answer before it is sent. If the store does not answer in time, the client gets its answer, and this goes on

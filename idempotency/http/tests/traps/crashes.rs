@@ -1,8 +1,8 @@
 //! Processes that stop at any call of the store, and random requests that are compared with the pure machine.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
@@ -28,13 +28,19 @@ struct Process {
     stops_at: usize,
     /// How long it stands still. A process that crashed never wakes.
     pause: Duration,
+    wakes_at: Arc<OnceLock<tokio::time::Instant>>,
 }
 
 impl Process {
     /// Every call passes here twice: before and after it.
     async fn step(&self) {
         if self.calls.fetch_add(1, Ordering::SeqCst) == self.stops_at {
-            tokio::time::sleep(self.pause).await;
+            self.wakes_at
+                .get_or_init(|| tokio::time::Instant::now() + self.pause);
+        }
+        // Renewals and other requests stand still, too.
+        if let Some(at) = self.wakes_at.get() {
+            tokio::time::sleep_until(*at).await;
         }
     }
 }
@@ -113,6 +119,7 @@ async fn trial(stops_at: usize, pause: Duration, is_transactional: bool) -> (usi
         cells: Arc::new(store.clone()),
         store: store.clone(),
         calls: Arc::default(),
+        wakes_at: Arc::default(),
         stops_at,
         pause,
     };
@@ -174,6 +181,7 @@ async fn chaos(seed: u64, is_transactional: bool) {
             cells: Arc::clone(&cells),
             store: store.clone(),
             calls: Arc::default(),
+            wakes_at: Arc::default(),
             stops_at: random.index(25),
             pause: [CRASH, Duration::from_secs(random.below(90))][random.index(2)],
         };
@@ -205,6 +213,7 @@ async fn chaos(seed: u64, is_transactional: bool) {
         cells: Arc::new(store.clone()),
         store,
         calls: Arc::default(),
+        wakes_at: Arc::default(),
         stops_at: usize::MAX,
         pause: CRASH,
     };

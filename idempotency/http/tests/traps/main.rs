@@ -2,7 +2,10 @@
 
 mod answers;
 mod crashes;
+mod formats;
 mod grpc;
+mod losses;
+mod renewals;
 mod requests;
 mod server;
 mod store;

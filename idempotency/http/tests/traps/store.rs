@@ -202,7 +202,8 @@ async fn a_record_of_a_newer_version_is_not_taken_for_a_new_key() {
 #[tokio::test(start_paused = true)]
 async fn an_attempt_is_taken_over_after_its_lease() {
     for cells in [MemoryCells::new(), MemoryCells::without_clock()] {
-        let (stuck, _) = app(layer(cells.clone()), Duration::from_secs(3_600));
+        let without_renewals = layer(cells.clone()).longest_run(Duration::ZERO);
+        let (stuck, _) = app(without_renewals, Duration::from_secs(3_600));
         let stuck = tokio::spawn(async move { send(&stuck, post("/pay", "a", "")).await });
         tokio::time::sleep(Duration::from_secs(1)).await;
         let (app, runs) = app(layer(cells).repeatable(), Duration::ZERO);

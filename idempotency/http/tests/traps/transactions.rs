@@ -138,7 +138,7 @@ async fn a_slow_attempt_cannot_commit_after_another_one() {
     };
     let app = Router::new()
         .route("/pay", route_post(pay))
-        .layer(layer(store).repeatable());
+        .layer(layer(store).repeatable().longest_run(Duration::ZERO));
     let slow = tokio::spawn({
         let app = app.clone();
         async move { send(&app, post("/pay", "a", "")).await }

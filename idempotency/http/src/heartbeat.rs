@@ -1,0 +1,117 @@
+//! Tells retries that a slow attempt is still at work.
+//!
+//! An attempt does not renew its lease in the cell of its key. At REPEATABLE READ, a transaction that began before such a write
+//! could not record its answer there. So each slow attempt writes to a cell of its own, `alive/TOKEN/CELL_OF_THE_KEY`. A heartbeat
+//! only delays a takeover. The version of the key's cell still decides which attempt commits.
+//!
+//! ```text
+//! version u8 = 1 | written at u64 | lasts until u64
+//! ```
+//!
+//! The instants are nanoseconds since 1970, little-endian.
+
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes};
+use quorate_cells::driver::{Decision, Driver, Known, Machine, Time, deadline_after};
+use quorate_clocks::Instant;
+use quorate_idempotency::{AttemptToken, Claim};
+use tokio::time::{self, sleep};
+
+use crate::keys::{CLOCKS_DIFFER, KeyCell, KeysError};
+
+const VERSION: u8 = 1;
+
+/// The cell with the heartbeat of one attempt.
+pub(crate) struct Heartbeat {
+    name: Bytes,
+    token: AttemptToken,
+}
+
+pub(crate) struct Beat {
+    written: Instant,
+    until: Instant,
+}
+
+impl Heartbeat {
+    pub(crate) fn of(cell: &KeyCell, token: AttemptToken) -> Self {
+        let prefix = format!("alive/{}/", token.0);
+        let name = [prefix.as_bytes(), cell.key()].concat().into();
+        Self { name, token }
+    }
+
+    /// The answer for a retry, if the latest heartbeat still lasts.
+    pub(crate) async fn in_progress(
+        &self,
+        driver: &Driver,
+        deadline: time::Instant,
+    ) -> Result<Option<Claim>, KeysError> {
+        let (Beat { until, .. }, time) = driver.look(self, deadline).await?;
+        Ok((time.now < until).then(|| Claim::InProgress {
+            token: self.token,
+            until,
+            retry_after: until.since(time.now),
+        }))
+    }
+
+    /// Writes a heartbeat that lasts for `lease` at once, and after each third of that time. Returns at `end`.
+    pub(crate) async fn keep_up(&self, driver: &Driver, lease: Duration, end: time::Instant) {
+        let mut known = Known::default();
+        while time::Instant::now() < end {
+            let pause = sleep(lease / 3);
+            let beat = |beat: &mut Beat, time: Time| {
+                (beat.written, beat.until) = (time.now, time.now.saturating_add(lease));
+                Ok(Decision::Write(()))
+            };
+            // If each write took longer than this, a heartbeat would end before the next one arrives.
+            let deadline = deadline_after(lease / 2);
+            match driver
+                .change(self, Some(known.clone()), deadline, beat)
+                .await
+            {
+                Ok(changed) => known = changed.known,
+                Err(error) => {
+                    tracing::warn!(%error, "cannot renew the lease of {}; a retry may replace it", self.token)
+                }
+            }
+            pause.await;
+        }
+    }
+}
+
+impl Machine for Heartbeat {
+    type State = Beat;
+    type Error = KeysError;
+
+    fn key(&self) -> &Bytes {
+        &self.name
+    }
+
+    fn restore(&self, value: Option<&Bytes>) -> Result<Beat, KeysError> {
+        let [written, until] = match value.map(|value| &value[..]) {
+            None => [0, 0],
+            Some([VERSION, rest @ ..]) if rest.len() == 16 => {
+                let mut rest = rest;
+                [rest.get_u64_le(), rest.get_u64_le()]
+            }
+            Some(_) => return Err(KeysError::Heartbeat),
+        }
+        .map(Instant::from_nanos);
+        Ok(Beat { written, until })
+    }
+
+    fn snapshot(beat: &Beat) -> Bytes {
+        let [written, until] = [beat.written, beat.until].map(|at| at.as_nanos().to_le_bytes());
+        [&[VERSION][..], &written, &until].concat().into()
+    }
+
+    fn now(beat: &Beat) -> Instant {
+        beat.written
+    }
+
+    fn keep(beat: &Beat, _: Time) -> Option<Duration> {
+        Some(beat.until.since(beat.written) + CLOCKS_DIFFER)
+    }
+
+    fn skip_tokens_to(_: &mut Beat, _: u64) {}
+}
