@@ -197,15 +197,14 @@ impl PgFence {
         match connection.first_text(statements).await {
             Ok(answer) if answer == Some(self.token.to_string()) => Ok(()),
             Ok(_) => {
+                let (resource, token) = (Arc::clone(&self.resource), self.token);
                 // The refusal stands, also if its cause cannot be read.
-                let read = refusal::read_fence(&self.schema, &self.resource);
-                let fence = connection.first_text(read).await.ok().flatten();
-                Err(refusal::stale(
-                    &self.resource,
-                    self.token,
-                    step,
-                    fence.as_deref(),
-                ))
+                let read = refusal::read_fence(&self.schema, &resource);
+                if let Ok(Some(fence)) = connection.first_text(read).await {
+                    let cause = refusal::explain(token, step, &fence);
+                    warn!(%resource, token, "the fence refuses this holder: {cause}");
+                }
+                Err(FenceError::Stale { resource, token })
             }
             Err(error) if self.grant.is_some() && has_code(&error, UNDEFINED_COLUMN) => {
                 let migration = self.schema.add_grant_columns();
@@ -273,11 +272,11 @@ impl DerefMut for FencedTransaction {
 pub enum FenceError {
     /// The fence refuses this holder. Stop the work that the lease protects, and release the lease.
     ///
-    /// The message names the cause: a newer holder, another grant with the same token, a fence that went back, or tokens that
-    /// are behind after the store of the leases lost writes.
+    /// A warning in the log has the token of the fence and the cause: a newer holder, another grant with the same token, a fence
+    /// that went back, or tokens that are behind after the store of the leases lost writes.
     #[error(
-        "the fence of {resource:?} refuses token {token}: {}. Stop the work and release the lease",
-        refusal::cause(resource)
+        "the fence of {resource:?} refuses token {token}: it belongs to another holder, or its database has lost writes. Stop the work \
+         and release the lease. If new holders are refused too, the store of the leases has lost writes and its clock is behind"
     )]
     #[allow(missing_docs)]
     Stale { resource: Arc<str>, token: u64 },

@@ -1,18 +1,7 @@
 //! Why a fence has refused a holder.
-//!
-//! Programs stop their work on [`FenceError::Stale`], so every refusal must be that variant. They may also name all of its fields
-//! in a pattern, so it cannot have one for the cause. The cause is kept here instead, for as long as the `resource` of the error lives.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-
-use crate::FenceError;
 use crate::call::CLOCK;
 use crate::sql::Schema;
-
-/// Each error has an allocation of its own for `resource`, whose address is the key.
-static CAUSES: Mutex<Vec<(Weak<str>, String)>> = Mutex::new(Vec::new());
-
-const ANY_CAUSE: &str = "a newer lease holder has raised it, or a database has lost writes";
 
 /// The call that the fence has refused.
 #[derive(Clone, Copy, Eq, PartialEq)]
@@ -29,29 +18,8 @@ pub(crate) fn read_fence(schema: &Schema, resource: &str) -> String {
     format!("select concat_ws(' ', {CLOCK}, ({fence}))")
 }
 
-/// The error for a refusal. `fence` is the answer to [`read_fence`], if there was one.
-pub(crate) fn stale(resource: &str, token: u64, step: Step, fence: Option<&str>) -> FenceError {
-    let resource: Arc<str> = resource.into();
-    if let Some(fence) = fence {
-        let mut causes = causes();
-        causes.retain(|(resource, _)| resource.strong_count() > 0);
-        causes.push((Arc::downgrade(&resource), explain(token, step, fence)));
-    }
-    FenceError::Stale { resource, token }
-}
-
-/// The cause of the error that has this `resource`.
-pub(crate) fn cause(resource: &Arc<str>) -> String {
-    let (causes, key) = (causes(), Arc::downgrade(resource));
-    let found = causes.iter().find(|(other, _)| other.ptr_eq(&key));
-    found.map_or(ANY_CAUSE, |(_, cause)| cause).to_owned()
-}
-
-fn causes() -> MutexGuard<'static, Vec<(Weak<str>, String)>> {
-    CAUSES.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn explain(token: u64, step: Step, fence: &str) -> String {
+/// The cause of a refusal. `fence` is the answer to [`read_fence`].
+pub(crate) fn explain(token: u64, step: Step, fence: &str) -> String {
     let mut numbers = fence.split(' ').map(|number| number.parse::<u64>().ok());
     let [micros, newest, granted] = [(); 3].map(|()| numbers.next().flatten());
     match newest {

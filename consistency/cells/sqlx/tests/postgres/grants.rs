@@ -84,13 +84,10 @@ async fn tokens_that_are_behind_blame_the_clock() -> Result<(), FenceError> {
     let now = "select (date_part('epoch', now()) * 1e6)::bigint";
     let (now, hour) = (number(&pool, now).await as u64, 3_600_000_000);
     cells.raise_fence_for("job", now - hour, A).await?;
-    let late = cells.raise_fence_for("job", now - 2 * hour, B).await;
+    let late = stale(cells.raise_fence_for("job", now - 2 * hour, B).await);
     // The clock that made this token was an hour ahead of today's.
     cells.raise_fence_for("job", now + hour, C).await?;
-    let behind = cells.raise_fence_for("job", now, B).await;
-
-    // Each error keeps its own cause.
-    let (late, behind) = (stale(late), stale(behind));
+    let behind = stale(cells.raise_fence_for("job", now, B).await);
     assert!(late.contains("a newer lease holder"), "{late}");
     assert!(behind.contains("ahead of the database's clock"), "{behind}");
     Ok(())

@@ -1,6 +1,8 @@
 //! One server for most tests.
 
-use std::sync::LazyLock;
+use std::cell::RefCell;
+use std::io;
+use std::sync::{LazyLock, Once};
 use std::time::Duration;
 
 use quorate_cells::{Swap, Swapped, Version};
@@ -44,6 +46,11 @@ pub(crate) async fn cells_at(url: &str) -> PgCells {
 
 /// A pool whose connections have these settings.
 pub(crate) async fn pool(url: &str, settings: &[(&str, &str)]) -> PgPool {
+    static LOGGING: Once = Once::new();
+    LOGGING.call_once(|| {
+        let log = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN);
+        log.with_writer(|| ThreadLog).init();
+    });
     let mut options: PgConnectOptions = url.parse().expect("a valid URL");
     // Poolers refuse even an empty list.
     if !settings.is_empty() {
@@ -91,7 +98,23 @@ pub(crate) async fn until_waiting(pool: &PgPool, connections: i64) {
     until(pool, waiting, connections).await;
 }
 
-/// The message of a refusal by a fence.
+thread_local! {
+    static WARNINGS: RefCell<Vec<u8>> = RefCell::default();
+}
+
+struct ThreadLog;
+
+impl io::Write for ThreadLog {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        WARNINGS.with_borrow_mut(|warnings| warnings.write(bytes))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Expects a refusal by a fence. Returns what this thread has logged since the last refusal.
 #[track_caller]
 pub(crate) fn stale<T>(answer: Result<T, FenceError>) -> String {
     match answer {
@@ -100,7 +123,14 @@ pub(crate) fn stale<T>(answer: Result<T, FenceError>) -> String {
                 resource: _,
                 token: _,
             },
-        ) => error.to_string(),
+        ) => {
+            let message = error.to_string();
+            assert!(
+                message.contains("lost writes") && !message.contains("newer"),
+                "{message}"
+            );
+            String::from_utf8(WARNINGS.take()).expect("the log is text")
+        }
         Err(error) => panic!("expected Stale, got {error}"),
         Ok(_) => panic!("the fence has let the wrong holder pass"),
     }
