@@ -16,7 +16,16 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "quorate-cells-sqlx",
         &["quorate-cells", "quorate-clocks", "quorate-leases-tokio"],
     ),
-    ("quorate-cells-redis", &["quorate-cells", "quorate-clocks"]),
+    (
+        "quorate-cells-redis",
+        &[
+            "quorate-cells",
+            "quorate-clocks",
+            // For its tests of failovers.
+            "quorate-leases",
+            "quorate-leases-tokio",
+        ],
+    ),
     ("quorate-cells-redb", &["quorate-cells", "quorate-clocks"]),
     ("quorate-cells-etcd", &["quorate-cells", "quorate-clocks"]),
     (
