@@ -34,7 +34,7 @@ pub(crate) struct Answer {
 pub(crate) enum Read {
     /// The outcome is known.
     Ended(Answer),
-    /// Send the response, then wait for the outcome of the stream.
+    /// Send the response, then wait for the status of the gRPC stream.
     Begun(Response<Body>, Box<Stream>, Finish),
 }
 
@@ -72,19 +72,23 @@ impl Answer {
         }
         let (mut buffer, room) = (Buffer::default(), &layer.room);
         let kind = parts.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
-        let end = if kind.is_some_and(|kind| kind.starts_with(b"text/event-stream")) {
+        let is_events = kind.is_some_and(|kind| kind.starts_with(b"text/event-stream"));
+        let end = if is_events || body.size_hint().lower() > room.most as u64 {
             None
         } else {
             timeout(STREAM_AFTER, buffer.fill(&mut body, room))
                 .await
                 .ok()
         };
-        if !matches!(end, Some(End::Complete | End::Broken)) && !body.is_end_stream() {
+        let has_ended = matches!(end, Some(End::Complete | End::Broken)) || body.is_end_stream();
+        // The outcome of gRPC comes last. Any other answer has its outcome in the head, which is recorded before the client
+        // gets a byte. So neither a client that stops reading nor a crash leaves finished work in doubt.
+        if !has_ended && grpc::is_grpc(&parts.headers) {
             let (response, stream, finish) = Stream::begin(parts, buffer, body, room);
             return Read::Begun(response, Box::new(stream), finish);
         }
         let ending = Ending {
-            data: buffer.is_within(room).then_some(&buffer.data),
+            data: (has_ended && buffer.is_within(room)).then_some(&buffer.data),
             had_data: !buffer.data.is_empty(),
             trailers: buffer.trailers.as_ref(),
             is_broken: buffer.is_broken(),
@@ -92,7 +96,7 @@ impl Answer {
         let (class, record) = ending.judge(&parts, layer, is_grpc);
         Read::Ended(Self {
             room: buffer.room.take(),
-            response: Response::from_parts(parts, buffer.followed_by(None)),
+            response: Response::from_parts(parts, buffer.followed_by((!has_ended).then_some(body))),
             class,
             record,
         })

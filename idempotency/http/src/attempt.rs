@@ -22,9 +22,9 @@ use thiserror::Error;
 use tokio::time::{self, sleep, timeout};
 
 use crate::admission::Identity;
-use crate::class::class_of;
+use crate::class::class_in_transaction;
 use crate::heartbeat::Heartbeat;
-use crate::keys::{KeyCell, Keys, KeysError, PATIENCE};
+use crate::keys::{KeyCell, Keys, KeysError};
 use crate::{BoxError, IdempotencyLayer, grpc, recorded};
 
 /// A request that runs under its `Idempotency-Key`.
@@ -53,7 +53,10 @@ struct State {
 
 /// Marks a response that [`Attempt::record_in`] returned.
 #[derive(Clone, Copy)]
-pub(crate) struct RecordedIn;
+pub(crate) struct RecordedIn {
+    /// Whether retries get this answer after the commit. Otherwise they run again.
+    pub(crate) is_final: bool,
+}
 
 /// What the store says when an outcome is reported.
 pub(crate) enum Reported {
@@ -162,9 +165,9 @@ impl Attempt {
             kept = Some(data);
         }
         let record = recorded::encode(&parts, kept.as_ref(), None, &state.own_headers);
-        let class = class_of(&parts, None, false);
-        self.write_in(store, connection, class, &record).await?;
-        parts.extensions.insert(RecordedIn);
+        let class = class_in_transaction(&parts);
+        let written = self.write_in(store, connection, class, &record).await?;
+        parts.extensions.insert(written);
         Ok(Response::from_parts(parts, body))
     }
 
@@ -210,9 +213,8 @@ impl Attempt {
         let mut trailers = HeaderMap::new();
         trailers.insert(grpc::STATUS, 0.into());
         let record = recorded::encode(&head, body.as_ref(), Some(&trailers), &state.own_headers);
-        self.write_in(store, connection, Class::Success, &record)
-            .await?;
-        head.extensions.insert(RecordedIn);
+        let written = self.write_in(store, connection, Class::Success, &record);
+        head.extensions.insert(written.await?);
         Ok(head.extensions)
     }
 
@@ -223,7 +225,7 @@ impl Attempt {
         connection: &mut C,
         class: Class,
         record: &Bytes,
-    ) -> Result<(), RecordError> {
+    ) -> Result<RecordedIn, RecordError> {
         let written = self.swap_in(store, connection, class, record).await;
         if let Err(RecordError::Store(CellError::TooLarge { .. })) = written
             && let Some(shorter) = recorded::without_body(record)
@@ -239,7 +241,7 @@ impl Attempt {
         connection: &mut C,
         class: Class,
         record: &Bytes,
-    ) -> Result<(), RecordError> {
+    ) -> Result<RecordedIn, RecordError> {
         let state = &self.0;
         let superseded = || RecordError::Superseded { token: state.token };
         let prepared = state
@@ -248,18 +250,19 @@ impl Attempt {
             .prepare(&state.cell, &state.known, |machine, time| {
                 state.complete(machine, time.now, state.token, class, record)
             });
-        let Ok((Ok(_), swap)) = prepared else {
+        let Ok((Ok(completion), swap)) = prepared else {
             return Err(superseded());
         };
         let seen = match store.swap_in(connection, &swap).await? {
             Swapped::Done { .. } => {
                 state.has_ended.store(true, Ordering::Relaxed);
-                return Ok(());
+                let is_final = matches!(completion, Completion::Kept { .. });
+                return Ok(RecordedIn { is_final });
             }
             Swapped::Conflict(Some(seen)) => Some(seen),
-            // The open transaction may hold the store's only connection.
+            // The open transaction may hold locks and the store's only connection, and this load only chooses the error.
             Swapped::Conflict(None) => {
-                let loaded = timeout(PATIENCE, store.load(&swap.key)).await;
+                let loaded = timeout(Duration::from_millis(100), store.load(&swap.key)).await;
                 loaded.ok().and_then(Result::ok)
             }
         };
@@ -379,7 +382,9 @@ impl fmt::Debug for Attempt {
 #[non_exhaustive]
 pub enum RecordError {
     /// Another attempt took over because the lease of this one was not renewed, or this one has recorded an answer before.
-    #[error("{token} was replaced, or has recorded an answer before. Roll back the transaction")]
+    #[error(
+        "{token} was replaced or has recorded an answer before, unless this is not the layer's store. Roll back the transaction"
+    )]
     #[allow(missing_docs)]
     Superseded { token: AttemptToken },
     /// The body of the answer failed.

@@ -22,6 +22,37 @@ pub(crate) fn class_of(
     )
 }
 
+/// The class of an answer that is committed together with the work. A corrected or redirected request must not do that work again.
+pub(crate) fn class_in_transaction(answer: &response::Parts) -> Class {
+    let is_chosen = answer.extensions.get::<Class>().is_some();
+    match answer.status {
+        status if is_chosen || !asks_for_correction(status) => class_of(answer, None, false),
+        status if status.is_redirection() => Class::Success,
+        _ => Class::Rejection,
+    }
+}
+
+/// Whether the client can correct its headers, its connection or the address, and send the same request again. The fingerprint covers
+/// no headers, so the corrected request would get the first answer as a replay.
+fn asks_for_correction(status: StatusCode) -> bool {
+    matches!(
+        status,
+        StatusCode::TEMPORARY_REDIRECT
+            | StatusCode::PERMANENT_REDIRECT
+            | StatusCode::NOT_ACCEPTABLE
+            | StatusCode::PROXY_AUTHENTICATION_REQUIRED
+            | StatusCode::LENGTH_REQUIRED
+            | StatusCode::PRECONDITION_FAILED
+            | StatusCode::UNSUPPORTED_MEDIA_TYPE
+            | StatusCode::RANGE_NOT_SATISFIABLE
+            | StatusCode::EXPECTATION_FAILED
+            | StatusCode::MISDIRECTED_REQUEST
+            | StatusCode::UPGRADE_REQUIRED
+            | StatusCode::PRECONDITION_REQUIRED
+            | StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE
+    )
+}
+
 fn class_of_http(status: StatusCode) -> Class {
     match status {
         // The next try can be answered otherwise, and the handler refused this one before it did anything.
@@ -31,21 +62,7 @@ fn class_of_http(status: StatusCode) -> Class {
         | StatusCode::LOCKED
         | StatusCode::TOO_EARLY
         | StatusCode::TOO_MANY_REQUESTS => Class::Transient,
-        // The client can correct its headers or its connection. The fingerprint covers neither, so the corrected request
-        // would get this refusal as a replay.
-        StatusCode::NOT_ACCEPTABLE
-        | StatusCode::PROXY_AUTHENTICATION_REQUIRED
-        | StatusCode::LENGTH_REQUIRED
-        | StatusCode::PRECONDITION_FAILED
-        | StatusCode::UNSUPPORTED_MEDIA_TYPE
-        | StatusCode::RANGE_NOT_SATISFIABLE
-        | StatusCode::EXPECTATION_FAILED
-        | StatusCode::MISDIRECTED_REQUEST
-        | StatusCode::UPGRADE_REQUIRED
-        | StatusCode::PRECONDITION_REQUIRED
-        | StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE => Class::Transient,
-        // Both ask for the same request at another address.
-        StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => Class::Transient,
+        _ if asks_for_correction(status) => Class::Transient,
         // Layers that limit the time of a handler answer this when they cancel it, which may be in the middle of its work.
         StatusCode::REQUEST_TIMEOUT => Class::Indeterminate,
         _ if status.is_client_error() => Class::Rejection,

@@ -71,7 +71,7 @@ impl Heartbeat {
             {
                 Ok(changed) => known = changed.known,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot renew the lease of {}; a retry may replace it", self.token)
+                    tracing::warn!(cell = ?self.name, %error, "cannot renew the lease of a request; a retry may replace it")
                 }
             }
             pause.await;

@@ -73,7 +73,7 @@ pub enum Problem {
     /// `UNIMPLEMENTED`: the gRPC method is [bidirectional](crate::IdempotencyLayer::bidirectional). The call did not run.
     #[error("a bidirectional call cannot have an Idempotency-Key; call this method without one")]
     Bidirectional,
-    /// `UNAVAILABLE`: the gRPC client [paused](crate::IdempotencyLayer::bidirectional) without ending its request. The call
+    /// `UNIMPLEMENTED`: the gRPC client [paused](crate::IdempotencyLayer::bidirectional) without ending its request. The call
     /// did not run.
     #[error(
         "the request paused without ending, so it did not run. Send it again without a pause, or without an Idempotency-Key if the call is bidirectional"
@@ -115,7 +115,7 @@ impl Problem {
             Self::Busy => ("Busy", 503, 14, "The server is busy"),
             Self::StoreDown => ("StoreDown", 503, 14, "The store of keys does not answer"),
             Self::Bidirectional => ("Bidirectional", 501, 12, "The call is bidirectional"),
-            Self::Paused => ("Paused", 408, 14, "The request paused"),
+            Self::Paused => ("Paused", 408, 12, "The request paused"),
             Self::GrpcWeb => ("GrpcWeb", 415, 12, "gRPC-Web is not translated"),
         }
     }

@@ -99,7 +99,18 @@ async fn record(
     reply: impl FnOnce(Response<Body>),
 ) {
     let response = answer.response;
-    let is_recorded = response.extensions().get::<RecordedIn>().is_some();
+    let recorded_in = response.extensions().get::<RecordedIn>();
+    let (is_recorded, is_final) = (
+        recorded_in.is_some(),
+        recorded_in.is_some_and(|it| it.is_final),
+    );
+    let not_committed = || {
+        tracing::error!(
+            key = attempt.key().name(),
+            "the transaction of `record_in` was not committed, or the database has lost it"
+        );
+        Problem::NotCommitted.answer(is_grpc)
+    };
     let _room = answer.room;
     let mut reporting = pin!(attempt.report(answer.class, answer.record));
     let Ok(reported) = timeout(PATIENCE, &mut reporting).await else {
@@ -110,13 +121,8 @@ async fn record(
         return;
     };
     reply(match reported {
-        Ok(Reported::Now) if is_recorded => {
-            tracing::error!(
-                key = attempt.key().name(),
-                "the transaction of `record_in` was not committed"
-            );
-            Problem::NotCommitted.answer(is_grpc)
-        }
+        Ok(Reported::Now) if is_recorded => not_committed(),
+        Ok(Reported::Superseded(Claim::Run(_) | Claim::TakeOver(_))) if is_final => not_committed(),
         Ok(Reported::Before(_)) if is_recorded => response,
         // Nobody else has an answer.
         Ok(Reported::Now | Reported::Superseded(Claim::Run(_) | Claim::TakeOver(_))) => response,

@@ -36,7 +36,8 @@ const TASK_BYTES: usize = 4 << 10;
 /// A service with an [`IdempotencyLayer`].
 ///
 /// It is ready when the inner service is. A request with a key gives that capacity back while its body arrives and while
-/// it waits for its key. If it runs, it waits for the inner service again.
+/// it waits for its key. If it runs, it waits for the inner service again. So a layer that sheds load belongs inside of
+/// this one: outside, it does not see the requests that wait.
 #[derive(Clone, Debug)]
 pub struct Idempotent<S> {
     handler: S,
@@ -216,7 +217,12 @@ impl IdempotencyLayer {
         let mut buffer = Buffer::default();
         let end = if is_grpc && self.bidirectional.is_none() {
             let filled = grpc::fill_unless_paused(&mut buffer, &mut body, &self.room).await;
-            filled.ok_or(Problem::Paused)?
+            filled.ok_or_else(|| {
+                tracing::warn!(
+                    "refused a gRPC call that may be bidirectional. To let other calls pause, call `IdempotencyLayer::bidirectional`"
+                );
+                Problem::Paused
+            })?
         } else {
             buffer.fill(&mut body, &self.room).await
         };

@@ -1,7 +1,7 @@
-//! Passes a long or slow answer on as it comes, and finds out how it ends.
+//! Passes a long or slow answer of gRPC on as it comes, and finds out its status.
 //!
-//! The task of the attempt reads the handler's body and sends its data to the client's body. The end of the answer is held
-//! back until the outcome is recorded, so a client that has seen the end finds the record when it retries.
+//! The task of the attempt reads the handler's body and sends its data to the client's body. The trailers are held
+//! back until the outcome is recorded, so a client that has seen the status finds the record when it retries.
 
 use std::future::poll_fn;
 use std::ops::ControlFlow;
@@ -9,9 +9,8 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use http::header::CONTENT_LENGTH;
 use http::{Response, response};
-use http_body::{Body as _, Frame, SizeHint};
+use http_body::Frame;
 use http_body_util::BodyExt as _;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -19,7 +18,7 @@ use tokio::time::timeout;
 use crate::answer::{Answer, Ending, STREAM_AFTER};
 use crate::body::{Body, Buffer, Room, boxed};
 use crate::run::catch_panic;
-use crate::{BoxError, IdempotencyLayer, grpc};
+use crate::{BoxError, IdempotencyLayer};
 
 /// An answer whose head is sent, and whose outcome is open.
 pub(crate) struct Stream {
@@ -29,8 +28,6 @@ pub(crate) struct Stream {
     kept: Option<Buffer>,
     /// The bytes that were read of the body.
     read: u64,
-    /// The number of bytes after which the client takes the answer as complete.
-    length: Option<u64>,
     client: mpsc::Sender<Bytes>,
 }
 
@@ -50,14 +47,6 @@ impl Stream {
         room: &Room,
     ) -> (Response<Body>, Self, Finish) {
         let read = start.data.len() as u64;
-        let exact = body
-            .size_hint()
-            .exact()
-            .map(|rest| read.saturating_add(rest));
-        let declared = head.headers.get(CONTENT_LENGTH);
-        let declared = declared.and_then(|length| length.to_str().ok()?.parse().ok());
-        // A client of gRPC waits for the trailers.
-        let length = declared.or(exact).filter(|_| !grpc::is_grpc(&head.headers));
         let (client, data) = mpsc::channel(1);
         let (finish, end) = oneshot::channel();
         let passed = Passed {
@@ -65,7 +54,6 @@ impl Stream {
             data,
             end,
             tail: None,
-            left: exact,
         };
         let response = Response::from_parts(head.clone(), boxed(passed));
         let stream = Self {
@@ -73,7 +61,6 @@ impl Stream {
             body,
             kept: (start.is_within(room) && room.is_half_free()).then_some(start),
             read,
-            length,
             client,
         };
         (response, stream, finish)
@@ -99,9 +86,7 @@ impl Stream {
             is_broken: last.is_broken(),
         };
         let (class, record) = ending.judge(&self.head, layer, is_grpc);
-        // Trailers can follow the last byte.
-        let rest = (!last.data.is_empty()).then_some(self.body);
-        let mut response = Response::new(last.followed_by(rest));
+        let mut response = Response::new(last.followed_by(None));
         response.extensions_mut().insert(Tail);
         Answer {
             response,
@@ -158,11 +143,7 @@ impl Stream {
         // Streams can stay open for long, so they leave half of the room to requests.
         self.kept
             .take_if(|kept| !room.is_half_free() || kept.append(data.clone(), room).is_some());
-        if self.length.is_some_and(|length| self.read >= length) {
-            ControlFlow::Break(Buffer::whole(data, None))
-        } else {
-            ControlFlow::Continue(data)
-        }
+        ControlFlow::Continue(data)
     }
 }
 
@@ -172,30 +153,6 @@ struct Passed {
     data: mpsc::Receiver<Bytes>,
     end: oneshot::Receiver<Response<Body>>,
     tail: Option<Body>,
-    /// The bytes that are still to come, if the handler's body has an exact length.
-    left: Option<u64>,
-}
-
-impl Passed {
-    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        if !self.start.is_empty() {
-            return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut self.start)))));
-        }
-        if let Some(data) = ready!(self.data.poll_recv(cx)) {
-            return Poll::Ready(Some(Ok(Frame::data(data))));
-        }
-        let tail = match &mut self.tail {
-            Some(tail) => tail,
-            none => none.insert(match ready!(Pin::new(&mut self.end).poll(cx)) {
-                Ok(end) if end.extensions().get::<Tail>().is_some() => end.into_body(),
-                _ => {
-                    let error = "this attempt was replaced or stopped; send the request again";
-                    Buffer::broken(error.into()).followed_by(None)
-                }
-            }),
-        };
-        Pin::new(tail).poll_frame(cx)
-    }
 }
 
 impl http_body::Body for Passed {
@@ -206,14 +163,23 @@ impl http_body::Body for Passed {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        let frame = ready!(self.poll_next(cx));
-        if let (Some(Ok(frame)), Some(left)) = (&frame, &mut self.left) {
-            *left = left.saturating_sub(frame.data_ref().map_or(0, Bytes::len) as u64);
+        let this = &mut *self;
+        if !this.start.is_empty() {
+            return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut this.start)))));
         }
-        Poll::Ready(frame)
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.left.map(SizeHint::with_exact).unwrap_or_default()
+        if let Some(data) = ready!(this.data.poll_recv(cx)) {
+            return Poll::Ready(Some(Ok(Frame::data(data))));
+        }
+        let tail = match &mut this.tail {
+            Some(tail) => tail,
+            none => none.insert(match ready!(Pin::new(&mut this.end).poll(cx)) {
+                Ok(end) if end.extensions().get::<Tail>().is_some() => end.into_body(),
+                _ => {
+                    let error = "this attempt was replaced or stopped; send the request again";
+                    Buffer::broken(error.into()).followed_by(None)
+                }
+            }),
+        };
+        Pin::new(tail).poll_frame(cx)
     }
 }

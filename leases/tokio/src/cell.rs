@@ -11,6 +11,8 @@ use quorate_leases::{
     AcquireError, Ask, FencingToken, LeaseTable, Limits, Refusal, RenewError, RestoreError,
 };
 
+use crate::clock::sleep_until;
+
 /// Requests are told apart by their random numbers, so all owners have the same name.
 const OWNER: &str = "-";
 
@@ -60,7 +62,7 @@ pub(crate) enum Denied {
 /// A grant that no clock vouches for. Its holder is alive if the version of the cell changes before the time has passed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Doubt {
-    pub(crate) version: Option<Version>,
+    version: Option<Version>,
     pub(crate) remaining: Duration,
 }
 
@@ -137,6 +139,24 @@ impl TableCell {
         Ok(Answer { token, remaining })
     }
 
+    /// Watches a doubtful grant. Returns `false` after another write, and `true` when its time has passed. Each load may take `within`.
+    pub(crate) async fn is_abandoned(&self, doubt: Doubt, within: Duration) -> bool {
+        let clock = self.driver.own_clock();
+        let end = clock.now() + doubt.remaining;
+        let pause = doubt.remaining / 10;
+        while clock.now() < end {
+            sleep_until(clock, end.min(clock.now() + pause)).await;
+            let loaded = self.driver.load(self.table.key(), deadline_after(within));
+            if loaded
+                .await
+                .is_ok_and(|known| known.version() != doubt.version)
+            {
+                return false;
+            }
+        }
+        true
+    }
+
     /// A request that was granted before is written again. Without a store clock, others count from the first write, whose
     /// answer was lost, and the new version makes them start again.
     fn acquire(&self, table: &mut LeaseTable, time: Time, request: u128, ttl: Duration) -> Decided {
@@ -211,7 +231,9 @@ fn following_wall(time: Time, latest: Instant) -> Instant {
 /// Without a store clock, or with one that went back, a process counts from its first sight of the cell. To a new process,
 /// every grant looks fresh. So its wall clock decides whether to watch the cell. It never decides whether to acquire.
 fn vouches(time: Time, written: Instant, end: Instant) -> bool {
-    time.store.is_some_and(|store| store >= written) || (written..end).contains(&time.wall)
+    // Replicas that start together must not wait for each other, although their wall clocks differ a little.
+    let start = written.saturating_sub(end.since(written));
+    time.store.is_some_and(|store| store >= written) || (start..end).contains(&time.wall)
 }
 
 /// The table in the cell with this key.

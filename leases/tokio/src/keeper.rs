@@ -17,14 +17,8 @@ use crate::cell::{Answer, Denied, Doubt, TableCell};
 use crate::clock::sleep_until;
 use crate::lease::{Term, Until};
 
-/// What became of the request for a lease.
-pub(crate) type Outcome = Result<Decided, LeaseError>;
-
-pub(crate) enum Decided {
-    Granted(Term),
-    /// Somebody else holds the lease, and the caller does not wait.
-    Held(Option<Doubt>),
-}
+/// What became of the request for a lease. `None` if somebody else holds it.
+pub(crate) type Outcome = Result<Option<Term>, LeaseError>;
 
 /// Does the I/O of one [`LeaseHolder`], which makes all decisions.
 pub(crate) struct Keeper {
@@ -95,9 +89,7 @@ impl Keeper {
             }
             // One request at a time: if a renewal overtook the release, successors would wait for a whole lease.
             if let Some(request) = self.holder.poll_transmit(now) {
-                // One slow call must not use up the time that is left for others.
-                let within = self.holder.config().safe_time() / 3;
-                let answer = self.cell.ask(request.ask, within).await;
+                let answer = self.ask(request.ask).await;
                 now = self.clock.now();
                 if !self.handle(request, answer, now)? {
                     return Ok(());
@@ -117,6 +109,27 @@ impl Keeper {
         }
     }
 
+    /// Asks the store. For a caller that does not wait, this finds out whether a doubtful holder is dead.
+    async fn ask(&mut self, ask: Ask) -> Result<Answer, Denied> {
+        // One slow call must not use up the time that is left for others.
+        let within = self.holder.config().safe_time() / 3;
+        match self.cell.ask(ask, within).await {
+            Err(Denied::Doubtful(doubt)) if !self.waits => {
+                let is_abandoned = tokio::select! {
+                    is_abandoned = self.cell.is_abandoned(doubt, within) => is_abandoned,
+                    () = self.guard.closed() => false,
+                };
+                // After `Unavailable`, the holder repeats its request, and counts its lease from then.
+                Err(if is_abandoned {
+                    Denied::Refused(Refusal::Unavailable)
+                } else {
+                    Denied::Doubtful(doubt)
+                })
+            }
+            answer => answer,
+        }
+    }
+
     /// Returns `false` if the lease is held by somebody else, and nobody waits for it.
     fn handle(
         &mut self,
@@ -124,7 +137,6 @@ impl Keeper {
         answer: Result<Answer, Denied>,
         now: Instant,
     ) -> Result<bool, LeaseError> {
-        let mut doubt = None;
         let refusal = match answer {
             Ok(Answer { token, remaining }) => {
                 self.silent_since = None;
@@ -141,9 +153,8 @@ impl Keeper {
                 self.silent_since = None;
                 refusal
             }
-            Err(Denied::Doubtful(found @ Doubt { remaining, .. })) => {
+            Err(Denied::Doubtful(Doubt { remaining, .. })) => {
                 self.silent_since = None;
-                doubt = Some(found);
                 Refusal::Held { remaining }
             }
             Err(Denied::Store(source)) => {
@@ -162,7 +173,7 @@ impl Keeper {
             && !self.waits
             && let Some(outcome) = self.outcome.take()
         {
-            let _ = outcome.send(Ok(Decided::Held(doubt)));
+            let _ = outcome.send(Ok(None));
             return Ok(false);
         }
         Ok(true)
@@ -212,7 +223,7 @@ impl Keeper {
                 &self.clock,
                 self.until.subscribe(),
             );
-            let _ = outcome.send(Ok(Decided::Granted(term)));
+            let _ = outcome.send(Ok(Some(term)));
         }
     }
 }

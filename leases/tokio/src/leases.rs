@@ -11,8 +11,7 @@ use quorate_leases::{AcquireError, FencingToken, HolderConfig, LeaseHolder, Limi
 use tokio::sync::oneshot;
 use tracing::warn;
 
-use crate::cell::Doubt;
-use crate::keeper::{Decided, Keeper};
+use crate::keeper::Keeper;
 use crate::renewals::Renewals;
 use crate::{Lease, LeaseError, Term};
 
@@ -147,7 +146,7 @@ impl Leases {
     /// no answer at all for as long as a lease lasts. A store that fails later is asked again until it answers.
     pub async fn acquire(&self, name: &str) -> Result<Lease, LeaseError> {
         loop {
-            if let Ok(lease) = self.request(name, true).await? {
+            if let Some(lease) = self.request(name, true).await? {
                 return Ok(lease);
             }
         }
@@ -155,27 +154,15 @@ impl Leases {
 
     /// Acquires a lease, or returns `None` if somebody else holds it.
     ///
-    /// On a store without a clock, such as etcd, this can wait. If the wall clock of this process says that the other holder's
-    /// time has run out, the call watches the lease. It returns `None` after the next renewal, and the lease if there is no
-    /// renewal for the holder's time to live.
+    /// This can wait if the store has no clock, as etcd, or if its clock went back. If the wall clock of this process is then past the
+    /// other holder's time, or far behind it, the call watches the lease. It returns `None` after the next renewal or release, and
+    /// the lease if there is neither for the holder's time to live.
     ///
     /// # Errors
     ///
     /// As [`acquire`](Self::acquire).
     pub async fn try_acquire(&self, name: &str) -> Result<Option<Lease>, LeaseError> {
-        let mut watched = None;
-        loop {
-            let doubt = match self.request(name, false).await? {
-                Ok(lease) => return Ok(Some(lease)),
-                Err(Some(doubt)) => doubt,
-                Err(None) => return Ok(None),
-            };
-            let first: &Doubt = watched.get_or_insert(doubt);
-            if doubt.version != first.version {
-                return Ok(None);
-            }
-            tokio::time::sleep(doubt.remaining.min(first.remaining / 10)).await;
-        }
+        self.request(name, false).await
     }
 
     /// Runs `work` on one process at a time, of all those that call this with the same name.
@@ -231,12 +218,8 @@ impl Leases {
         }
     }
 
-    /// The inner error says that somebody else holds the lease, or got it before the fence was raised.
-    async fn request(
-        &self,
-        name: &str,
-        waits: bool,
-    ) -> Result<Result<Lease, Option<Doubt>>, LeaseError> {
+    /// Returns `None` if somebody else holds the lease, or got it before the fence was raised.
+    async fn request(&self, name: &str, waits: bool) -> Result<Option<Lease>, LeaseError> {
         let holder = self.holder()?;
         let (outcome, decided) = oneshot::channel();
         // Closed when this future or the lease is dropped.
@@ -246,22 +229,22 @@ impl Leases {
         let Ok(decided) = decided.await else {
             return Err(LeaseError::Stopped { name: name.into() });
         };
-        let lease = match decided? {
-            Decided::Granted(term) => Lease::new(term, guard),
-            Decided::Held(doubt) => return Ok(Err(doubt)),
+        let Some(term) = decided? else {
+            return Ok(None);
         };
+        let lease = Lease::new(term, guard);
         let Some(raise) = &self.fence else {
-            return Ok(Ok(lease));
+            return Ok(Some(lease));
         };
         let token = lease.token();
         match lease.run_while_held(raise(name.into(), token)).await {
-            Ok(Ok(())) => Ok(Ok(lease)),
+            Ok(Ok(())) => Ok(Some(lease)),
             Ok(Err(source)) => Err(LeaseError::Fence {
                 name: name.into(),
                 token,
                 source,
             }),
-            Err(_) => Ok(Err(None)),
+            Err(_) => Ok(None),
         }
     }
 

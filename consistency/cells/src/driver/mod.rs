@@ -205,7 +205,12 @@ impl Driver {
         self.open(machine, &known)
     }
 
-    async fn load(&self, key: &[u8], deadline: time::Instant) -> Result<Known, CellError> {
+    /// Loads a cell.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the store has not answered by `deadline`.
+    pub async fn load(&self, key: &[u8], deadline: time::Instant) -> Result<Known, CellError> {
         let sent = self.0.own.now();
         let seen = retry(deadline, sent.as_nanos(), || self.0.store.load(key)).await?;
         Ok(self.learn(seen, sent))

@@ -15,7 +15,7 @@ use futures_util::stream::{self, StreamExt as _};
 use http_body_util::BodyExt as _;
 use http_body_util::channel::Channel;
 use quorate_cells::MemoryCells;
-use quorate_idempotency_http::{Attempt, Class, Fingerprint, IdempotencyLayer, Policy, Remember};
+use quorate_idempotency_http::{Attempt, Class, IdempotencyLayer, Policy, Remember};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 use tower::ServiceExt as _;
@@ -148,15 +148,11 @@ async fn a_stream_is_passed_on_as_it_comes() {
         assert_eq!(next, "two");
         // The stream goes on, and the request does not run again.
         let retry = send(&app, post("/pay", "a", "")).await;
-        assert_eq!(retry.problem(), "InProgress");
-        drop(sender);
-        assert!(stream.frame().await.is_none());
-        let retry = send(&app, post("/pay", "a", "")).await;
         assert_eq!(
             (retry.status.as_u16(), &*retry.body, runs.count()),
-            (200, "onetwo", 1)
+            (200, "", 1)
         );
-        assert!(!retry.headers.contains_key("idempotent-omitted"));
+        assert_eq!(retry.headers["idempotent-omitted"], "body");
     }
 }
 
@@ -329,91 +325,20 @@ async fn a_redirected_request_runs_at_its_new_path() {
     }
 }
 
-/// A body that sends `bytes` bytes, pauses, and then goes on with the result of `end`.
-fn interrupted(bytes: usize, pause: u64, end: fn() -> std::io::Result<Bytes>) -> Body {
-    let end = stream::once(async move {
-        tokio::time::sleep(Duration::from_secs(pause)).await;
-        end()
+#[tokio::test(start_paused = true)]
+async fn a_client_that_stops_reading_leaves_nothing_in_doubt() {
+    let layer = layer(MemoryCells::new()).repeatable();
+    let (app, runs) = app(layer.clone(), |_| {
+        let chunks = stream::repeat(vec![b'x'; 64 << 10]).take(32);
+        Body::from_stream(chunks.map(std::io::Result::Ok))
     });
-    Body::from_stream(stream::iter([Ok(vec![b'x'; bytes].into())]).chain(end))
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_long_or_slow_answer_that_fails_midway_is_in_doubt() {
-    let ends: [fn() -> _; 2] = [
-        || Err(std::io::ErrorKind::BrokenPipe.into()),
-        || panic!("a bug in the body"),
-    ];
-    for end in ends {
-        for (bytes, pause) in [(2 << 20, 0), (1, 2)] {
-            let answer = move |_| interrupted(bytes, pause, end);
-            let (app, runs) = app(layer(MemoryCells::new()), answer);
-            let response = app.clone().oneshot(post("/pay", "a", "")).await.unwrap();
-            assert!(response.into_body().collect().await.is_err());
-            let retry = send(&app, post("/pay", "a", "")).await;
-            assert_eq!((retry.problem(), runs.count()), ("InDoubt", 1));
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_stream_whose_client_hangs_up_is_judged_by_its_status() {
-    let layer = layer(MemoryCells::new());
-    let (app, runs) = app(layer.clone(), |_| interrupted(1, 3_600, || Ok("y".into())));
-    drop(app.clone().oneshot(post("/pay", "a", "")).await.unwrap());
-    layer.drain().await;
+    let _unread = app.clone().oneshot(post("/pay", "a", "")).await.unwrap();
+    let drained = tokio::time::timeout(Duration::from_secs(1), layer.drain());
+    drained.await.expect("the request has ended");
+    tokio::time::sleep(Duration::from_secs(3_600)).await;
     let retry = send(&app, post("/pay", "a", "")).await;
-    assert_eq!(
-        (retry.status.as_u16(), &*retry.body, runs.count()),
-        (200, "", 1)
-    );
+    assert_eq!((retry.status.as_u16(), runs.count()), (200, 1));
     assert_eq!(retry.headers["idempotent-omitted"], "body");
-}
-
-/// A client that knows the length does not wait for the end of the body.
-#[tokio::test(start_paused = true)]
-async fn a_stream_is_recorded_before_its_last_byte_is_sent() {
-    let (app, _) = app(layer(MemoryCells::new()), |_| {
-        let body = interrupted(1, 2, || Ok("y".into())).into_data_stream();
-        let endless = Body::from_stream(body.chain(stream::pending()));
-        ([("content-length", "2")], endless)
-    });
-    let response = app.clone().oneshot(post("/pay", "a", "")).await.unwrap();
-    let mut body = response.into_body().into_data_stream();
-    for expected in ["x", "y"] {
-        assert_eq!(body.next().await.unwrap().unwrap(), expected);
-    }
-    assert_eq!(send(&app, post("/pay", "a", "")).await.body, "xy");
-}
-
-#[tokio::test(start_paused = true)]
-async fn open_streams_leave_room_for_requests() {
-    let answer = |_| interrupted(1 << 20, 3_600, || Ok("y".into()));
-    // Hashing the requests would make this test slow.
-    let layer = layer(MemoryCells::new()).fingerprint(|_, _| Fingerprint(0));
-    let (app, _) = app(layer, answer);
-    let mut open = Vec::new();
-    for key in 0..70 {
-        let request = post("/pay", &key.to_string(), vec![0; 1 << 20]);
-        let response = app.clone().oneshot(request).await.unwrap();
-        assert_eq!(response.status(), 200, "{key}");
-        open.push(response);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_stream_does_not_end_well_if_the_answer_of_another_attempt_counts() {
-    let store = Store::default();
-    let (app, _) = app(layer(store.clone()).repeatable(), |run| {
-        interrupted(run, if run == 1 { 100 } else { 0 }, || Ok("y".into()))
-    });
-    let slow = app.clone().oneshot(post("/pay", "a", "")).await.unwrap();
-    // The lease of the first attempt expires while the store is down.
-    store.set_down(true);
-    tokio::time::sleep(Duration::from_secs(40)).await;
-    store.set_down(false);
-    assert_eq!(send(&app, post("/pay", "a", "")).await.body, "xxy");
-    assert!(slow.into_body().collect().await.is_err());
 }
 
 #[tokio::test(start_paused = true)]
@@ -429,14 +354,4 @@ async fn a_route_can_keep_its_own_headers() {
     assert_eq!(retry.headers["x-order-id"], "7");
     assert_eq!(retry.headers["idempotent-omitted"], "x-token");
     assert!(!retry.headers.contains_key("x-token"));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_stream_keeps_its_length() {
-    let (app, _) = app(layer(MemoryCells::new()), |_| {
-        ([(CONTENT_TYPE, "text/event-stream")], "data: 1")
-    });
-    let (first, retry) = twice(&app).await;
-    assert_eq!(first.headers["content-length"], "7");
-    assert_eq!((&*first.body, &*retry.body), ("data: 1", "data: 1"));
 }

@@ -157,6 +157,32 @@ fn server(database: &Database, faults: Faults, seed: u64) -> Router {
     Router::new().route("/pay", route_post(pay)).layer(layer)
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_commit_that_is_lost_before_the_answer_is_no_success() {
+    // The commit alone, or the claim too.
+    for (lost, cells) in [1, 2].into_iter().zip(stores()) {
+        let database = Database {
+            cells,
+            effects: Arc::default(),
+        };
+        let layer = layer(database.clone());
+        let pay = async move |attempt: Attempt| -> Result<Response, Failure> {
+            let mut transaction = None;
+            let answer = attempt
+                .record_in(&database, &mut transaction, "paid".into_response())
+                .await?;
+            database.commit(transaction.unwrap()).await?;
+            database.fail_over(lost).await;
+            Ok(answer)
+        };
+        let app = Router::new().route("/pay", route_post(pay)).layer(layer);
+        assert_eq!(
+            send(&app, post("/pay", "a", "")).await.problem(),
+            "NotCommitted"
+        );
+    }
+}
+
 /// Each key is the number of seconds that its work takes.
 const KEYS: [&str; 4] = ["0", "3", "15", "40"];
 

@@ -209,3 +209,29 @@ async fn a_grpc_answer_whose_trailers_are_not_recorded_is_replayed_with_a_code()
     assert_eq!(retry.headers["content-type"], "application/grpc");
     assert_eq!(retry.headers["grpc-status"], "6");
 }
+
+/// The work is committed, so it must not run again at the same path or at another.
+#[tokio::test(start_paused = true)]
+async fn a_committed_redirect_or_refusal_of_headers_is_replayed() {
+    for status in [307, 308, 412] {
+        let (store, effects) = (Store::default(), Arc::new(AtomicUsize::new(0)));
+        let (database, counted) = (store.clone(), Arc::clone(&effects));
+        let pay = async move |attempt: Attempt| -> Result<Response, Failure> {
+            let mut transaction = Transaction::default();
+            transaction.effects += 1;
+            let answer = StatusCode::from_u16(status)?.into_response();
+            let answer = attempt
+                .record_in(&database, &mut transaction, answer)
+                .await?;
+            transaction.commit(&database, &counted).await?;
+            Ok(answer)
+        };
+        let app = Router::new()
+            .route("/pay", route_post(pay))
+            .layer(layer(store));
+        for _ in 0..2 {
+            assert_eq!(send(&app, post("/pay", "a", "")).await.status, status);
+        }
+        assert_eq!(effects.load(Ordering::SeqCst), 1);
+    }
+}

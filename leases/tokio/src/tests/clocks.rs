@@ -83,6 +83,43 @@ async fn no_wall_clock_gets_a_living_lease_and_a_try_waits_for_one_renewal_at_mo
     }
 }
 
+/// Two replicas start the same short job.
+#[tokio::test(start_paused = true)]
+async fn a_try_does_not_wait_for_the_release_of_a_living_holder() {
+    for skew in SKEWS {
+        let cells = MemoryCells::without_clock();
+        let lease = process(cells.clone(), 0).acquire("job").await.unwrap();
+        let job = async {
+            sleep(Duration::from_millis(800)).await;
+            lease.release().await;
+        };
+        let trying = async {
+            let called = Instant::now();
+            let lease = process(cells, skew).try_acquire("job").await.unwrap();
+            (lease.is_some(), called.elapsed().is_zero())
+        };
+        assert_eq!(
+            tokio::join!(job, trying).1,
+            (false, skew.abs() < 10),
+            "{skew}"
+        );
+    }
+}
+
+#[test]
+fn a_try_that_watches_needs_no_timer_of_its_caller() {
+    let runtime = tokio::runtime::Builder::new_current_thread().build();
+    runtime.unwrap().block_on(async {
+        let store = BreakableCells::new(MemoryCells::without_clock());
+        let leases = Leases::new(store.clone()).with_ttl(Duration::from_secs(1));
+        let _dead = leases.acquire("job").await.unwrap();
+        store.set(State::Hangs);
+        let wrong = clock(1_000_000, 0, WallTime::from_millis(0));
+        let other = Leases::with(store.inner.clone(), wrong, Renewals::on_own_thread());
+        assert!(other.try_acquire("job").await.unwrap().is_some());
+    });
+}
+
 /// The time in the cell stands still between holders, and misses a round trip with each renewal.
 #[tokio::test(start_paused = true)]
 async fn with_right_wall_clocks_a_try_does_not_wait_for_a_living_holder() {

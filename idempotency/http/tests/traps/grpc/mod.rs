@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt as _};
 use http_body_util::BodyExt as _;
 use quorate_cells::MemoryCells;
-use quorate_idempotency_http::{Attempt, Policy, Remember};
+use quorate_idempotency_http::{Attempt, Fingerprint, Policy, Remember};
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Response};
@@ -125,6 +125,44 @@ async fn a_stream_whose_client_hangs_up_is_in_doubt_unless_it_ends_soon() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stream_keeps_its_lease_and_fails_if_another_attempt_has_replaced_it() {
+    let script = format!("one {} two", "wait ".repeat(30));
+    for (longest_run, retry, first) in [(600, "", Code::Ok), (0, "one two", Code::Internal)] {
+        let layer = layer(MemoryCells::new()).repeatable();
+        let client = Client::of(layer.longest_run(Duration::from_secs(longest_run))).await;
+        let retrying = async {
+            tokio::time::sleep(Duration::from_secs(40)).await;
+            client.call("/test/Play", &script).await
+        };
+        let calls = tokio::join!(client.call("/test/Play", &script), retrying);
+        assert_eq!(
+            (calls.0.status.code(), &*calls.1.outcome().0),
+            (first, retry)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_streams_leave_room_for_requests() {
+    let layer = layer(MemoryCells::new()).fingerprint(|_, _| Fingerprint(0));
+    let answer = async || {
+        let start = stream::iter([std::io::Result::Ok(vec![0; 1 << 20])]);
+        let body = axum::body::Body::from_stream(start.chain(stream::pending()));
+        ([("content-type", "application/grpc")], body)
+    };
+    let app = axum::Router::new()
+        .route("/pay", axum::routing::post(answer))
+        .layer(layer);
+    let mut open = Vec::new();
+    for key in 0..70 {
+        let request = crate::world::post("/pay", &key.to_string(), vec![0; 1 << 20]);
+        let response = app.clone().oneshot(request).await.unwrap();
+        assert_eq!(response.status(), 200, "{key}");
+        open.push(response);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_client_stream_is_one_request() {
     let client = Client::of(layer(MemoryCells::new())).await;
     for script in ["a wait b wait c", "a b c"] {
@@ -141,7 +179,7 @@ async fn a_call_that_keeps_its_request_open_is_refused_and_takes_no_key() {
     let client = Client::of(layer(MemoryCells::new())).await;
     for script in ["one hang", "one two hang", "hang"] {
         let call = client.stream("/test/Echo", script).await;
-        assert_eq!(call.outcome(), (String::new(), Code::Unavailable));
+        assert_eq!(call.outcome(), (String::new(), Code::Unimplemented));
         assert!(call.status.message().contains("bidirectional"), "{call:?}");
     }
     assert_eq!(client.runs.count(), 0);
