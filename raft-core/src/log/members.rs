@@ -110,6 +110,21 @@ impl Members {
         self.has_changed = true;
     }
 
+    /// Replaces or inserts the membership of an entry anywhere in the log.
+    pub(crate) fn set(&mut self, index: Index, membership: Membership) {
+        if index > self.newest.0 {
+            self.push(index, membership);
+        } else if index == self.newest.0 {
+            self.newest.1 = membership;
+            self.has_changed = true;
+        } else {
+            match self.older.binary_search_by_key(&index, |(from, _)| *from) {
+                Ok(at) => self.older[at].1 = membership,
+                Err(at) => self.older.insert(at, (index, membership)),
+            }
+        }
+    }
+
     /// Replaces everything by the membership of a snapshot.
     pub(crate) fn reset(&mut self, index: Index, membership: Membership) {
         self.older.clear();

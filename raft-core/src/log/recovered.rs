@@ -151,10 +151,14 @@ impl Log {
         // one.
         let known_from = self.members.known_from();
         for (index, membership) in recovered.tail.memberships() {
-            let listed = self.members.at(index);
-            if index >= known_from && !listed.is_some_and(|it| it.is_identical(membership)) {
+            if index < known_from {
+                continue;
+            }
+            if self.members.at(index) != Some(membership) {
                 return Err(StartError::MembershipMissing { index });
             }
+            // `==` ignores the records, and a saved snapshot can lack them. The entry has the right ones.
+            self.members.set(index, membership.clone());
         }
         self.members.forget_before(self.start.index);
         self.members.take_changed();

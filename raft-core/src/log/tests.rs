@@ -115,14 +115,44 @@ fn recovery_refuses_a_membership_that_is_only_in_the_entries() {
     assert_eq!(recover(&[], 0), missing);
     assert_eq!(recover(&[(2, &founders)], 0), missing);
     assert_eq!(recover(&[(3, &grown)], 0), missing);
-    let with_other_records = grown.with_records(crate::membership::Records {
-        removed: vec![NodeId(7)],
-        ..Default::default()
-    });
-    assert_eq!(recover(&[(2, &with_other_records)], 0), missing);
     assert_eq!(recover(&[(2, &grown)], 0), Ok(grown.clone()));
     // The membership of a snapshot replaces the earlier ones.
     assert_eq!(recover(&[(3, &grown)], 3), Ok(grown.clone()));
+}
+
+/// A saved snapshot can lack the records of its membership, while the log still has the entry.
+#[test]
+fn recovery_takes_the_records_of_a_membership_from_its_entry() {
+    let plain = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
+    let removing = |id| {
+        plain.with_records(crate::membership::Records {
+            removed: vec![NodeId(id)],
+            ..Default::default()
+        })
+    };
+    let tail = [1, 2].map(|index| Entry {
+        payload: Payload::Membership(removing(10 + index)),
+        ..entry(index, 1)
+    });
+    for (listed, applied) in [(&[2][..], 2), (&[1, 2], 1), (&[1], 1), (&[2], 0)] {
+        let recovered = Recovered {
+            runs: vec![tail[0].position],
+            last: Index(2),
+            tail: tail.iter().cloned().collect(),
+            applied: Index(applied),
+            memberships: listed
+                .iter()
+                .map(|at| (Index(*at), plain.clone()))
+                .collect(),
+            ..Recovered::default()
+        };
+        let log = Log::recover(&recovered, &plain).unwrap();
+        assert_eq!(log.members().index(), Index(2));
+        for index in applied.max(1)..=2 {
+            let membership = log.members().at(Index(index)).unwrap();
+            assert_eq!(membership.removed(), [NodeId(10 + index)], "{listed:?}");
+        }
+    }
 }
 
 #[test]
