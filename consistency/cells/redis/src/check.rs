@@ -7,7 +7,7 @@ use futures_util::future::join;
 use quorate_cells::CellError;
 use quorate_clocks::{Instant, SystemClock};
 use redis::aio::ConnectionLike;
-use redis::{RedisResult, cmd};
+use redis::{RedisError, RedisResult, cmd};
 use thiserror::Error;
 
 /// The shortest time between two checks of a server that has passed.
@@ -24,15 +24,37 @@ pub(crate) enum Unfit {
 }
 
 /// Asks the server, and returns `None` if it can keep cells.
-pub(crate) async fn ask(mut connection: impl ConnectionLike) -> RedisResult<Option<Unfit>> {
-    let info: String = cmd("INFO").query_async(&mut connection).await?;
-    let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
-    let policy = field("maxmemory_policy:").unwrap_or("unknown");
+pub(crate) async fn ask(connection: impl ConnectionLike + Clone) -> RedisResult<Option<Unfit>> {
+    // Both share one round trip.
+    let policy = info(connection.clone(), "memory", "maxmemory_policy:");
+    let (policy, role) = join(policy, info(connection, "replication", "role:")).await;
+    let policy = policy?;
     if policy != "noeviction" {
-        let policy = policy.to_owned();
         return Ok(Some(Unfit::Evicts { policy }));
     }
-    Ok((field("role:") == Some("slave")).then_some(Unfit::Replica))
+    match role {
+        // An ACL may allow only `INFO memory`.
+        Err(error) if is_denial(&error) => Ok(None),
+        role => Ok((role? == "slave").then_some(Unfit::Replica)),
+    }
+}
+
+async fn info(
+    mut connection: impl ConnectionLike,
+    section: &str,
+    field: &str,
+) -> RedisResult<String> {
+    let text: String = cmd("INFO")
+        .arg(section)
+        .query_async(&mut connection)
+        .await?;
+    let value = text.lines().find_map(|line| line.strip_prefix(field));
+    Ok(value.unwrap_or("unknown").to_owned())
+}
+
+/// A server that has renamed a command answers `ERR`.
+pub(crate) fn is_denial(error: &RedisError) -> bool {
+    matches!(error.code(), Some("NOPERM" | "ERR"))
 }
 
 /// Repeats the check while calls are made.
@@ -57,7 +79,7 @@ impl Check {
     /// Runs `call`, unless the server is known to be unfit.
     pub(crate) async fn guard<T>(
         &self,
-        connection: impl ConnectionLike,
+        connection: impl ConnectionLike + Clone,
         call: impl Future<Output = Result<T, CellError>>,
     ) -> Result<T, CellError> {
         if !self.latest().has_passed {

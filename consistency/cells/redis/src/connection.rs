@@ -6,7 +6,8 @@ use std::time::Duration;
 use futures_util::future::{FutureExt, Shared};
 use quorate_cells::{BoxFuture, CellError};
 use quorate_clocks::{Instant, SystemClock};
-use redis::{RedisError, RedisResult};
+use redis::aio::ConnectionLike;
+use redis::{RedisError, RedisResult, ServerErrorKind};
 
 use crate::check::Unfit;
 
@@ -15,9 +16,15 @@ use crate::check::Unfit;
 /// The connection's own timeout is not enough, because callers may drop their calls earlier.
 const SILENCE: Duration = Duration::from_secs(1);
 
+/// A server that answers but cannot write is left at most once in this time. Its name may still point at it.
+const LEAVE_INTERVAL: Duration = Duration::from_secs(1);
+
 #[derive(Clone)]
 pub(crate) enum Connection<C> {
+    /// Must stay open, because it may have other users and may not reconnect.
     Given(C),
+    /// A `ConnectionManager`, which reconnects after the server has closed its connection.
+    Managed(C, Arc<Mutex<Leaving>>),
     Replaced(Arc<Mutex<Slot<C>>>),
 }
 
@@ -29,12 +36,23 @@ pub(crate) struct Slot<C> {
     number: u64,
     /// When the first call after the latest answer was sent.
     unanswered_since: Option<Instant>,
+    leaving: Leaving,
     clock: SystemClock,
 }
 
 type Attempt<C> = Shared<BoxFuture<'static, RedisResult<C>>>;
 
-impl<C: Clone> Connection<C> {
+impl<C: ConnectionLike + Clone> Connection<C> {
+    pub(crate) fn given(connection: C) -> Self {
+        // `TypeId` would need `C: 'static`, and the manager's feature of `redis`.
+        let name = std::any::type_name::<C>();
+        if name.starts_with("redis::") && name.ends_with("::ConnectionManager") {
+            Self::Managed(connection, Arc::default())
+        } else {
+            Self::Given(connection)
+        }
+    }
+
     pub(crate) fn replaced(
         connect: impl Fn() -> BoxFuture<'static, RedisResult<C>> + Send + 'static,
     ) -> Self {
@@ -43,14 +61,17 @@ impl<C: Clone> Connection<C> {
             current: None,
             number: 0,
             unanswered_since: None,
+            leaving: Leaving::default(),
             clock: SystemClock::new(),
         })))
     }
 
-    /// Returns the connection for one call, and its number for [`ended`](Self::ended).
+    /// Returns the connection for one call, and its number for [`answered`](Self::answered) or [`failed`](Self::failed).
     pub(crate) async fn begin(&self) -> RedisResult<(C, u64)> {
         let slot = match self {
-            Self::Given(connection) => return Ok((connection.clone(), 0)),
+            Self::Given(connection) | Self::Managed(connection, _) => {
+                return Ok((connection.clone(), 0));
+            }
             Self::Replaced(slot) => slot,
         };
         let (attempt, number) = lock(slot).attempt();
@@ -67,15 +88,28 @@ impl<C: Clone> Connection<C> {
         Ok((connected?, number))
     }
 
-    pub(crate) fn ended(&self, number: u64, error: Option<&CellError>) {
-        let Self::Replaced(slot) = self else { return };
-        let mut slot = lock(slot);
-        if slot.number == number {
-            slot.unanswered_since = None;
-            if error.is_some_and(needs_new_connection) {
-                slot.current = None;
-            }
+    pub(crate) fn answered(&self, number: u64) {
+        if let Self::Replaced(slot) = self {
+            lock(slot).end_call(number, None);
         }
+    }
+
+    /// Leaves the server if that can help the next call. Returns the error for the caller.
+    pub(crate) async fn failed(&self, number: u64, error: CellError) -> CellError {
+        let trouble = Trouble::of(&error);
+        let is_replica = trouble == Some(Trouble::Replica);
+        match self {
+            Self::Replaced(slot) => lock(slot).end_call(number, trouble),
+            Self::Managed(manager, leaving) if is_replica && lock(leaving).start_if_due() => {
+                // The server never answers `PING` after `QUIT`. That failure makes the manager reconnect before the next call.
+                let mut commands = redis::pipe();
+                commands.cmd("QUIT").cmd("PING");
+                let _ = commands.exec_async(&mut manager.clone()).await;
+            }
+            Self::Given(_) if is_replica => return advise_connect(error),
+            Self::Managed(..) | Self::Given(_) => {}
+        }
+        error
     }
 }
 
@@ -93,26 +127,78 @@ impl<C: Clone> Slot<C> {
         });
         (attempt.clone(), self.number)
     }
+
+    fn end_call(&mut self, number: u64, trouble: Option<Trouble>) {
+        if self.number != number {
+            return;
+        }
+        self.unanswered_since = None;
+        if trouble.is_some_and(|it| it == Trouble::Broken || self.leaving.start_if_due()) {
+            self.current = None;
+        }
+    }
 }
 
-fn lock<C>(slot: &Mutex<Slot<C>>) -> MutexGuard<'_, Slot<C>> {
-    slot.lock().unwrap_or_else(PoisonError::into_inner)
+/// Enforces [`LEAVE_INTERVAL`].
+#[derive(Default)]
+pub(crate) struct Leaving {
+    clock: SystemClock,
+    latest: Option<Instant>,
 }
 
-/// Whether the connection is broken, or another server may be the primary.
-fn needs_new_connection(error: &CellError) -> bool {
-    let (CellError::NotDone(source) | CellError::Unknown(source)) = error else {
-        return false;
-    };
-    let Some(error) = source.downcast_ref::<RedisError>() else {
-        return matches!(source.downcast_ref(), Some(Unfit::Replica));
-    };
-    let Some(code) = error.code() else {
-        return true;
-    };
-    // Redis 6.2 puts the code of an error in a script into the text.
-    let text = error.detail().unwrap_or_default();
-    ["READONLY", "MASTERDOWN", "NOREPLICAS"]
-        .iter()
-        .any(|lost| code == *lost || text.contains(lost))
+impl Leaving {
+    fn start_if_due(&mut self) -> bool {
+        let now = self.clock.now();
+        let is_due = self.latest.is_none_or(|at| now.since(at) >= LEAVE_INTERVAL);
+        if is_due {
+            self.latest = Some(now);
+        }
+        is_due
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A failure that a new connection may end.
+#[derive(Clone, Copy, Eq, PartialEq)]
+enum Trouble {
+    Broken,
+    Replica,
+    /// The replicas of this primary may follow another one.
+    LacksReplicas,
+}
+
+impl Trouble {
+    fn of(error: &CellError) -> Option<Self> {
+        let (CellError::NotDone(source) | CellError::Unknown(source)) = error else {
+            return None;
+        };
+        let Some(error) = source.downcast_ref::<RedisError>() else {
+            return matches!(source.downcast_ref(), Some(Unfit::Replica)).then_some(Self::Replica);
+        };
+        let Some(code) = error.code() else {
+            return Some(Self::Broken);
+        };
+        // Redis 6.2 puts the code of an error in a script into the text.
+        let says = |word| code == word || error.detail().is_some_and(|text| text.contains(word));
+        if says("READONLY") || says("MASTERDOWN") {
+            Some(Self::Replica)
+        } else {
+            says("NOREPLICAS").then_some(Self::LacksReplicas)
+        }
+    }
+}
+
+/// The source stays a `RedisError` of the same kind, because callers may downcast it.
+fn advise_connect(mut error: CellError) -> CellError {
+    if let CellError::NotDone(source) | CellError::Unknown(source) = &mut error {
+        let kind = source.downcast_ref().map(RedisError::kind);
+        let kind = kind.unwrap_or(ServerErrorKind::ReadOnly.into());
+        let advice = "the cells cannot move this connection from a replica to the primary; \
+            use `RedisCells::connect` to follow a failover";
+        *source = RedisError::from((kind, advice, source.to_string())).into();
+    }
+    error
 }

@@ -31,6 +31,7 @@ impl RedisCells<MultiplexedConnection> {
     /// `connect` must open a new connection to the current primary, or fail within a limited time. The cells call it again
     /// after the connection breaks, times out or is silent for a second, and after the server turns out to be a replica or
     /// to lack the replicas that it needs. The call that notices this fails, and the next call uses the new connection.
+    /// A connection whose server still answers is replaced at most once a second.
     ///
     /// # Errors
     ///
@@ -68,12 +69,14 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
     /// Cells under keys that begin with `prefix`, on a connection to one server. The connection must send each command
     /// once, as `ConnectionManager` and `MultiplexedConnection` do.
     ///
-    /// These cells cannot replace their connection. `ConnectionManager` reopens one that was closed, but stays with a server
-    /// that is silent or has become a replica. To follow a failover, use [`connect`](RedisCells::connect).
+    /// If the server of a `ConnectionManager` has become a replica, the cells send `QUIT`, at most once a second. The manager
+    /// then reconnects to its address, and commands that its other users send at that moment can fail. The manager stays with
+    /// a server that is silent. Any other connection, also a wrapper around a manager, stays with a replica too. To follow
+    /// these failovers, use [`connect`](RedisCells::connect).
     ///
     /// # Errors
     ///
-    /// Fails if the server may delete cells when its memory is full, or does not answer `INFO`.
+    /// Fails if the server may delete cells when its memory is full, or does not answer `INFO memory`.
     pub async fn new(connection: C, prefix: &str) -> Result<Self, SetupError> {
         let cells = Self {
             may_resend: false,
@@ -86,10 +89,11 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
     /// `noeviction`, and that replicas are read-only.
     ///
     /// The connection may send commands again, as `ClusterConnection` does. So each write that fails on it is
-    /// [`CellError::Unknown`].
+    /// [`CellError::Unknown`]. And a [`Swapped::Conflict`] has two possible reasons: another write came first, or the first
+    /// copy of this write was done and then overwritten. The value must tell them apart, as with [`quorate_cells::settle`].
     pub fn without_check(connection: C, prefix: &str) -> Self {
         Self {
-            connection: Connection::Given(connection),
+            connection: Connection::given(connection),
             prefix: prefix.as_bytes().into(),
             check: None,
             may_resend: true,
@@ -99,7 +103,7 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
     async fn checked(mut self) -> Result<Self, SetupError> {
         let (connection, number) = self.connection.begin().await?;
         let verdict = check::ask(connection).await.map_err(explain_denial)?;
-        self.connection.ended(number, None);
+        self.connection.answered(number);
         if let Some(Unfit::Evicts { policy }) = verdict {
             return Err(SetupError::Evicts { policy });
         }
@@ -122,8 +126,13 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
             Some(check) => check.guard(connection.clone(), send(connection)).await,
             None => send(connection).await,
         };
-        self.connection.ended(number, answer.as_ref().err());
-        answer
+        match answer {
+            Ok(answer) => {
+                self.connection.answered(number);
+                Ok(answer)
+            }
+            Err(error) => Err(self.connection.failed(number, error).await),
+        }
     }
 }
 
@@ -161,11 +170,10 @@ impl<C> fmt::Debug for RedisCells<C> {
 }
 
 fn explain_denial(error: RedisError) -> RedisError {
-    // A server that has renamed the command answers `ERR`.
-    if !matches!(error.code(), Some("NOPERM" | "ERR")) {
+    if !check::is_denial(&error) {
         return error;
     }
-    let advice = "the server denies INFO, which shows its maxmemory-policy and role; \
+    let advice = "the server denies INFO memory, which shows its maxmemory-policy; \
         allow the command, or use `without_check` or `connect_without_check`";
     (error.kind(), advice, error.to_string()).into()
 }

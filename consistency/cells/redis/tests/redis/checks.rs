@@ -78,7 +78,26 @@ async fn the_server_is_checked_at_most_once_a_second() -> RedisResult<()> {
     let (_, rest) = counts.split_once("cmdstat_info:calls=").expect("a count");
     let (checks, _) = rest.split_once(',').expect("more fields");
     let checks: u64 = checks.parse().expect("a number");
-    assert!(checks <= 1 + started.elapsed().as_secs(), "{checks}");
+    // Each check asks for two sections.
+    assert!(checks <= 2 * (1 + started.elapsed().as_secs()), "{checks}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_memory_section_of_info_is_enough_to_notice_eviction() -> RedisResult<()> {
+    let Some((server, admin, _)) = setup().await else {
+        return Ok(());
+    };
+    let user = "ACL SETUSER app on nopass ~cells:* +@all -info +info|memory";
+    command(&admin, user).await?;
+    let connection = connect(server.port()).await;
+    command(&connection, "AUTH app any").await?;
+    let cells = RedisCells::new(connection, "cells:").await;
+    let cells = cells.expect("it may ask for the policy");
+    done(cells.swap(&new_cell()).await);
+    command(&admin, "CONFIG SET maxmemory-policy allkeys-lru").await?;
+    let reason = refusal(&cells).await;
+    assert!(reason.contains("is allkeys-lru"), "{reason}");
     Ok(())
 }
 

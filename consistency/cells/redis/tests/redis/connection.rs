@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use quorate_cells::{CellError, CellStore, Swap, WriteId, contract};
 use quorate_cells_redis::{RedisCells, SetupError};
-use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, RedisResult};
-use tokio::time::{sleep, timeout};
+use quorate_test_servers::Proxy;
+use redis::aio::{ConnectionManager, MultiplexedConnection};
+use redis::{AsyncConnectionConfig, RedisError, RedisResult};
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::{client, command, done, eventually, setup};
+use crate::support::{client, command, connect, done, eventually, query, setup};
 
 /// Stands for a name in the DNS.
 struct Name {
@@ -150,6 +151,85 @@ async fn calls_share_one_connection_and_survive_a_failed_attempt() -> RedisResul
         assert!(matches!(full, Err(CellError::NotDone(_))), "{full:?}");
     }
     assert_eq!(attempts.load(SeqCst), 2);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connection_manager_leaves_a_replica() -> RedisResult<()> {
+    let Some((new, _, primary)) = setup().await else {
+        return Ok(());
+    };
+    // Only the check notices a replica that takes writes.
+    for (read_only, is_checked) in [("yes", true), ("yes", false), ("no", true)] {
+        let (old, admin, _) = setup().await.expect("it is installed");
+        // The manager must follow with the rights that the README lists.
+        let rights = "-@all +evalsha +script|load +get +getex +set +time +info";
+        let name = Proxy::start(old.port());
+        let manager = connect(name.port()).await;
+        let cells = if is_checked {
+            RedisCells::new(manager, "cells:").await.expect("it is up")
+        } else {
+            RedisCells::without_check(manager, "cells:")
+        };
+        done(cells.swap(&Swap::new("before", None, "value")).await);
+        name.move_to(new.port());
+        command(&admin, &format!("CONFIG SET replica-read-only {read_only}")).await?;
+        command(&admin, &format!("REPLICAOF 127.0.0.1 {}", new.port())).await?;
+        command(&admin, &format!("ACL SETUSER default {rights}")).await?;
+        follows(&cells, &primary, Duration::MAX).await;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_given_connection_stays_open_and_its_error_names_connect() -> RedisResult<()> {
+    let Some((old, admin, _)) = setup().await else {
+        return Ok(());
+    };
+    let (new, ..) = setup().await.expect("it is installed");
+    let mut shared = Name::of(old.port()).connect(None).await?;
+    let cells = RedisCells::without_check(shared.clone(), "cells:");
+    command(&admin, &format!("REPLICAOF 127.0.0.1 {}", new.port())).await?;
+    let refused = eventually("READONLY", async || match cells.load(b"key").await {
+        Err(CellError::NotDone(source)) => {
+            let error = source.downcast::<RedisError>().expect("an error of Redis");
+            (error.code() != Some("LOADING")).then_some(error)
+        }
+        other => panic!("expected NotDone, got {other:?}"),
+    });
+    let refused = refused.await.to_string();
+    assert!(refused.contains("`RedisCells::connect`"), "{refused}");
+    redis::cmd("ROLE").exec_async(&mut shared).await
+}
+
+async fn connections(admin: &ConnectionManager) -> u64 {
+    let stats: redis::InfoDict = query(admin, "INFO stats").await.expect("it is up");
+    stats.get("total_connections_received").expect("a count")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_that_cannot_write_is_left_at_most_once_a_second() -> RedisResult<()> {
+    let Some((new, ..)) = setup().await else {
+        return Ok(());
+    };
+    let follow = format!("REPLICAOF 127.0.0.1 {}", new.port());
+    for change in [&follow, "CONFIG SET min-replicas-to-write 1"] {
+        let (old, admin, _) = setup().await.expect("it is installed");
+        let managed = RedisCells::new(connect(old.port()).await, "cells:").await;
+        let managed = managed.expect("it is up");
+        let connected = Name::of(old.port()).cells().await.expect("it is up");
+        command(&admin, change).await?;
+        for cells in [&connected as &dyn CellStore, &managed] {
+            let (started, before) = (Instant::now(), connections(&admin).await);
+            for _ in 0..20 {
+                let swap = Swap::new("key", None, "value");
+                cells.swap(&swap).await.expect_err("it cannot write");
+            }
+            let opened = connections(&admin).await - before;
+            let allowed = 1 + started.elapsed().as_secs();
+            assert!(opened <= allowed, "{opened} connections after {change}");
+        }
+    }
     Ok(())
 }
 
