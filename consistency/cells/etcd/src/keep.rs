@@ -1,6 +1,5 @@
 //! Leases of etcd, which delete expired cells.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use etcd_client::{Client, Error};
@@ -19,11 +18,19 @@ const MAX_WRITES: u32 = 1_000;
 /// A lease for each write would double the number of writes, and etcd would keep millions of them. Instead a lease lasts
 /// longer than its power of two, and takes new cells during the extra time. So each cell is kept long enough, and its lease
 /// lasts at most four times as long.
-#[derive(Default)]
 pub(crate) struct Leases {
     clock: SystemClock,
-    /// Stays locked during a grant, so that concurrent writes share the new lease.
-    current: Mutex<BTreeMap<u64, Lease>>,
+    /// Indexed by the exponent. A lock is held during a grant, so that concurrent writes share the new lease.
+    current: [Mutex<Option<Lease>>; LONGEST_SECONDS.ilog2() as usize + 1],
+}
+
+impl Default for Leases {
+    fn default() -> Self {
+        Self {
+            clock: SystemClock::new(),
+            current: std::array::from_fn(|_| Mutex::default()),
+        }
+    }
 }
 
 struct Lease {
@@ -35,11 +42,10 @@ struct Lease {
 impl Leases {
     /// The id of a lease for one write. It lasts for at least `keep`.
     pub(crate) async fn lasting(&self, keep: Duration, client: &Client) -> Result<i64, Error> {
-        let limited = keep.min(Duration::from_secs(LONGEST_SECONDS));
-        let seconds = (limited.as_secs_f64().ceil() as u64).next_power_of_two();
-        let mut current = self.current.lock().await;
+        let seconds = round_up(keep);
+        let mut current = self.current[seconds.ilog2() as usize].lock().await;
         let now = self.clock.now();
-        if let Some(lease) = current.get_mut(&seconds)
+        if let Some(lease) = &mut *current
             && now < lease.usable_until
             && lease.writes < MAX_WRITES
         {
@@ -50,17 +56,23 @@ impl Leases {
         let extra = seconds - WriteId::random().0 as u64 % (seconds / 2 + 1);
         let mut client = client.lease_client();
         let id = client.grant((seconds + extra) as i64, None).await?.id();
-        let lease = Lease {
+        *current = Some(Lease {
             id,
             usable_until: now + Duration::from_secs(extra),
             writes: 1,
-        };
-        current.insert(seconds, lease);
+        });
         Ok(id)
     }
 
-    /// Stops using a lease that the server does not know.
-    pub(crate) async fn forget(&self, id: i64) {
-        self.current.lock().await.retain(|_, lease| lease.id != id);
+    /// Stops using a lease for `keep` that the server does not know.
+    pub(crate) async fn forget(&self, keep: Duration, id: i64) {
+        let current = &self.current[round_up(keep).ilog2() as usize];
+        current.lock().await.take_if(|lease| lease.id == id);
     }
+}
+
+/// The next power of two in seconds, at most [`LONGEST_SECONDS`].
+fn round_up(keep: Duration) -> u64 {
+    let limited = keep.min(Duration::from_secs(LONGEST_SECONDS));
+    (limited.as_secs_f64().ceil() as u64).next_power_of_two()
 }

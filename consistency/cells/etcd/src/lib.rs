@@ -88,8 +88,9 @@ impl EtcdCells {
         let answer = self.client.kv_client().txn(transaction).await;
         if let Err(Error::GRpcStatus(status)) = &answer
             && status.code() == Code::NotFound
+            && let Some(keep) = swap.keep
         {
-            self.leases.forget(lease).await;
+            self.leases.forget(keep, lease).await;
         }
         let answer = answer.map_err(fate)?;
         if answer.succeeded() {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use etcd_client::{Client, ConnectOptions, LeaseRevokeResponse, LeaseTimeToLiveOptions};
@@ -151,6 +152,23 @@ async fn first_writes_and_failed_writes_share_one_lease_of_etcd() {
     done(settle(&cells, &swap, PATIENCE).await);
     assert_eq!(proxy.planned(), 0);
     assert_eq!((after_first_writes, leases(&client).await.len()), (1, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_does_not_wait_for_the_grant_of_another_duration() {
+    let Some(server) = Etcd::start() else { return };
+    let cells = EtcdCells::new(connect(server.port()).await, "cells/");
+    create(&cells, 1, 1).await;
+    // This write is polled only once, so its grant never ends.
+    let longer = Swap::new("longer", None, "value").keep_for(10 * DAY);
+    let mut hanging = cells.swap(&longer);
+    let polled = hanging
+        .as_mut()
+        .poll(&mut Context::from_waker(Waker::noop()));
+    assert!(polled.is_pending());
+
+    let swap = Swap::new("key", None, "value").keep_for(DAY);
+    done(settle(&cells, &swap, PATIENCE).await);
 }
 
 /// etcd checks its quota twice. The second check comes too late to stop the write, and gives the same error.
