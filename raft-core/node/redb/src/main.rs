@@ -15,7 +15,7 @@ use quorate_raft_node::{
     Batch, Config, Durable, DurableStateMachine, Index, Memory, Message, Node, NodeId, NodeOptions,
     Position, ReadLevel, Rest, StartError, StoreError, Term,
 };
-use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition};
+use redb::{Builder, Database, Durability, ReadableDatabase, ReadableTable, TableDefinition};
 
 /// How often each word was proposed.
 const COUNTS: TableDefinition<&[u8], u64> = TableDefinition::new("counts");
@@ -39,7 +39,10 @@ impl Counts {
             drop(database);
             fs::rename(&new, &path)?;
         }
-        Ok(Self(Database::open(path)?))
+        // Without the check, redb trusts a file that was closed in order, and a changed bit can make this member differ from the
+        // others. The check reads the whole file.
+        let mut builder = Builder::new();
+        Ok(Self(builder.set_check_integrity_on_open(true).open(path)?))
     }
 
     fn count(&self, word: &str) -> Result<u64, redb::Error> {
@@ -84,10 +87,7 @@ impl DurableStateMachine for Counts {
 
     fn sync(&mut self) -> Result<(), StoreError> {
         // A durable transaction also makes those before it durable.
-        let mut transaction = self.0.begin_write()?;
-        // Otherwise, redb reads the whole database when it is opened after a crash.
-        transaction.set_quick_repair(true);
-        Ok(transaction.commit()?)
+        Ok(self.0.begin_write()?.commit()?)
     }
 
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
@@ -171,5 +171,22 @@ async fn main() -> Result<(), Box<dyn Error>> {
     for node in nodes {
         node.shutdown().await?;
     }
+    Ok(())
+}
+
+#[test]
+fn a_changed_bit_is_refused() -> Result<(), Box<dyn Error>> {
+    let directory = tempfile::tempdir()?;
+    let counts = Counts::open(directory.path()).map_err(|error| error.to_string())?;
+    let transaction = counts.0.begin_write()?;
+    transaction.open_table(COUNTS)?.insert(&b"apple"[..], 1)?;
+    transaction.commit()?;
+    drop(counts);
+    let path = directory.path().join("counts.redb");
+    let mut bytes = fs::read(&path)?;
+    let at = bytes.windows(5).position(|found| found == b"apple");
+    bytes[at.ok_or("the word is not in the file")?] ^= 1;
+    fs::write(&path, bytes)?;
+    assert!(Counts::open(directory.path()).is_err());
     Ok(())
 }
