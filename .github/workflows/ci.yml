@@ -16,9 +16,12 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       # The checkout belongs to a user outside of the container.
       - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run
+      - run: .ci/long
 
   oldest-compiler:
     runs-on: ubuntu-latest
