@@ -195,7 +195,7 @@ impl Trouble {
 fn advise_connect(mut error: CellError) -> CellError {
     if let CellError::NotDone(source) | CellError::Unknown(source) = &mut error {
         let kind = source.downcast_ref().map(RedisError::kind);
-        let kind = kind.unwrap_or(ServerErrorKind::ReadOnly.into());
+        let kind = kind.unwrap_or_else(|| ServerErrorKind::ReadOnly.into());
         let advice = "the cells cannot move this connection from a replica to the primary; \
             use `RedisCells::connect` to follow a failover";
         *source = RedisError::from((kind, advice, source.to_string())).into();
