@@ -179,6 +179,47 @@ async fn an_idle_group_keeps_its_addresses_and_tells_a_removed_member() {
     );
 }
 
+/// The two hosts are a majority of the founders, so they could found a second group with the same id.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_group_rejects_two_founders_that_it_has_left() {
+    let mut cluster = Cluster::start(|_| {});
+    let group = GroupId(7);
+    let mut members = cluster.group_of(group.0, Ledger::default);
+    let knows_all = |node: &Node<Ledger>| node.status().raft.unaware_founders.is_empty();
+    until("the founding", || members.iter().all(knows_all)).await;
+    let new = cluster.host(SPARE).group(group, [], Ledger::default());
+    members.push(new.unwrap());
+    change(
+        &members,
+        |change| change.learner(SPARE).at(SPARE, "n4"),
+        |now| now.contains(SPARE),
+    )
+    .await;
+    let left = [FOUNDERS[0], FOUNDERS[1]];
+    change(
+        &members,
+        |change| change.voter(SPARE).remove(left[0]).remove(left[1]),
+        |now| now.members() == [FOUNDERS[2], SPARE],
+    )
+    .await;
+    for old in members.drain(..2) {
+        let _ = soon("a shutdown", old.shutdown()).await;
+        cluster.host(old.id()).remove(group).unwrap();
+        soon("a shutdown", cluster.host(old.id()).shutdown()).await;
+    }
+    propose(&members, "x").await;
+    cluster.wait_idle().await;
+
+    left.into_iter().for_each(|id| cluster.open(id));
+    for again in left.map(|id| cluster.host(id).group(group, FOUNDERS, Ledger::default())) {
+        let fault = soon("a rejection", again.unwrap().failed()).await;
+        assert!(
+            matches!(fault, Some(Fault::Rejected(Rejection::Removed { .. }))),
+            "{fault:?}"
+        );
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_founder_that_was_deleted_cannot_vote_again() {
     let cluster = Cluster::start(|_| {});

@@ -118,7 +118,13 @@ mod tests {
         let (second, _third) = (PaxosCells::new(start(2)), start(3));
         let chosen = second.swap(&Swap::new("lock", None, "chosen")).await;
         assert!(matches!(chosen, Ok(Swapped::Done { version, .. }) if version.0 == 1));
+        let mut starts = 0;
         while has_expired_cell() {
+            assert!(
+                starts < 30,
+                "the failed write is still there after {starts} starts"
+            );
+            starts += 1;
             let first = start(1);
             sleep(2 * PAUSE).await;
             first.shutdown().await.unwrap();

@@ -74,6 +74,14 @@ impl Invariant for LogMatching {
                     first.previous
                 ));
             }
+            if let (Some(Payload::Membership(first)), Payload::Membership(written)) =
+                (&first.payload, &entry.payload)
+                && !first.is_identical(written)
+            {
+                return Err(format!(
+                    "{node} wrote entry {position} with other contacts or removed members than it first had"
+                ));
+            }
         }
         Ok(())
     }
