@@ -69,6 +69,28 @@ macro_rules! replace {
     };
 }
 
+macro_rules! serializable {
+    () => {
+        "current_setting('transaction_isolation') = 'serializable'"
+    };
+}
+
+/// Like `replace`, but only writes at SERIALIZABLE. There an update takes a predicate lock on other keys, too, and an insert takes none.
+///
+/// If the cell is missing, this inserts a placeholder that expires at `-infinity`. The caller must delete it.
+#[rustfmt::skip]
+macro_rules! replace_by_insert {
+    ($schema:literal) => {
+        concat!(
+            "insert into ", $schema, "quorate_cell as cell (key, write_id, value, keep_until) \
+             select $1, $2, '', '-infinity' where ", serializable!(), " \
+             on conflict (key) do update set ", assignments!(), " where cell.write_id = $5"
+        )
+    };
+}
+
+/// The function is in the schema of `quorate_cell` and has the same owner. So the role that ran this statement can be dropped.
+///
 /// The function writes if it gets the id of a write. It returns the time if the write is done, and otherwise [`SEEN`] and the cell.
 ///
 /// Programs with other versions of this crate share the function. Change its name when its text changes.
@@ -79,6 +101,8 @@ macro_rules! create_tables {
 do $create$
 declare
     earlier_timeout text := current_setting('lock_timeout');
+    cells record;
+    signature text;
 begin
     if earlier_timeout = '0' then
         set local lock_timeout = '5s';
@@ -106,10 +130,12 @@ begin
             grant_token bigint
         );
     end if;
-    if to_regprocedure('", $function, "(bytea, uuid, bytea, float8, uuid)') is null then
+    select relnamespace, relowner into cells from pg_class where oid = to_regclass('", $schema, "quorate_cell');
+    -- Null if the snapshot is older than the table.
+    signature := cells.relnamespace::regnamespace || format('.%I(bytea, uuid, bytea, float8, uuid)', '", $function, "');
+    if to_regprocedure(signature) is null and pg_has_role(cells.relowner, 'member') then
         begin
-            create function ", $function, "(bytea, uuid, bytea, float8, uuid) returns text
-            language plpgsql as $function$
+            execute 'create function ' || signature || $definition$ returns text language plpgsql as $function$
             declare
                 done boolean;
             begin
@@ -118,14 +144,11 @@ begin
                 elsif $5 is null then
                     ", create!($schema), ";
                     done := found;
-                elsif current_setting('transaction_isolation') <> 'serializable' then
+                elsif not ", serializable!(), " then
                     ", replace!($schema), ";
                     done := found;
                 else
-                    -- An update would take a predicate lock on other keys, too. An insert takes none.
-                    insert into ", $schema, "quorate_cell as cell (key, write_id, value, keep_until)
-                        values ($1, $2, '', '-infinity')
-                        on conflict (key) do update set ", assignments!(), " where cell.write_id = $5
+                    ", replace_by_insert!($schema), "
                         returning keep_until is distinct from '-infinity' into done;
                     if not done then
                         delete from ", $schema, "quorate_cell where key = $1;
@@ -135,7 +158,8 @@ begin
                     return ", clock!(), ";
                 end if;
                 return 'seen ' || ", load!($schema), ";
-            end $function$;
+            end $function$ $definition$;
+            execute format('alter function %s owner to %s', signature, cells.relowner::regrole);
         exception
             -- Cells also work without the function. The role may lack the right, or another client may be creating it.
             when others then null;
@@ -152,11 +176,22 @@ pub(crate) const CREATE_TABLES_IN_SCHEMA: &str = create_tables!("$0", "$9");
 pub(crate) const FUNCTION: &str = "quorate_cell_1";
 /// How an answer of the function begins that contains the cell.
 pub(crate) const SEEN: &str = "seen ";
+/// The answer of [`Call::in_transaction`] if it has found no cell to replace.
+pub(crate) const MISSING: &str = "missing";
 pub(crate) const CLOCK: &str = clock!();
 
 const LOAD: &str = concat!("select ", load!("$0"));
 const CREATE: &str = concat!(create!("$0"), " returning ", clock!());
 const REPLACE: &str = concat!(replace!("$0"), " returning ", clock!());
+/// Like [`REPLACE`], for any isolation level. Only one of the two writes runs. The answer is `missing` if there is a placeholder, and
+/// the setting skips the `delete` and its predicate lock otherwise.
+#[rustfmt::skip]
+const REPLACE_IN_TRANSACTION: &str = concat!(
+    replace!("$0"), " and not ", serializable!(), " returning ", clock!(), "; ",
+    replace_by_insert!("$0"), " returning case when keep_until = '-infinity' \
+     then set_config('quorate.cell', 'missing', true) else ", clock!(), " end; \
+     delete from $0quorate_cell where current_setting('quorate.cell', true) = 'missing' and key = $1 and keep_until = '-infinity'"
+);
 
 /// `keep` is limited to this time, which PostgreSQL can still add to a date.
 const LONGEST_KEEP: Duration = Duration::from_secs(1_000 * 365 * 86_400);
@@ -192,7 +227,21 @@ impl Call {
 
     /// The whole statement. It needs nothing but the table.
     pub(crate) fn statement(&self, schema: &Schema) -> String {
-        let mut parts = self.text.split('$');
+        self.fill(self.text, schema)
+    }
+
+    /// Like [`statement`](Self::statement), without conflicts between unrelated keys at SERIALIZABLE. After a conflict, the answer has
+    /// no row or is [`MISSING`].
+    pub(crate) fn in_transaction(&self, schema: &Schema) -> String {
+        if self.text == REPLACE {
+            self.fill(REPLACE_IN_TRANSACTION, schema)
+        } else {
+            self.statement(schema)
+        }
+    }
+
+    fn fill(&self, text: &str, schema: &Schema) -> String {
+        let mut parts = text.split('$');
         let mut statement = parts.next().unwrap_or_default().to_owned();
         for part in parts {
             // There are fewer than ten arguments.
@@ -206,10 +255,9 @@ impl Call {
         statement
     }
 
-    /// The statement that calls the function.
-    pub(crate) fn by_function(&self, schema: &Schema) -> String {
+    /// The statement that calls `function`, which is the answer to [`find_function`].
+    pub(crate) fn by_function(&self, function: &str) -> String {
         let [key, write, value, keep, expected] = [1, 2, 3, 4, 5].map(|n| self.argument(n));
-        let function = schema.function();
         format!("select {function}({key}, {write}, {value}, {keep}, {expected})")
     }
 
@@ -218,10 +266,16 @@ impl Call {
     }
 }
 
-/// A statement whose answer is `true` if the function exists and the role may call it.
+/// A statement that answers with the qualified name of the function, if the role may call it and can trust it.
+///
+/// The function runs with the rights of its caller. So its owner must be a superuser or own the table, who could also run code in a
+/// trigger. That holds for every function with this name, because a call has no types and may choose any of them.
 pub(crate) fn find_function(schema: &Schema) -> String {
+    let (prefix, function) = (schema.prefix(), schema.function());
     format!(
-        "select (has_function_privilege(to_regprocedure('{}(bytea, uuid, bytea, float8, uuid)'), 'execute') is true)::text",
-        schema.function()
+        "select format('%s.%I', pronamespace::regnamespace, proname) \
+         from pg_class join pg_proc on pronamespace = relnamespace join pg_roles on pg_roles.oid = proowner \
+         where pg_class.oid = to_regclass('{prefix}quorate_cell') and proname = '{function}' group by pronamespace, proname \
+         having bool_and((proowner = relowner or rolsuper) and has_function_privilege(pg_proc.oid, 'execute'))"
     )
 }

@@ -1,5 +1,4 @@
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_cells::{
     BoxFuture, CellError, CellStore, Seen, Swap, SwapIn, Swapped, Version, check_key,
@@ -9,27 +8,34 @@ use sqlx::{AssertSqlSafe, PgConnection, PgPool, raw_sql};
 use tracing::info;
 
 use crate::call::{self, Call};
-use crate::connection::{Pooled, first_text, has_code};
+use crate::connection::{Connections, Pooled, first_text, has_code};
 use crate::sql::{self, ParseError, Schema, SchemaError};
 
 /// Cells in a PostgreSQL database. Clones share the pool.
 ///
-/// The pool must lead to the primary. A call closes its connection if it finds a standby, if the server is read-only and refuses a
-/// write, or if the server is silent for a second after the call has ended or was dropped.
+/// The pool must lead to the primary. A call closes its connection if it finds a standby, or if the server is read-only and refuses a
+/// write. The pool also replaces connections to a silent server, within [a limit](crate#set-up-your-database) that clones share.
 #[derive(Clone, Debug)]
 pub struct PgCells {
-    pub(crate) pool: PgPool,
+    pub(crate) connections: Connections,
     pub(crate) schema: Schema,
-    /// Whether the database has the function of [`call`]: [`UNKNOWN`], [`PRESENT`] or [`ABSENT`].
-    function: Arc<AtomicU8>,
+    function: Arc<Mutex<Function>>,
 }
 
-const UNKNOWN: u8 = 0;
-const PRESENT: u8 = 1;
-const ABSENT: u8 = 2;
+/// What is known about the function of [`call`].
+#[derive(Debug, Default)]
+enum Function {
+    #[default]
+    Unknown,
+    /// The name includes the schema, so all connections call the function that was checked. Without a named schema, the function
+    /// uses the table on the `search_path` of its caller.
+    Present(Arc<str>),
+    Absent,
+}
 
 const NO_ACTIVE_SQL_TRANSACTION: &str = "25P01";
-const UNDEFINED_FUNCTION: &str = "42883";
+/// The function is gone, its schema is gone, or the role lacks a right.
+const CANNOT_CALL: [&str; 3] = ["42883", "3F000", "42501"];
 
 impl PgCells {
     /// The largest value of a cell.
@@ -38,9 +44,9 @@ impl PgCells {
     /// Cells in the tables that [`create_tables`](Self::create_tables) made. The `search_path` of each connection finds them.
     pub fn new(pool: PgPool) -> Self {
         Self {
-            pool,
+            connections: Connections::new(pool),
             schema: Schema::default(),
-            function: Arc::new(UNKNOWN.into()),
+            function: Arc::default(),
         }
     }
 
@@ -53,7 +59,8 @@ impl PgCells {
     pub fn with_schema(self, name: &str) -> Result<Self, SchemaError> {
         Ok(Self {
             schema: Schema::named(name)?,
-            ..Self::new(self.pool)
+            function: Arc::default(),
+            ..self
         })
     }
 
@@ -62,14 +69,17 @@ impl PgCells {
     ///
     /// It never locks or alters a table that exists, and then needs no right to create anything.
     ///
+    /// A table exists if any schema on the `search_path` has it. With the path `tenant, public` and tables in `public`, the tenant
+    /// shares those tables. To give it tables of its own, use [`with_schema`](Self::with_schema).
+    ///
     /// # Errors
     ///
     /// Fails if the database does not answer. If a table is missing, it also fails if the role may not create it, or if it waits
     /// for another client for longer than `lock_timeout`, by default 5 s.
     pub async fn create_tables(&self) -> sqlx::Result<()> {
-        let mut connection = Pooled::acquire(&self.pool).await?;
+        let mut connection = self.connections.acquire().await?;
         connection.first_text(self.schema.create_tables()).await?;
-        self.function.store(UNKNOWN, Relaxed);
+        *self.function() = Function::Unknown;
         Ok(())
     }
 
@@ -82,9 +92,10 @@ impl PgCells {
     pub async fn delete_expired(&self) -> sqlx::Result<u64> {
         let mut deleted = 0;
         loop {
-            let mut connection = Pooled::acquire(&self.pool).await?;
+            let mut connection = self.connections.acquire().await?;
             let delete = raw_sql(AssertSqlSafe(self.schema.delete_expired()));
             let batch = delete.execute(&mut *connection).await;
+            connection.set_answered();
             let batch = batch.inspect_err(|error| connection.discard_if_read_only(error))?;
             if batch.rows_affected() == 0 {
                 return Ok(deleted);
@@ -95,7 +106,7 @@ impl PgCells {
 
     async fn load_cell(&self, key: &[u8]) -> Result<Seen, CellError> {
         check_key(key)?;
-        let mut connection = Pooled::acquire(&self.pool).await.map_err(not_done)?;
+        let mut connection = self.connections.acquire().await.map_err(not_done)?;
         self.load_on(&mut connection, key).await
     }
 
@@ -111,7 +122,7 @@ impl PgCells {
 
     async fn swap_cell(&self, swap: &Swap) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
-        let mut connection = Pooled::acquire(&self.pool).await.map_err(not_done)?;
+        let mut connection = self.connections.acquire().await.map_err(not_done)?;
         // After a conflict, an error is `Unknown`, because an earlier copy of this write may have been done.
         let seen = match self.run(&mut connection, &Call::swap(swap)).await? {
             Some(answer) => match answer.strip_prefix(call::SEEN) {
@@ -132,69 +143,66 @@ impl PgCells {
         swap: &Swap,
     ) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
-        let write = self.statement(connection, &Call::swap(swap)).await;
-        let write = write.map_err(not_done)?;
+        // An error would abort the caller's transaction, whose role and `search_path` are unknown. So the function is not used.
+        let write = Call::swap(swap).in_transaction(&self.schema);
         // The server refuses a savepoint outside of a transaction, and then skips the write.
         let statements = format!("savepoint quorate; release quorate; {write}");
         match first_text(connection, statements).await {
-            Ok(Some(answer)) if !answer.starts_with(call::SEEN) => done(swap, &answer),
+            Ok(Some(answer)) if answer != call::MISSING => done(swap, &answer),
             Ok(_) => Ok(Swapped::Conflict(None)),
             Err(error) if has_code(&error, NO_ACTIVE_SQL_TRANSACTION) => Err(CellError::NotDone(
                 "cannot write the cell in a transaction: the connection has none. Call `begin` first".into(),
             )),
-            Err(error) => {
-                self.notice_missing_function(&error);
-                Err(fate(error))
-            }
+            Err(error) => Err(fate(error)),
         }
     }
 
+    /// Runs `call` by the function if possible, and otherwise as a plain statement.
     async fn run(&self, connection: &mut Pooled, call: &Call) -> Result<Option<String>, CellError> {
-        let statement = self.statement(connection, call).await;
-        let statement = statement.inspect_err(|error| connection.discard_if_read_only(error));
-        let mut answer = connection.first_text(statement.map_err(not_done)?).await;
-        if let Err(error) = &answer
-            && self.notice_missing_function(error)
-        {
-            answer = connection.first_text(call.statement(&self.schema)).await;
+        let function = self.find_function(connection).await.map_err(not_done)?;
+        if let Some(function) = &function {
+            match connection.first_text(call.by_function(function)).await {
+                Err(error) if CANNOT_CALL.iter().any(|code| has_code(&error, code)) => {}
+                answer => return answer.map_err(fate),
+            }
+        }
+        let answer = connection.first_text(call.statement(&self.schema)).await;
+        // If both fail, the cause is the table.
+        if function.is_some() && answer.is_ok() {
+            self.work_without_function();
         }
         answer.map_err(fate)
     }
 
-    /// The faster of the two statements for `call` that the database can run. Only the first calls ask the database.
-    async fn statement(&self, connection: &mut PgConnection, call: &Call) -> sqlx::Result<String> {
-        if self.function.load(Relaxed) == UNKNOWN {
-            let found = first_text(connection, call::find_function(&self.schema)).await?;
-            if found.as_deref() == Some("true") {
-                self.function.store(PRESENT, Relaxed);
-            } else {
-                self.work_without_function();
-            }
+    /// Only the first calls ask the database.
+    async fn find_function(&self, connection: &mut Pooled) -> sqlx::Result<Option<Arc<str>>> {
+        match &*self.function() {
+            Function::Present(name) => return Ok(Some(Arc::clone(name))),
+            Function::Absent => return Ok(None),
+            Function::Unknown => {}
         }
-        Ok(if self.function.load(Relaxed) == PRESENT {
-            call.by_function(&self.schema)
-        } else {
-            call.statement(&self.schema)
-        })
-    }
-
-    /// Returns whether `error` says that the function is gone, as after a restore.
-    fn notice_missing_function(&self, error: &sqlx::Error) -> bool {
-        let missing = has_code(error, UNDEFINED_FUNCTION);
-        if missing {
-            self.work_without_function();
+        let found = connection.first_text(call::find_function(&self.schema));
+        let found = found.await?.map(Arc::from);
+        match &found {
+            Some(name) => *self.function() = Function::Present(Arc::clone(name)),
+            None => self.work_without_function(),
         }
-        missing
+        Ok(found)
     }
 
     fn work_without_function(&self) {
-        if self.function.swap(ABSENT, Relaxed) != ABSENT {
-            let function = self.schema.function();
+        let before = std::mem::replace(&mut *self.function(), Function::Absent);
+        if !matches!(before, Function::Absent) {
             info!(
-                function,
-                "cells are slower without their function; run `create_tables` once with a role that may create it, and restart"
+                function = self.schema.function(),
+                "cells are slower because their function is missing, forbidden, or belongs to another role than `quorate_cell`; \
+                 drop it if it exists, run `create_tables` as the owner of that table, and restart"
             );
         }
+    }
+
+    fn function(&self) -> MutexGuard<'_, Function> {
+        self.function.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sqlx::postgres::PgTransactionManager;
-use sqlx::{AssertSqlSafe, PgConnection, PgPool, SqlSafeStr, raw_sql};
+use sqlx::{AssertSqlSafe, PgConnection, SqlSafeStr, raw_sql};
 use sqlx_core::transaction::TransactionManager;
 use thiserror::Error;
 use tokio::time::timeout;
 use tracing::warn;
 
 use crate::PgCells;
-use crate::connection::{Pooled, has_code};
+use crate::connection::{Connections, Pooled, has_code};
 use crate::refusal::{self, Step};
 use crate::sql::Schema;
 
@@ -57,7 +57,7 @@ impl PgCells {
 
     fn fence(&self, resource: &str, token: u64, grant: Option<u128>) -> PgFence {
         PgFence {
-            pool: self.pool.clone(),
+            connections: self.connections.clone(),
             schema: self.schema.clone(),
             resource: resource.into(),
             token,
@@ -86,7 +86,7 @@ impl PgCells {
 /// ```
 #[derive(Clone, Debug)]
 pub struct PgFence {
-    pool: PgPool,
+    connections: Connections,
     schema: Schema,
     resource: Arc<str>,
     token: u64,
@@ -98,8 +98,11 @@ impl PgFence {
     /// Lets the server end a transaction whose client sends no statement, or reads none of a result, for this time. By default
     /// the settings of the connection apply, and without them a frozen holder blocks its successor for ever.
     ///
-    /// Sets `idle_in_transaction_session_timeout` and `tcp_user_timeout` within each transaction, so it also works behind a pooler.
-    /// The second one needs TCP and a server on Linux. The time is rounded into the range from 1 ms to 24 days.
+    /// Sets `idle_in_transaction_session_timeout` and `tcp_user_timeout` within each transaction. The time is rounded into the range
+    /// from 1 ms to 24 days.
+    ///
+    /// The first setting ends an idle client, also behind PgBouncer. The second one ends a client that stops reading, and needs a
+    /// direct TCP connection to a server on Linux. Behind a pooler it only concerns the pooler's connection to the server.
     #[must_use]
     pub fn with_stall_timeout(self, timeout: Duration) -> Self {
         Self {
@@ -148,7 +151,7 @@ impl PgFence {
 
     async fn try_begin(&self, statements: &str) -> Result<FencedTransaction, FenceError> {
         let mut transaction = FencedTransaction {
-            connection: Pooled::acquire(&self.pool).await?,
+            connection: self.connections.acquire().await?,
         };
         let connection = &mut transaction.connection;
         let statements = AssertSqlSafe(statements).into_sql_str();
@@ -170,7 +173,7 @@ impl PgFence {
             Some(grant) => self.schema.raise_fence_for(resource, token, grant),
             None => self.schema.raise_fence(resource, token),
         };
-        let mut connection = Pooled::acquire(&self.pool).await?;
+        let mut connection = self.connections.acquire().await?;
         {
             let mut raised = pin!(self.pass(&mut connection, Step::Raise, raise));
             if let Ok(answer) = timeout(SLOW_RAISE, &mut raised).await {
@@ -232,7 +235,9 @@ impl FencedTransaction {
     pub async fn commit(mut self) -> sqlx::Result<()> {
         // PostgreSQL answers the commit of a failed transaction with a rollback, which sqlx reports as success.
         raw_sql("select 1").execute(&mut *self.connection).await?;
-        PgTransactionManager::commit(&mut self.connection).await
+        PgTransactionManager::commit(&mut self.connection).await?;
+        self.connection.set_answered();
+        Ok(())
     }
 
     /// Ends the transaction without any change.
@@ -241,14 +246,17 @@ impl FencedTransaction {
     ///
     /// Fails if the connection is lost. Nothing was changed then, either.
     pub async fn rollback(mut self) -> sqlx::Result<()> {
-        PgTransactionManager::rollback(&mut self.connection).await
+        PgTransactionManager::rollback(&mut self.connection).await?;
+        self.connection.set_answered();
+        Ok(())
     }
 }
 
 impl Drop for FencedTransaction {
     fn drop(&mut self) {
-        // Does nothing after a commit or a rollback.
-        PgTransactionManager::start_rollback(&mut self.connection);
+        if PgTransactionManager::get_transaction_depth(&self.connection) > 0 {
+            PgTransactionManager::start_rollback(&mut self.connection);
+        }
     }
 }
 

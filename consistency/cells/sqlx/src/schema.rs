@@ -18,6 +18,7 @@ const LONGEST_NAME: usize = 48;
 pub struct Schema {
     /// Empty, or the quoted name and a dot.
     prefix: Arc<str>,
+    /// The name of the function, without schema or quotes.
     function: Arc<str>,
 }
 
@@ -54,7 +55,7 @@ impl Schema {
         Ok(Self {
             prefix: format!("\"{name}\".").into(),
             // The text of the function names the schema. After a schema was renamed, its old function must not be found.
-            function: format!("\"{name}\".\"{}_{name}\"", call::FUNCTION).into(),
+            function: format!("{}_{name}", call::FUNCTION).into(),
         })
     }
 

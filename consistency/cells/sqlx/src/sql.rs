@@ -23,7 +23,8 @@ pub use crate::schema::{Schema, SchemaError};
 /// Creates the tables `quorate_cell` and `quorate_fence`, unless the `search_path` finds them. It is a single `do` statement.
 /// Several clients may run it at the same time, and again later. It never locks or alters a table that exists.
 ///
-/// If the role may, it also creates the function `quorate_cell_1`, which makes [`PgCells`](crate::PgCells) faster.
+/// If the role owns `quorate_cell` or is a member of its owner, it also creates the function `quorate_cell_1` for that owner. The
+/// function makes [`PgCells`](crate::PgCells) faster.
 pub const CREATE_TABLES: &str = call::CREATE_TABLES;
 
 /// Adds the columns that [`raise_fence_for`] needs to a table that lacks them. Clients that raise fences without grants keep working.

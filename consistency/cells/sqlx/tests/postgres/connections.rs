@@ -10,7 +10,9 @@ use sqlx::postgres::PgPoolOptions;
 use sqlx::{PgPool, raw_sql};
 use tokio::time::{sleep, timeout};
 
-use crate::server::{SERVER, cells_at, create, execute, soon, url_at};
+use crate::server::{
+    SERVER, cells_at, create, done, execute, in_schema, number, soon, until, url_at,
+};
 
 #[derive(Clone, Copy, Debug)]
 enum Call {
@@ -142,4 +144,45 @@ async fn a_call_that_is_dropped_while_the_server_is_silent_frees_its_place() {
         dropped(Call::Begin),
         in_transaction,
     );
+}
+
+/// A server process that waits for a lock does not notice that its socket is closed.
+#[tokio::test]
+async fn dropped_calls_leave_at_most_twice_the_pool_on_the_server() -> Result<(), Box<dyn Error>> {
+    const PROCESSES: &str =
+        "select count(*) from pg_stat_activity where application_name = 'hasty'";
+    const WAITING: &str = "select count(*) from pg_stat_activity \
+        where application_name = 'hasty' and wait_event_type = 'Lock'";
+    let Some((_, admin)) = in_schema("crowded").await else {
+        return Ok(());
+    };
+    let url = SERVER.as_ref().expect("it runs").url();
+    let url = format!("{url}?options[search_path]=crowded&application_name=hasty");
+    let client = Client::connect(&url).await;
+    let mut lock = admin.begin().await?;
+    let lock_tables = "lock quorate_cell, quorate_fence in exclusive mode";
+    raw_sql(lock_tables).execute(&mut *lock).await?;
+    for (call, waiting) in [(Call::Begin, 1), (Call::Swap, 2)] {
+        tokio::select! {
+            answer = client.call(call) => panic!("the tables are locked: {answer:?}"),
+            () = until(&admin, WAITING, waiting) => {}
+        }
+    }
+    // The first connection is abandoned, so the second one keeps its place.
+    let third = timeout(Duration::from_secs(3), client.call(Call::Swap)).await;
+    assert!(third.is_err());
+    assert_eq!(number(&admin, PROCESSES).await, 2);
+
+    lock.commit().await?;
+    done(client.cells.swap(&create("value")).await);
+    until(&admin, PROCESSES, 1).await;
+
+    // The abandoned connection has answered, so another one can be abandoned.
+    let mut lock = admin.begin().await?;
+    raw_sql(lock_tables).execute(&mut *lock).await?;
+    tokio::select! {
+        answer = client.call(Call::Swap) => panic!("the tables are locked: {answer:?}"),
+        () = until(&admin, WAITING, 1) => {}
+    }
+    client.call(Call::Load).await
 }

@@ -3,9 +3,14 @@
 use std::time::Duration;
 
 use quorate_cells_sqlx::{FenceError, PgCells, sql};
+use quorate_test_servers::PgBouncer;
 use sqlx::{AssertSqlSafe, Connection, PgPool, Row, raw_sql};
 
-use crate::server::{SERVER, cells, execute, in_schema, number, pool, soon, stale, until_waiting};
+use crate::server::{
+    SERVER, cells, cells_at, execute, in_schema, number, pool, soon, stale, until_waiting,
+};
+
+const STALL: Duration = Duration::from_secs(2);
 
 async fn setup(table: &str) -> Option<(PgCells, PgPool)> {
     let cells = cells().await?;
@@ -178,17 +183,34 @@ async fn dropping_a_fenced_transaction_also_undoes_its_savepoints() -> Result<()
 }
 
 #[tokio::test]
-async fn the_stall_timeout_ends_a_holder_that_is_idle_or_stops_reading() -> Result<(), FenceError> {
+async fn the_stall_timeout_ends_a_holder_that_is_idle() -> Result<(), FenceError> {
+    let Some(server) = SERVER.as_ref() else {
+        return Ok(());
+    };
+    let Some(pooler) = PgBouncer::start(server) else {
+        return Ok(());
+    };
+    let stall = async |resource: &str, url: String| {
+        let cells = cells_at(&url).await;
+        let fence = cells.raise_fence(resource, 1).await?;
+        let idle = fence.with_stall_timeout(STALL).begin().await?;
+        soon(cells.raise_fence(resource, 2)).await?;
+        assert!(idle.commit().await.is_err());
+        Ok(())
+    };
+    let direct = stall("idle", server.url());
+    tokio::try_join!(direct, stall("idle behind a pooler", pooler.url())).map(drop)
+}
+
+/// Other systems ignore `tcp_user_timeout`.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn the_stall_timeout_ends_a_holder_that_stops_reading() -> Result<(), FenceError> {
     let Some((cells, _)) = in_schema("stalled").await else {
         return Ok(());
     };
-    let timeout = Duration::from_secs(2);
-    let fence = cells.raise_fence("job", 1).await?;
-    let idle = fence.with_stall_timeout(timeout).begin().await?;
-    let fence = soon(cells.raise_fence("job", 2)).await?;
-    assert!(idle.commit().await.is_err());
-
-    let mut frozen = fence.with_stall_timeout(timeout).begin().await?;
+    let fence = cells.raise_fence("job", 2).await?;
+    let mut frozen = fence.with_stall_timeout(STALL).begin().await?;
     let large = "select repeat('x', 100000) from generate_series(1, 10000)";
     let mut rows = raw_sql(large).fetch(&mut *frozen);
     let first = std::future::poll_fn(|context| rows.as_mut().poll_next(context)).await;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_cells::{CellStore, Swap, SwapIn, Swapped};
 use quorate_cells_sqlx::PgCells;
+use quorate_clocks::WallTime;
 use quorate_test_servers::{PgBouncer, Postgres};
 use sqlx::raw_sql;
 use tokio::task::JoinSet;
@@ -79,6 +80,46 @@ async fn a_role_that_owns_nothing_can_start_and_work() -> Result<(), Box<dyn Err
     Ok(())
 }
 
+#[tokio::test]
+async fn the_function_belongs_to_the_owner_of_the_table() -> Result<(), Box<dyn Error>> {
+    let Some((_, admin)) = in_schema("rotated").await else {
+        return Ok(());
+    };
+    let roles = "drop function quorate_cell_1; create role keeper; alter table quorate_cell owner to keeper; \
+        create role monday login; create role tuesday login in role keeper; create schema authorization tuesday; \
+        grant usage, create on schema rotated to public";
+    execute(&admin, roles).await;
+    let url = SERVER.as_ref().expect("it runs").url();
+    for (role, functions) in [("monday", 0), ("tuesday", 1)] {
+        let path = [("search_path", "tuesday,rotated")];
+        let pool = pool(&format!("{url}?user={role}"), &path).await;
+        PgCells::new(pool).create_tables().await?;
+        assert_eq!(number(&admin, FUNCTIONS).await, functions, "{role}");
+    }
+    execute(&admin, "drop schema tuesday; drop role monday, tuesday").await;
+    let owned = "select count(*) from pg_proc where proowner = 'keeper'::regrole";
+    assert_eq!(number(&admin, owned).await, 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_a_function_of_the_owner_or_a_superuser_is_called() -> Result<(), Box<dyn Error>> {
+    let Some((_, admin)) = in_schema("trusted").await else {
+        return Ok(());
+    };
+    let replace = "create role landlord; create role stranger; alter table quorate_cell owner to landlord; \
+        create or replace function quorate_cell_1(bytea, uuid, bytea, float8, uuid) returns text language sql as $$ select '0' $$";
+    execute(&admin, replace).await;
+    for (owner, called) in [("stranger", false), ("landlord", true), ("postgres", true)] {
+        let give = format!("alter function quorate_cell_1 owner to {owner}");
+        execute(&admin, &give).await;
+        let seen = PgCells::new(admin.clone()).load(b"key").await?;
+        let from_function = seen.time == Some(WallTime::from_nanos(0));
+        assert_eq!(from_function, called, "{owner}");
+    }
+    Ok(())
+}
+
 /// Every call, with conflicts and refusals, on connections that are new.
 async fn work(cells: PgCells, pool: sqlx::PgPool) -> Result<(), Box<dyn Error + Send + Sync>> {
     cells.create_tables().await?;
@@ -129,6 +170,7 @@ async fn unrelated_keys_do_not_conflict_at_serializable() -> Result<(), Box<dyn 
     };
     let cells = PgCells::new(pool.clone());
     cells.create_tables().await?;
+    execute(&pool, "drop function quorate_cell_1").await;
     let mut next = Vec::new();
     for _ in 0..20 {
         let first = create("claimed");

@@ -5,6 +5,7 @@ use std::error::Error;
 use quorate_cells::{CellStore, Swap, SwapIn};
 use quorate_cells_sqlx::PgCells;
 use quorate_cells_sqlx::sql::{self, Schema};
+use sqlx::postgres::PgPoolOptions;
 use sqlx::{AssertSqlSafe, Row, raw_sql};
 
 use crate::server::{SERVER, create, done, execute, in_schema, number, pool};
@@ -57,6 +58,53 @@ async fn a_named_schema_is_used_whatever_the_search_path_finds() -> Result<(), B
     assert_eq!(number(&pool, rows).await, 0);
     let functions = "select count(*) from pg_proc where proname like 'quorate_cell_1_%'";
     assert!(number(&pool, functions).await >= 2);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_transaction_can_choose_a_schema_without_the_function() -> Result<(), Box<dyn Error>> {
+    let Some((cells, pool)) = in_schema("shared").await else {
+        return Ok(());
+    };
+    let tenant =
+        "create schema bare; create table bare.quorate_cell (like quorate_cell including all)";
+    execute(&pool, tenant).await;
+    cells.load(b"key").await?;
+    for begin in ["begin", "begin isolation level serializable"] {
+        let mut tx = pool.begin_with(begin).await?;
+        let choose = raw_sql("set local search_path = bare");
+        choose.execute(&mut *tx).await?;
+        let first = create("first");
+        let version = done(cells.swap_in(&mut *tx, &first).await);
+        let second = Swap::new(first.key, Some(version), "second");
+        done(cells.swap_in(&mut *tx, &second).await);
+        tx.commit().await?;
+    }
+    let written = "select count(*) from bare.quorate_cell where value = 'second'";
+    assert_eq!(number(&pool, written).await, 2);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_connection_with_another_search_path_uses_its_table_and_the_checked_function()
+-> Result<(), Box<dyn Error>> {
+    let Some((_, admin)) = in_schema("checked").await else {
+        return Ok(());
+    };
+    let other = "create schema unchecked; create table unchecked.quorate_cell (like quorate_cell including all); \
+        create function unchecked.quorate_cell_1(bytea, uuid, bytea, float8, uuid) returns text language sql as $$ select '0' $$";
+    execute(&admin, other).await;
+    let pool = PgPoolOptions::new().max_connections(1);
+    let pool = pool.connect_lazy_with((*admin.connect_options()).clone());
+    let cells = PgCells::new(pool.clone());
+    done(cells.swap(&Swap::new("key", None, "")).await);
+    execute(&pool, "set search_path = unchecked").await;
+    done(cells.swap(&Swap::new("key", None, "")).await);
+    let written = "select count(*) from unchecked.quorate_cell";
+    assert_eq!(number(&admin, written).await, 1);
+
+    execute(&admin, "drop schema checked cascade").await;
+    assert!(cells.load(b"key").await?.entry.is_some());
     Ok(())
 }
 

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use quorate_cells::{CellError, CellStore, Swap, Swapped, settle};
-use quorate_cells_sqlx::PgCells;
+use quorate_cells_sqlx::{PgCells, sql};
 use quorate_test_servers::Postgres;
+use sqlx::raw_sql;
 use tokio::task::JoinSet;
 
-use crate::server::{SERVER, cells, cells_at, create, done, execute, pool};
+use crate::server::{SERVER, cells, cells_at, create, done, empty_schema, execute, pool};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -27,6 +28,18 @@ async fn instances_that_start_together_all_create_the_tables() {
         created.expect("another instance is no obstacle");
     }
     drop(cells);
+}
+
+#[tokio::test]
+async fn a_start_works_if_its_snapshot_is_older_than_the_tables() -> sqlx::Result<()> {
+    let Some(pool) = empty_schema("snapshot").await else {
+        return Ok(());
+    };
+    let begin = "begin isolation level repeatable read; select 1";
+    let mut late = pool.begin_with(begin).await?;
+    execute(&pool, sql::CREATE_TABLES).await;
+    raw_sql(sql::CREATE_TABLES).execute(&mut *late).await?;
+    Ok(())
 }
 
 async fn cells_pool(server: &Postgres) -> sqlx::PgPool {
@@ -61,6 +74,13 @@ async fn settings_of_the_connection_change_no_answer() {
     let answers = writers.join_all().await;
     let done = |answer: &&Swapped| matches!(answer, Swapped::Done { .. });
     assert_eq!(answers.iter().filter(done).count(), 1);
+
+    let missing = Swap::new(create("").key, Some(version), "next");
+    let answer = settle(&cells, &missing, PATIENCE).await;
+    assert!(
+        matches!(&answer, Ok(Swapped::Conflict(Some(seen))) if seen.entry.is_none()),
+        "{answer:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
