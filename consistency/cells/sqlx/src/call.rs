@@ -92,6 +92,7 @@ macro_rules! replace_by_insert {
 /// The function is in the schema of `quorate_cell` and has the same owner. So the role that ran this statement can be dropped.
 ///
 /// The function writes if it gets the id of a write. It returns the time if the write is done, and otherwise [`SEEN`] and the cell.
+/// Each PL/pgSQL expression costs about a microsecond, so the frequent writes come first.
 ///
 /// Programs with other versions of this crate share the function. Change its name when its text changes.
 #[rustfmt::skip]
@@ -137,24 +138,21 @@ begin
         begin
             execute 'create function ' || signature || $definition$ returns text language plpgsql as $function$
             declare
-                done boolean;
+                placeholder boolean;
             begin
-                if $2 is null then
-                    done := false;
-                elsif $5 is null then
-                    ", create!($schema), ";
-                    done := found;
-                elsif not ", serializable!(), " then
+                if $5 is not null and not ", serializable!(), " then
                     ", replace!($schema), ";
-                    done := found;
-                else
+                elsif $5 is null and $2 is not null then
+                    ", create!($schema), ";
+                elsif $5 is not null then
                     ", replace_by_insert!($schema), "
-                        returning keep_until is distinct from '-infinity' into done;
-                    if not done then
+                        returning keep_until = '-infinity' into placeholder;
+                    if placeholder then
                         delete from ", $schema, "quorate_cell where key = $1;
+                        found := false;
                     end if;
                 end if;
-                if done then
+                if found then
                     return ", clock!(), ";
                 end if;
                 return 'seen ' || ", load!($schema), ";
