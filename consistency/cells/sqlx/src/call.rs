@@ -75,15 +75,15 @@ macro_rules! serializable {
     };
 }
 
-/// Like `replace`, but only writes at SERIALIZABLE. There an update takes a predicate lock on other keys, too, and an insert takes none.
+/// Like `replace`, if `$condition` holds. At SERIALIZABLE an update takes a predicate lock on other keys, too, and an insert takes none.
 ///
 /// If the cell is missing, this inserts a placeholder that expires at `-infinity`. The caller must delete it.
 #[rustfmt::skip]
 macro_rules! replace_by_insert {
-    ($schema:literal) => {
+    ($schema:literal, $condition:expr) => {
         concat!(
             "insert into ", $schema, "quorate_cell as cell (key, write_id, value, keep_until) \
-             select $1, $2, '', '-infinity' where ", serializable!(), " \
+             select $1, $2, '', '-infinity' where ", $condition, " \
              on conflict (key) do update set ", assignments!(), " where cell.write_id = $5"
         )
     };
@@ -92,7 +92,8 @@ macro_rules! replace_by_insert {
 /// The function is in the schema of `quorate_cell` and has the same owner. So the role that ran this statement can be dropped.
 ///
 /// The function writes if it gets the id of a write. It returns the time if the write is done, and otherwise [`SEEN`] and the cell.
-/// Each PL/pgSQL expression costs about a microsecond, so the frequent writes come first.
+/// Each PL/pgSQL expression costs about a microsecond, so the frequent writes come first. `$6` says whether the pool's
+/// transactions are serializable, because reading that setting would cost 6 µs. A wrong `$6` risks a conflict, never a wrong write.
 ///
 /// Programs with other versions of this crate share the function. Change its name when its text changes.
 #[rustfmt::skip]
@@ -133,19 +134,19 @@ begin
     end if;
     select relnamespace, relowner into cells from pg_class where oid = to_regclass('", $schema, "quorate_cell');
     -- Null if the snapshot is older than the table.
-    signature := cells.relnamespace::regnamespace || format('.%I(bytea, uuid, bytea, float8, uuid)', '", $function, "');
+    signature := cells.relnamespace::regnamespace || format('.%I(bytea, uuid, bytea, float8, uuid, boolean)', '", $function, "');
     if to_regprocedure(signature) is null and pg_has_role(cells.relowner, 'member') then
         begin
             execute 'create function ' || signature || $definition$ returns text language plpgsql as $function$
             declare
                 placeholder boolean;
             begin
-                if $5 is not null and not ", serializable!(), " then
+                if $5 is not null and not $6 then
                     ", replace!($schema), ";
                 elsif $5 is null and $2 is not null then
                     ", create!($schema), ";
                 elsif $5 is not null then
-                    ", replace_by_insert!($schema), "
+                    ", replace_by_insert!($schema, "true"), "
                         returning keep_until = '-infinity' into placeholder;
                     if placeholder then
                         delete from ", $schema, "quorate_cell where key = $1;
@@ -186,7 +187,7 @@ const REPLACE: &str = concat!(replace!("$0"), " returning ", clock!());
 #[rustfmt::skip]
 const REPLACE_IN_TRANSACTION: &str = concat!(
     replace!("$0"), " and not ", serializable!(), " returning ", clock!(), "; ",
-    replace_by_insert!("$0"), " returning case when keep_until = '-infinity' \
+    replace_by_insert!("$0", serializable!()), " returning case when keep_until = '-infinity' \
      then set_config('quorate.cell', 'missing', true) else ", clock!(), " end; \
      delete from $0quorate_cell where current_setting('quorate.cell', true) = 'missing' and key = $1 and keep_until = '-infinity'"
 );
@@ -253,10 +254,11 @@ impl Call {
         statement
     }
 
-    /// The statement that calls `function`, which is the answer to [`find_function`].
-    pub(crate) fn by_function(&self, function: &str) -> String {
+    /// The statement that calls the function. `found` is the answer to [`find_function`].
+    pub(crate) fn by_function(&self, found: &str) -> String {
+        let (function, serializable) = found.rsplit_once(' ').unwrap_or((found, "false"));
         let [key, write, value, keep, expected] = [1, 2, 3, 4, 5].map(|n| self.argument(n));
-        format!("select {function}({key}, {write}, {value}, {keep}, {expected})")
+        format!("select {function}({key}, {write}, {value}, {keep}, {expected}, {serializable})")
     }
 
     fn argument(&self, number: usize) -> &str {
@@ -264,14 +266,15 @@ impl Call {
     }
 }
 
-/// A statement that answers with the qualified name of the function, if the role may call it and can trust it.
+/// A statement that answers with the qualified name of the function and its `$6`, if the role may call it and can trust it.
 ///
 /// The function runs with the rights of its caller. So its owner must be a superuser or own the table, who could also run code in a
 /// trigger. That holds for every function with this name, because a call has no types and may choose any of them.
 pub(crate) fn find_function(schema: &Schema) -> String {
     let (prefix, function) = (schema.prefix(), schema.function());
+    let serializable = serializable!();
     format!(
-        "select format('%s.%I', pronamespace::regnamespace, proname) \
+        "select format('%s.%I %s', pronamespace::regnamespace, proname, ({serializable})::text) \
          from pg_class join pg_proc on pronamespace = relnamespace join pg_roles on pg_roles.oid = proowner \
          where pg_class.oid = to_regclass('{prefix}quorate_cell') and proname = '{function}' group by pronamespace, proname \
          having bool_and((proowner = relowner or rolsuper) and has_function_privilege(pg_proc.oid, 'execute'))"

@@ -27,7 +27,7 @@ pub struct PgCells {
 enum Function {
     #[default]
     Unknown,
-    /// The name includes the schema, so all connections call the function that was checked. Without a named schema, the function
+    /// The answer to [`call::find_function`]. The name includes the schema, so all connections call the function that was checked. Without a named schema, the function
     /// uses the table on the `search_path` of its caller.
     Present(Arc<str>),
     Absent,

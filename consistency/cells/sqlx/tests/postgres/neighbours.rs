@@ -108,7 +108,7 @@ async fn only_a_function_of_the_owner_or_a_superuser_is_called() -> Result<(), B
         return Ok(());
     };
     let replace = "create role landlord; create role stranger; alter table quorate_cell owner to landlord; \
-        create or replace function quorate_cell_1(bytea, uuid, bytea, float8, uuid) returns text language sql as $$ select '0' $$";
+        create or replace function quorate_cell_1(bytea, uuid, bytea, float8, uuid, boolean) returns text language sql as $$ select '0' $$";
     execute(&admin, replace).await;
     for (owner, called) in [("stranger", false), ("landlord", true), ("postgres", true)] {
         let give = format!("alter function quorate_cell_1 owner to {owner}");
@@ -201,5 +201,34 @@ async fn unrelated_keys_do_not_conflict_at_serializable() -> Result<(), Box<dyn 
     let recorded =
         "select count(*) from quorate_cell where value = 'recorded' and keep_until > now()";
     assert_eq!(number(&pool, recorded).await, 2);
+    Ok(())
+}
+
+/// A predicate lock outlives its transaction while another serializable one is open, and can make that one fail.
+#[tokio::test]
+async fn a_serializable_pool_replaces_cells_without_predicate_locks() -> Result<(), Box<dyn Error>>
+{
+    let (Some(server), Some(plain)) = (SERVER.as_ref(), empty_schema("predicates").await) else {
+        return Ok(());
+    };
+    let settings = [
+        ("search_path", "predicates"),
+        ("default_transaction_isolation", "serializable"),
+    ];
+    let pool = pool(&server.url(), &settings).await;
+    let cells = PgCells::new(pool.clone());
+    cells.create_tables().await?;
+    let mut open = pool.begin().await?;
+    sqlx::query("select 1").execute(&mut *open).await?;
+    let first = create("claimed");
+    let version = done(cells.swap(&first).await);
+    done(
+        cells
+            .swap(&Swap::new(first.key, Some(version), "recorded"))
+            .await,
+    );
+    let locks = "select count(*) from pg_locks join pg_class on pg_class.oid = relation \
+        where mode = 'SIReadLock' and relnamespace = 'predicates'::regnamespace";
+    assert_eq!(number(&plain, locks).await, 0);
     Ok(())
 }

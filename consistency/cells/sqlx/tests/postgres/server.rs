@@ -91,7 +91,7 @@ pub(crate) async fn until(pool: &PgPool, query: &'static str, expected: i64) {
     .await;
 }
 
-/// Waits until so many connections of a pool from [`empty_schema`] wait for a lock.
+/// Waits until the number of connections that wait for a lock is `connections`, in a pool from [`empty_schema`].
 pub(crate) async fn until_waiting(pool: &PgPool, connections: i64) {
     let waiting = "select count(*) from pg_stat_activity \
         where wait_event_type = 'Lock' and application_name = current_setting('application_name')";
