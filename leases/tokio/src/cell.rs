@@ -111,7 +111,7 @@ impl TableCell {
     /// Executes a request of a holder, or fails after `within`. Writes nothing if the table refuses the request.
     pub(crate) async fn ask(&mut self, ask: Ask, within: Duration) -> Result<Answer, Denied> {
         let written = self.written.take();
-        // Before an acquisition, the lease may have been released by somebody else.
+        // A refusal writes nothing, so it would not notice that `written` is outdated and the lease is free.
         let known = written.filter(|_| !matches!(ask, Ask::Acquire { .. }));
         let decide = |table: &mut LeaseTable, time| match ask {
             Ask::Acquire { request, ttl } => self.acquire(table, time, request.as_u128(), ttl),

@@ -63,7 +63,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         return Err("usage: quorate-payments DATABASE_URL ADDRESS".into());
     };
     let pool = PgPool::connect(&database).await?;
-    let cells = PgCells::new(pool.clone());
+    // With a pool of its own, the layer can renew the leases of requests that wait for a connection.
+    let cells = PgCells::new(PgPool::connect(&database).await?);
     cells.create_tables().await?;
 
     let once = IdempotencyLayer::new(cells.clone(), |request| {
