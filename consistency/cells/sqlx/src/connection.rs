@@ -100,7 +100,8 @@ impl Drop for Pooled {
 /// Returns a connection on which no statement runs, or closes it if the server is silent.
 fn give_back(mut connection: PoolConnection<Postgres>) -> impl Future<Output = ()> {
     // sqlx spawns the same future, which pings the server, but without a timeout. Dropping it closes the connection.
-    let returned = connection.return_to_pool();
+    // It has several kilobytes, and the box keeps `timeout` and `spawn` from copying them.
+    let returned = Box::pin(connection.return_to_pool());
     async { timeout(PATIENCE, returned).await.unwrap_or_default() }
 }
 
