@@ -142,7 +142,13 @@ begin
                 placeholder boolean;
             begin
                 if $5 is not null and not $6 then
-                    ", replace!($schema), ";
+                    if $4 is null then
+                        -- The server sets up the expression for the expiry in each call, which takes 7 microseconds.
+                        update ", $schema, "quorate_cell set write_id = $2, value = $3, keep_until = null
+                            where key = $1 and write_id = $5;
+                    else
+                        ", replace!($schema), ";
+                    end if;
                 elsif $5 is null and $2 is not null then
                     ", create!($schema), ";
                 elsif $5 is not null then
