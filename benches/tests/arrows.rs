@@ -36,7 +36,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-leases-tokio",
         ],
     ),
-    ("quorate-test-servers", &[]),
+    ("quorate-test-kit", &["quorate-clocks", "quorate-transport"]),
+    ("quorate-test-servers", &["quorate-test-kit"]),
     ("quorate-postgres-isolation", &["quorate-consistency"]),
     (
         "quorate-raft-core",
@@ -277,13 +278,14 @@ fn packages_depend_only_on_what_is_allowed() {
             DependencyKind::Build,
         ] {
             for to in dependencies(package, kind) {
-                // Tests of any package may use the simulator, the checkers, TCP, private servers, and the package itself with
+                // Tests of any package may use the simulator, the checkers, TCP, the kit, private servers, and the package itself with
                 // more features.
                 let test = kind == DependencyKind::Development
                     && [
                         "quorate-consistency",
                         "quorate-sim",
                         "quorate-tcp",
+                        "quorate-test-kit",
                         "quorate-test-servers",
                         package.name.as_str(),
                     ]

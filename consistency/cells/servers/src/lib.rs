@@ -22,13 +22,12 @@ mod etcd;
 mod pgbouncer;
 mod postgres;
 mod process;
-mod proxy;
 mod redis;
 mod sentinel;
 
 pub use etcd::Etcd;
 pub use pgbouncer::PgBouncer;
 pub use postgres::Postgres;
-pub use proxy::{Cut, Proxy};
+pub use quorate_test_kit::{Cut, Proxy};
 pub use redis::Redis;
 pub use sentinel::Sentinel;

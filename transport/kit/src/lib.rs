@@ -1,0 +1,28 @@
+//! What the tests of this workspace share when they use real threads, sockets and processes.
+//!
+//! | to | use |
+//! |---|---|
+//! | wait for a future or a condition, and fail with its name | [`soon`], [`until`], [`eventually`], [`block_until`], [`block_for`] |
+//! | get a port that stays free between two starts of a server | [`free_address`] |
+//! | run a program that ends with the test | [`Process`], [`this_test`] |
+//! | cut a node off from the others | [`Cable`] |
+//! | cut a TCP connection at a certain request | [`Proxy`] |
+//!
+//! Random numbers come from `quorate_clocks::SplitMix64`, and database servers from `quorate-test-servers`.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "starts programs, opens sockets and waits"
+)]
+
+mod cable;
+mod ports;
+mod process;
+mod proxy;
+mod wait;
+
+pub use cable::{Cable, Switch};
+pub use ports::free_address;
+pub use process::{Process, Signal, this_test};
+pub use proxy::{Cut, Proxy};
+pub use wait::{PATIENCE, block_for, block_until, eventually, soon, until};
