@@ -25,6 +25,22 @@ pub fn this_test(name: &str) -> Command {
     command
 }
 
+/// Runs [`this_test`] in a process whose files cannot grow beyond a few MiB, as on a full disk. Panics unless the test passes.
+///
+/// The limit is 2 or 4 MiB, depending on the shell.
+#[track_caller]
+pub fn run_with_small_files(name: &str) {
+    let test = this_test(name);
+    let output = Command::new("sh")
+        .args(["-c", r#"trap "" XFSZ; ulimit -f 4096; exec "$0" "$@""#])
+        .arg(test.get_program())
+        .args(test.get_args())
+        .output()
+        .expect("sh runs");
+    let [said, errors] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    assert!(said.contains("ok. 1 passed"), "{said}{errors}");
+}
+
 /// A running program. Dropping it kills the program.
 #[derive(Debug)]
 pub struct Process {
