@@ -1,5 +1,6 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
+use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpSocket;
 
 /// Returns a loopback address on which nobody listens. A server can listen there, stop, and listen again.
@@ -9,6 +10,11 @@ use tokio::net::TcpSocket;
 /// a socket if both set `SO_REUSEADDR`, as the listeners of `std`, tokio and all databases do. Other systems do not, so
 /// there the port is only free for now.
 pub fn free_address() -> SocketAddr {
+    // Each reservation keeps a descriptor, and the usual limit is only 1,024.
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    let _ = setrlimit(Resource::Nofile, limit);
+
     let socket = TcpSocket::new_v4().expect("a socket can be opened");
     socket.set_reuseaddr(true).expect("sockets can share ports");
     let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
