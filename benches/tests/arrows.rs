@@ -21,7 +21,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "quorate-cells",
             "quorate-clocks",
-            // For its tests of failovers.
+            // For its tests of leases.
             "quorate-leases",
             "quorate-leases-tokio",
         ],
@@ -70,15 +70,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("quorate-leases", &["quorate-clocks", "quorate-transport"]),
     (
         "quorate-leases-tokio",
-        &[
-            "quorate-cells",
-            "quorate-clocks",
-            "quorate-leases",
-            // For its tests.
-            "quorate-cells-redis",
-            "quorate-consistency",
-            "quorate-test-servers",
-        ],
+        &["quorate-cells", "quorate-clocks", "quorate-leases"],
     ),
     (
         "quorate-idempotency",
@@ -92,6 +84,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-idempotency",
             "quorate-transport",
         ],
+    ),
+    (
+        "quorate-idempotency-grpc-tests",
+        &["quorate-cells", "quorate-idempotency-http"],
     ),
     (
         "quorate-payments",

@@ -4,7 +4,8 @@ use postgres::IsolationLevel;
 use quorate_consistency::isolation::{Diagnosis, Isolation, Options, Order, Promise, diagnose};
 use quorate_consistency::{Outcome, Seen, Transactions};
 use quorate_postgres_isolation::record;
-use quorate_test_servers::{Cut, Postgres, Proxy};
+use quorate_test_kit::{Cut, Proxy};
+use quorate_test_servers::Postgres;
 
 const MONOTONIC_VIEW: Promise = Promise::new(Isolation::MonotonicView, Order::RealTime);
 const SNAPSHOTS: Promise = Promise::new(Isolation::Snapshot, Order::RealTime);

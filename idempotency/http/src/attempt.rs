@@ -177,22 +177,9 @@ impl Attempt {
     /// answer with the same metadata and message. Put the returned extensions into that answer: they make the layer check
     /// that the transaction was committed.
     ///
-    /// ```
-    /// use quorate_cells::SwapIn;
-    /// use quorate_idempotency_http::{Attempt, RecordError};
-    /// use tonic::{Response, metadata::MetadataMap};
-    ///
-    /// /// The `attempt` is in the extensions of the request. The caller commits the `transaction`.
-    /// async fn paid<T, M>(
-    ///     attempt: &Attempt,
-    ///     cells: &impl SwapIn<T>,
-    ///     transaction: &mut T,
-    ///     (receipt, encoded): (M, &[u8]),
-    /// ) -> Result<Response<M>, RecordError> {
-    ///     let metadata = MetadataMap::new();
-    ///     let recorded = attempt.record_grpc_in(cells, transaction, metadata.as_ref(), encoded).await?;
-    ///     Ok(Response::from_parts(metadata, receipt, recorded))
-    /// }
+    // The package in `grpc` compiles this example, so that the tests of this crate do not need tonic.
+    /// ```ignore
+    #[doc = include_str!("../docs/tonic_method.rs")]
     /// ```
     ///
     /// # Errors

@@ -11,11 +11,10 @@ use std::time::Duration;
 use etcd_client::{Client, ConnectOptions, LeaseRevokeResponse, LeaseTimeToLiveOptions};
 use quorate_cells::{CellError, CellStore, Swap, Swapped, Version, contract, settle};
 use quorate_cells_etcd::EtcdCells;
-use quorate_test_servers::{Cut, Etcd, Proxy};
+use quorate_test_kit::{Cut, PATIENCE, Proxy, soon};
+use quorate_test_servers::Etcd;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
-const PATIENCE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(86_400);
 
 async fn connect(port: u16) -> Client {
@@ -258,8 +257,6 @@ async fn a_client_with_keep_alive_leaves_a_silent_connection() {
     proxy.silence();
     // The caller gives up each call before the connection's own timeout, as a short lease does.
     let swap = Swap::new("key", Some(version), "two");
-    let written = timeout(PATIENCE, async {
-        while settle(&cells, &swap, second / 2).await.is_err() {}
-    });
-    written.await.expect("the client opens a new connection");
+    let written = async { while settle(&cells, &swap, second / 2).await.is_err() {} };
+    soon("a write on a new connection", written).await;
 }

@@ -1,89 +1,46 @@
 //! The replicas of the nightly job are frozen and killed while they pay.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "starts and kills real processes"
-)]
 
-use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::thread::spawn;
-use std::time::Duration;
+use std::iter::from_fn;
+use std::process::{Command, Stdio};
 
 use quorate_cells_sqlx::{PgCells, sql};
+use quorate_test_kit::{Process, Signal, block_for, block_until};
 use quorate_test_servers::{PgBouncer, Postgres};
 use sqlx::{PgPool, Row as _, raw_sql};
 
-/// The job has 300 nights to catch up with. Each takes long enough to be interrupted.
+use crate::until_true;
+
+/// The job has more nights to catch up with than it can pay during a test. Each takes long enough to be interrupted.
 const TABLES: &str = "
     create table account (cents bigint, nightly_interest bigint);
     insert into account values (0, 5);
     create table paid_night (day date primary key);
-    insert into paid_night values (current_date - 301);
+    insert into paid_night values (current_date - 100000);
     create function wait() returns trigger language plpgsql as
         'begin perform pg_sleep(0.01); return new; end';
     create trigger slow before update on account for each row execute function wait();";
 
-struct Replica(Child, Receiver<String>);
-
-impl Replica {
-    /// Sends `number` for each night that this replica pays.
-    fn start(database: &str, number: usize, paid: Sender<usize>) -> Self {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_nightly_job"))
-            .arg(database)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let lines = BufReader::new(process.stdout.take().unwrap()).lines();
-        spawn(move || {
-            for _night in lines.map_while(Result::ok) {
-                // The receiver is gone at the end of the test.
-                let _ = paid.send(number);
-            }
-        });
-        let lines = BufReader::new(process.stderr.take().unwrap()).lines();
-        let (logged, log) = channel();
-        spawn(move || {
-            lines
-                .map_while(Result::ok)
-                .try_for_each(|line| logged.send(line))
-        });
-        Self(process, log)
-    }
-
-    fn wait_for_log(&self, text: &str) {
-        while !self
-            .1
-            .recv_timeout(Duration::from_secs(60))
-            .unwrap()
-            .contains(text)
-        {}
-    }
-
-    fn signal(&self, signal: &str) {
-        let pid = self.0.id().to_string();
-        let sent = Command::new("kill").args([signal, &pid]).status();
-        assert!(sent.unwrap().success());
-    }
+/// Starts a replica whose lines are its payments and its log.
+fn start_replica(database: &str) -> Process {
+    let mut command = Command::new("sh");
+    let program = env!("CARGO_BIN_EXE_nightly_job");
+    command.args(["-c", r#"exec "$0" "$@" 2>&1"#, program, database]);
+    Process::start(command.stdout(Stdio::piped()))
 }
 
-impl Drop for Replica {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
+/// Reads the lines that have arrived, up to the first one with `text`.
+fn has_said(replica: &Process, text: &str) -> bool {
+    from_fn(|| replica.try_line()).any(|line| line.contains(text))
 }
 
-/// Waits until a replica other than `last` pays.
-fn next_worker(paid: &Receiver<usize>, last: Option<usize>) -> usize {
-    loop {
-        let worker = paid.recv_timeout(Duration::from_secs(60)).unwrap();
-        if Some(worker) != last {
-            return worker;
-        }
-    }
+fn wait_for_line(replica: &Process, text: &str) {
+    block_until(&format!("a line with {text:?}"), || has_said(replica, text));
+}
+
+/// Waits until one of the replicas pays a night, and returns its index.
+fn next_worker(replicas: &[Process]) -> usize {
+    let pays = |replica| has_said(replica, "paid ");
+    block_for("a payment", || replicas.iter().position(pays))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -94,22 +51,23 @@ async fn each_night_is_paid_once_although_replicas_are_frozen_and_killed() {
     let pool = PgPool::connect(&postgres.url()).await.unwrap();
     raw_sql(TABLES).execute(&pool).await.unwrap();
 
-    let (sender, paid) = channel();
-    let mut replicas =
-        [0, 1, 2].map(|number| Some(Replica::start(&postgres.url(), number, sender.clone())));
-    let frozen = next_worker(&paid, None);
-    replicas[frozen].as_ref().unwrap().signal("-STOP");
-    let killed = next_worker(&paid, Some(frozen));
+    let mut replicas = Vec::from([(); 3].map(|()| start_replica(&postgres.url())));
+    let mut frozen = replicas.remove(next_worker(&replicas));
+    frozen.signal(Signal::STOP);
+    let killed = replicas.remove(next_worker(&replicas));
+    // Only its later payments count for `next_worker`.
+    while frozen.try_line().is_some() {}
     // It wakes up in the middle of its work.
-    replicas[frozen].as_ref().unwrap().signal("-CONT");
-    replicas[killed] = None;
-    next_worker(&paid, Some(killed));
+    frozen.signal(Signal::CONT);
+    replicas.push(frozen);
+    drop(killed);
+    next_worker(&replicas);
 
-    let unpaid = "select max(day) + 1 < current_date from paid_night";
-    while sqlx::query(unpaid).fetch_one(&pool).await.unwrap().get(0) {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    let balance = "select cents, (select count(*) - 1 from paid_night) from account";
+    // Leaves 300 nights to pay.
+    let skip = "insert into paid_night values (current_date - 301)";
+    raw_sql(skip).execute(&pool).await.unwrap();
+    until_true(&pool, "select max(day) + 1 >= current_date from paid_night").await;
+    let balance = "select cents, (select count(*) - 2 from paid_night) from account";
     let row = sqlx::query(balance).fetch_one(&pool).await.unwrap();
     let (cents, nights): (i64, i64) = (row.get(0), row.get(1));
     assert_eq!(cents, nights * 5);
@@ -136,25 +94,18 @@ async fn behind_a_pooler_a_frozen_holder_blocks_its_successor_only_for_a_while()
     // This lock keeps the first holder in its transaction.
     let mut lock = pool.begin().await.unwrap();
     raw_sql("lock account").execute(&mut *lock).await.unwrap();
-    let (sender, paid) = channel();
-    let frozen = Replica::start(&pooler.url(), 0, sender.clone());
+    let mut frozen = start_replica(&pooler.url());
     let waits =
         "select exists (select from pg_locks where relation = 'account'::regclass and not granted)";
-    while !raw_sql(waits)
-        .fetch_one(&pool)
-        .await
-        .unwrap()
-        .get::<bool, _>(0)
-    {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    frozen.signal("-STOP");
+    until_true(&pool, waits).await;
+    frozen.signal(Signal::STOP);
 
-    let successor = Replica::start(&pooler.url(), 1, sender);
-    successor.wait_for_log("still waiting to raise the fence");
+    let successor = start_replica(&pooler.url());
+    wait_for_line(&successor, "still waiting to raise the fence");
     lock.rollback().await.unwrap();
+    let replicas = [frozen, successor];
     for _ in 0..10 {
-        assert_eq!(next_worker(&paid, None), 1);
+        assert_eq!(next_worker(&replicas), 1);
     }
 }
 
@@ -166,15 +117,14 @@ async fn without_the_migration_the_job_works_and_after_a_refusal_it_releases_the
     let pool = database(&postgres).await;
     let earlier = "alter table quorate_fence drop grant_id, drop grant_token";
     raw_sql(earlier).execute(&pool).await.unwrap();
-    let (sender, paid) = channel();
-    let mut replica = Replica::start(&postgres.url(), 0, sender);
-    replica.wait_for_log(sql::ADD_GRANT_COLUMNS);
-    next_worker(&paid, None);
+    let mut replica = start_replica(&postgres.url());
+    wait_for_line(&replica, sql::ADD_GRANT_COLUMNS);
+    wait_for_line(&replica, "paid ");
 
     let cells = PgCells::new(pool);
     cells.raise_fence("interest", 1 << 62).await.unwrap();
-    replica.wait_for_log("refuses token");
-    assert!(!replica.0.wait().unwrap().success());
+    wait_for_line(&replica, "refuses token");
+    assert!(!replica.wait().success());
     let leases = quorate_leases_tokio::Leases::new(cells);
     assert!(leases.try_acquire("interest").await.unwrap().is_some());
 }

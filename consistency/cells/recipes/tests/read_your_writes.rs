@@ -1,42 +1,33 @@
 //! Users of a primary and a standby that lags, and then takes over without the last change.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "starts real processes"
-)]
 
-use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::{Command, Stdio};
 
 use axum::body::Body;
 use axum::http::Request;
 use http_body_util::BodyExt as _;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
+use quorate_test_kit::Process;
 use quorate_test_servers::Postgres;
-use sqlx::{PgPool, Row as _, raw_sql};
+use sqlx::{PgPool, raw_sql};
+
+use crate::until_true;
 
 const LOG_POSITION: &str = include_str!("../src/bin/read_your_writes/log_position.sql");
 
 struct Server {
-    process: Child,
+    _process: Process,
     address: String,
 }
 
 impl Server {
     fn start(primary: &Postgres, standby: &Postgres) -> Self {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_read_your_writes"))
-            .args([&primary.url(), &standby.url(), "127.0.0.1:0"])
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut address = String::new();
-        let output = process.stdout.take().unwrap();
-        BufReader::new(output).read_line(&mut address).unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_read_your_writes"));
+        command.args([&primary.url(), &standby.url(), "127.0.0.1:0"]);
+        let process = Process::start(command.stdout(Stdio::piped()));
         Self {
-            process,
-            address: address.trim().to_owned(),
+            address: process.line().expect("the server prints its address"),
+            _process: process,
         }
     }
 
@@ -69,24 +60,6 @@ impl Server {
     }
 }
 
-impl Drop for Server {
-    fn drop(&mut self) {
-        self.process.kill().unwrap();
-        self.process.wait().unwrap();
-    }
-}
-
-async fn wait_until(pool: &PgPool, condition: &'static str) {
-    while !sqlx::query(condition)
-        .fetch_one(pool)
-        .await
-        .unwrap()
-        .get::<bool, _>(0)
-    {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn users_see_their_changes_or_learn_that_they_are_lost() {
     let Some(primary) = Postgres::start() else {
@@ -105,7 +78,7 @@ async fn users_see_their_changes_or_learn_that_they_are_lost() {
         raw_sql(statement).execute(&standby_pool).await.unwrap();
     };
     on_standby("select pg_wal_replay_pause()").await;
-    wait_until(
+    until_true(
         &standby_pool,
         "select pg_get_wal_replay_pause_state() = 'paused'",
     )
@@ -117,12 +90,12 @@ async fn users_see_their_changes_or_learn_that_they_are_lost() {
     assert_eq!(name, "nobody");
     assert_eq!(server.read(&old).await.2, "nobody");
     on_standby("select pg_wal_replay_resume()").await;
-    wait_until(&standby_pool, "select name = 'Ann' from person").await;
+    until_true(&standby_pool, "select name = 'Ann' from person").await;
 
     // The primary crashes with a change that the standby never received.
     on_standby("alter system set primary_conninfo = ''").await;
     on_standby("select pg_reload_conf()").await;
-    wait_until(
+    until_true(
         &standby_pool,
         "select count(*) = 0 from pg_stat_wal_receiver",
     )

@@ -6,15 +6,15 @@
 )]
 
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use quorate_cells::{CellStore, Swap, Swapped, contract};
 use quorate_cells_redb::RedbCells;
+use quorate_test_kit::{Process, run_with_small_files, this_test};
 use redb::{Database, ReadableDatabase, TableDefinition};
 use tokio::task::JoinSet;
 
@@ -55,13 +55,9 @@ async fn write_until_killed() {
     writers.join_all().await;
 }
 
-fn start_writing(path: &Path) -> Child {
-    Command::new(std::env::current_exe().expect("this test is a program"))
-        .args(["--ignored", "--nocapture", "--exact", "write_until_killed"])
-        .env("CELLS", path)
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("this test runs")
+fn start_writing(path: &Path) -> Process {
+    let mut command = this_test("redb::write_until_killed");
+    Process::start(command.env("CELLS", path).stdout(Stdio::piped()))
 }
 
 #[test]
@@ -71,11 +67,11 @@ fn a_kill_during_the_first_start_does_no_harm() {
         let path = directory.path().join("cells");
         let mut process = start_writing(&path);
         let files = || fs::read_dir(&directory).expect("a directory").count();
-        while files() == 0 {
+        // A pause would let the creation end before the kill.
+        while files() == 0 && process.status().is_none() {
             thread::yield_now();
         }
-        process.kill().expect("it still runs");
-        process.wait().expect("it is a child");
+        process.kill();
         RedbCells::open(&path).expect("a complete file or a new one");
     }
 }
@@ -85,19 +81,16 @@ async fn every_write_that_was_done_survives_a_kill() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let path = directory.path().join("cells");
     let mut process = start_writing(&path);
-    let mut lines = BufReader::new(process.stdout.take().expect("it is piped")).lines();
     let mut done = Vec::new();
-    while let Some(Ok(line)) = lines.next() {
-        // The first line may begin with the name of the test.
-        let number = line
-            .split_once("done ")
-            .map(|(_, number)| number.to_owned());
-        done.extend(number);
+    while let Some(line) = process.line() {
+        let Some(number) = line.strip_prefix("done ") else {
+            continue;
+        };
+        done.push(number.to_owned());
         if done.len() == 100 {
-            process.kill().expect("it still runs");
+            process.kill();
         }
     }
-    process.wait().expect("it is a child");
     assert!(done.len() >= 100, "it ended after {} writes", done.len());
     let cells = RedbCells::open(&path).expect("the kernel has closed the file");
     for key in done {
@@ -131,21 +124,14 @@ async fn a_changed_bit_is_refused_or_harmless() {
     }
 }
 
-/// Runs itself again in a process whose files cannot grow beyond 4 MiB at most.
-#[cfg(unix)]
+#[test]
+fn writes_go_on_after_the_disk_had_no_room() {
+    run_with_small_files("redb::fill_the_disk");
+}
+
 #[tokio::test]
-async fn writes_go_on_after_the_disk_had_no_room() {
-    if std::env::var_os("SMALL_FILES").is_none() {
-        let output = Command::new("sh")
-            .args(["-c", r#"trap "" XFSZ; ulimit -f 4096; exec "$0" "$@""#])
-            .arg(std::env::current_exe().unwrap())
-            .args(["--exact", "writes_go_on_after_the_disk_had_no_room"])
-            .env("SMALL_FILES", "1")
-            .output()
-            .unwrap();
-        let said = String::from_utf8_lossy(&output.stdout);
-        return assert!(said.contains("ok. 1 passed"), "{said}");
-    }
+#[ignore = "needs the limit that the previous test sets"]
+async fn fill_the_disk() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("cells");
     let cells = RedbCells::open(&path).unwrap();

@@ -1,7 +1,9 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use crate::process::{Home, Server, find, free_port};
+use quorate_test_kit::free_address;
+
+use crate::process::{Home, Server, find};
 
 /// An etcd cluster of one member.
 pub struct Etcd {
@@ -19,10 +21,10 @@ impl Etcd {
     pub fn start_with(flags: &[&str]) -> Option<Self> {
         let etcd = find("etcd")?;
         let home = Home::new();
-        let port = free_port();
+        let port = free_address().port();
         let data = home.path().join("data").display().to_string();
         let clients = format!("http://127.0.0.1:{port}");
-        let peers = format!("http://127.0.0.1:{}", free_port());
+        let peers = format!("http://127.0.0.1:{}", free_address().port());
         let arguments: Vec<_> = [
             "--data-dir",
             &data,

@@ -1,6 +1,6 @@
 //! Private database servers for tests and comparisons.
 //!
-//! Each server listens on a free port of 127.0.0.1, keeps its data in a temporary directory, and ends when its value is
+//! Each server listens on a reserved port of 127.0.0.1, keeps its data in a temporary directory, and ends when its value is
 //! dropped or when the process ends, also if the process is killed.
 //!
 //! ```no_run
@@ -28,6 +28,5 @@ mod sentinel;
 pub use etcd::Etcd;
 pub use pgbouncer::PgBouncer;
 pub use postgres::Postgres;
-pub use quorate_test_kit::{Cut, Proxy};
 pub use redis::Redis;
 pub use sentinel::Sentinel;

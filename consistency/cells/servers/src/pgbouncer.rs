@@ -1,8 +1,10 @@
 use std::fs;
 use std::net::TcpStream;
 
+use quorate_test_kit::free_address;
+
 use crate::Postgres;
-use crate::process::{Home, Server, find, free_port};
+use crate::process::{Home, Server, find};
 
 /// A PgBouncer in transaction mode, with two connections to its PostgreSQL server.
 pub struct PgBouncer {
@@ -15,7 +17,7 @@ impl PgBouncer {
     pub fn start(postgres: &Postgres) -> Option<Self> {
         let pgbouncer = find("pgbouncer")?;
         let home = Home::new();
-        let port = free_port();
+        let port = free_address().port();
         let settings = format!(
             "[databases]\n\
              * = host=127.0.0.1 port={} user=postgres\n\

@@ -1,7 +1,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::process::{Home, Server, find, free_port};
+use quorate_test_kit::free_address;
+
+use crate::process::{Home, Server, find};
 
 const SETTINGS: &str = "\
 listen_addresses = '127.0.0.1'
@@ -57,7 +59,7 @@ impl Postgres {
     }
 
     fn serve(home: Home, postgres: &Path, data: &str) -> Self {
-        let port = free_port();
+        let port = free_address().port();
         let arguments = ["-D", data, "-p", &port.to_string()].map(str::to_owned);
         // The last line of this file is the state of the server.
         let ready = |home: &Path| {

@@ -4,14 +4,12 @@ use std::env;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::net::TcpListener;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 
+use quorate_test_kit::{Process, block_until};
 use tempfile::TempDir;
 
 /// Runs a server until its own stdin ends, then stops the server and deletes the directory. The kernel closes the other
@@ -27,9 +25,6 @@ wait "$server"
 kill "$!" 2>/dev/null
 rm -rf "$directory"
 "#;
-
-/// How long a server may take to start on a busy machine.
-const START: Duration = Duration::from_secs(60);
 
 /// Finds a program on `PATH`, or where Debian puts those of PostgreSQL.
 pub(crate) fn find(name: &str) -> Option<PathBuf> {
@@ -52,14 +47,6 @@ pub(crate) fn find(name: &str) -> Option<PathBuf> {
         writeln!(io::stderr(), "{message}").expect("stderr is open");
     }
     found
-}
-
-/// A port that nobody listens on.
-pub(crate) fn free_port() -> u16 {
-    TcpListener::bind(("127.0.0.1", 0))
-        .and_then(|listener| listener.local_addr())
-        .expect("loopback has a free port")
-        .port()
 }
 
 /// A temporary directory, and who runs the programs in it.
@@ -123,27 +110,26 @@ impl Home {
     ) -> Server {
         let mut watch: Vec<OsString> = vec!["-c".into(), WATCH.into(), "watch".into()];
         watch.extend([self.path().into(), signal.into(), program.into()]);
-        let mut shell = self
-            .command("/bin/sh")
-            .args(watch)
-            .args(arguments)
-            .stdin(Stdio::piped())
-            // Ctrl-C in a terminal reaches this process only, which then ends the server.
-            .process_group(0)
-            .spawn()
-            .expect("/bin/sh runs");
-        let deadline = Instant::now() + START;
-        while !ready(self.path()) {
-            let ended = shell.try_wait().expect("the shell is a child").is_some();
+        let mut shell = self.command("/bin/sh");
+        shell.args(watch).args(arguments).stdin(Stdio::piped());
+        // Ctrl-C in a terminal reaches this process only, which then ends the server.
+        shell.process_group(0);
+        // The shell deletes the directory of a server that has failed. An open file can still be read.
+        let log = File::open(self.path().join("log")).expect("the command has created the log");
+        let mut server = Server {
+            shell: Process::start(&mut shell),
+            home: self,
+        };
+        let program = program.display();
+        block_until(&format!("the start of {program}"), || {
             assert!(
-                !ended && Instant::now() < deadline,
-                "{} did not start:\n{}",
-                program.display(),
-                self.log()
+                server.shell.status().is_none(),
+                "{program} did not start:\n{}",
+                io::read_to_string(&log).unwrap_or_default()
             );
-            sleep(Duration::from_millis(10));
-        }
-        Server { shell, _home: self }
+            ready(server.home.path())
+        });
+        server
     }
 
     fn log(&self) -> String {
@@ -165,13 +151,13 @@ fn nobody() -> (u32, u32) {
 
 /// A running server. Dropping it stops the server and deletes its directory.
 pub(crate) struct Server {
-    shell: Child,
-    _home: Home,
+    shell: Process,
+    home: Home,
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        drop(self.shell.stdin.take());
-        let _ = self.shell.wait();
+        drop(self.shell.child().stdin.take());
+        let _ = self.shell.child().wait();
     }
 }

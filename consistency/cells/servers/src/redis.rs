@@ -3,7 +3,9 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
 
-use crate::process::{Home, Server, find, free_port};
+use quorate_test_kit::free_address;
+
+use crate::process::{Home, Server, find};
 
 /// Where Redis saves its data, in its working directory.
 const FILE: &str = "dump.rdb";
@@ -18,13 +20,13 @@ pub struct Redis {
 impl Redis {
     /// Starts an empty server.
     pub fn start() -> Option<Self> {
-        Self::start_in(Home::new(), free_port(), &[])
+        Self::start_in(Home::new(), free_address().port(), &[])
     }
 
     /// Starts a server that replicates this one. Its first synchronisation may still be running.
     pub fn replica(&self) -> Option<Self> {
         let follow = ["--replicaof", "127.0.0.1", &self.port.to_string()];
-        Self::start_in(Home::new(), free_port(), &follow)
+        Self::start_in(Home::new(), free_address().port(), &follow)
     }
 
     /// Saves the data, and returns the RDB file.

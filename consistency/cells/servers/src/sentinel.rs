@@ -1,8 +1,10 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
+use quorate_test_kit::free_address;
+
 use crate::Redis;
-use crate::process::{Home, Server, free_port};
+use crate::process::{Home, Server};
 use crate::redis::serve;
 
 /// One Redis Sentinel, which fails over only when a test says so.
@@ -14,7 +16,7 @@ pub struct Sentinel {
 impl Sentinel {
     /// Starts a Sentinel that knows `primary` as `name`.
     pub fn start(name: &str, primary: &Redis) -> Option<Self> {
-        let (home, port) = (Home::new(), free_port());
+        let (home, port) = (Home::new(), free_address().port());
         let settings = format!(
             "sentinel monitor {name} 127.0.0.1 {} 1\nsentinel down-after-milliseconds {name} 600000\n",
             primary.port()

@@ -2,15 +2,14 @@
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "starts programs and waits for them"
+    reason = "opens sockets and waits"
 )]
 
-use std::io::{BufRead, BufReader};
+use std::iter::from_fn;
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
-use std::thread::sleep;
-use std::time::Duration;
+use std::process::Stdio;
 
+use quorate_test_kit::{Process, block_until, this_test};
 use quorate_test_servers::{Etcd, PgBouncer, Postgres, Redis};
 
 fn listens(port: u16) -> bool {
@@ -48,20 +47,13 @@ fn wait_with_a_server() {
 
 #[test]
 fn a_server_ends_when_its_process_is_killed() {
-    let mut process = Command::new(std::env::current_exe().expect("this test is a program"))
-        .args(["--ignored", "--nocapture", "--exact", "wait_with_a_server"])
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("this test runs");
-    let lines = BufReader::new(process.stdout.take().expect("it is piped")).lines();
-    let port = lines
-        .map_while(Result::ok)
-        .find_map(|line| line.split_once("port ")?.1.parse().ok());
-    process.kill().expect("it still runs");
-    process.wait().expect("it is a child");
-    if let Some(port) = port {
-        while listens(port) {
-            sleep(Duration::from_millis(10));
-        }
-    }
+    let mut process = Process::start(this_test("wait_with_a_server").stdout(Stdio::piped()));
+    let port = from_fn(|| process.line()).find_map(|line| line.strip_prefix("port ")?.parse().ok());
+    let Some(port) = port else {
+        // The process passes without a port only if Redis is not installed, and has then said so.
+        return assert!(process.wait().success());
+    };
+    assert!(listens(port));
+    process.kill();
+    block_until("the end of the server", || !listens(port));
 }

@@ -5,8 +5,7 @@
     reason = "starts and kills real processes"
 )]
 
-use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -17,6 +16,7 @@ use http_body_util::BodyExt as _;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
+use quorate_test_kit::{Process, soon};
 use quorate_test_servers::Postgres;
 use sqlx::{PgPool, Row as _};
 use tokio::task::{JoinSet, block_in_place};
@@ -29,32 +29,19 @@ const KILL_EVERY: usize = 5;
 
 /// A server in a process of its own, which is killed when this is dropped.
 struct Server {
-    process: Child,
+    _process: Process,
     address: String,
 }
 
 impl Server {
     fn start(database: &str) -> Self {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_quorate-payments"))
-            .args([database, "127.0.0.1:0"])
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        let mut address = String::new();
-        let output = process.stdout.take().unwrap();
-        BufReader::new(output).read_line(&mut address).unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-payments"));
+        command.args([database, "127.0.0.1:0"]);
+        let process = Process::start(command.stdout(Stdio::piped()).stderr(Stdio::null()));
         Self {
-            process,
-            address: address.trim().to_owned(),
+            address: process.line().expect("the server prints its address"),
+            _process: process,
         }
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        self.process.kill().unwrap();
-        self.process.wait().unwrap();
     }
 }
 
@@ -102,7 +89,7 @@ async fn each_order_is_paid_once_although_servers_are_killed() {
             };
             for order in 0..ORDERS {
                 let order = format!("{number}-{order}");
-                let answer = pay_until_success(&order).await;
+                let answer = soon("a payment", pay_until_success(&order)).await;
                 // The other clients are in the middle of their requests.
                 let all_paid = paid.fetch_add(1, Ordering::SeqCst) + 1;
                 if all_paid % KILL_EVERY == 0 {
@@ -110,7 +97,8 @@ async fn each_order_is_paid_once_although_servers_are_killed() {
                     let restarted = block_in_place(|| Server::start(&database));
                     *killed.lock().unwrap() = restarted;
                 }
-                assert_eq!(pay_until_success(&order).await, answer);
+                let replay = soon("a replay", pay_until_success(&order)).await;
+                assert_eq!(replay, answer);
             }
         });
     }

@@ -8,6 +8,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::{Router, routing::post};
 use quorate_cells_sqlx::PgCells;
 use quorate_idempotency_http::{Attempt, Failure, IdempotencyLayer, Policy};
+use quorate_test_kit::soon;
 use quorate_test_servers::Postgres;
 use sqlx::PgPool;
 use sqlx::postgres::PgPoolOptions;
@@ -68,8 +69,7 @@ async fn pay_all(server: &Postgres, clients: usize, work: Duration) -> i64 {
             }
         });
     }
-    let answered = timeout(Duration::from_secs(120), all.join_all()).await;
-    answered.expect("every client is answered");
+    soon("an answer for every client", all.join_all()).await;
     let count = sqlx::query_scalar("select count(*) from payment");
     count.fetch_one(&pool).await.unwrap()
 }

@@ -15,7 +15,7 @@ use futures_util::stream::{self, StreamExt as _};
 use http_body_util::BodyExt as _;
 use http_body_util::channel::Channel;
 use quorate_cells::MemoryCells;
-use quorate_idempotency_http::{Attempt, Class, IdempotencyLayer, Policy, Remember};
+use quorate_idempotency_http::{Attempt, Class, Fingerprint, IdempotencyLayer, Policy, Remember};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 use tower::ServiceExt as _;
@@ -354,4 +354,22 @@ async fn a_route_can_keep_its_own_headers() {
     assert_eq!(retry.headers["x-order-id"], "7");
     assert_eq!(retry.headers["idempotent-omitted"], "x-token");
     assert!(!retry.headers.contains_key("x-token"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_streams_leave_room_for_requests() {
+    let layer = layer(MemoryCells::new()).fingerprint(|_, _| Fingerprint(0));
+    let answer = async || {
+        let start = stream::iter([std::io::Result::Ok(vec![0; 1 << 20])]);
+        let body = Body::from_stream(start.chain(stream::pending()));
+        ([("content-type", "application/grpc")], body)
+    };
+    let app = Router::new().route("/pay", route_post(answer)).layer(layer);
+    let mut open = Vec::new();
+    for key in 0..70 {
+        let request = post("/pay", &key.to_string(), vec![0; 1 << 20]);
+        let response = app.clone().oneshot(request).await.unwrap();
+        assert_eq!(response.status(), 200, "{key}");
+        open.push(response);
+    }
 }

@@ -3,7 +3,6 @@
 mod answers;
 mod crashes;
 mod formats;
-mod grpc;
 mod losses;
 mod renewals;
 mod requests;
@@ -11,4 +10,5 @@ mod server;
 mod store;
 mod transactions;
 mod waiting;
+mod work;
 mod world;

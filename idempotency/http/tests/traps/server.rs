@@ -1,55 +1,21 @@
 //! Real servers on loopback, whose clients hang up.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{Method, StatusCode};
 use axum::middleware::{Next, from_fn};
 use axum::routing::post as route_post;
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use quorate_cells::MemoryCells;
 use quorate_idempotency_http::{Attempt, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED};
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Notify;
+use tokio::net::TcpStream;
 use tower_http::cors::{Any, CorsLayer};
 use tracing::Instrument as _;
 
-use crate::world::{Answer, Runs, layer, post, send};
-
-/// A route whose first run waits until it may go on.
-#[derive(Clone, Default)]
-struct Work {
-    runs: Runs,
-    has_begun: Arc<Notify>,
-    may_end: Arc<Notify>,
-}
-
-impl Work {
-    async fn run(self) -> String {
-        let run = self.runs.next();
-        self.has_begun.notify_one();
-        if run == 1 {
-            self.may_end.notified().await;
-        }
-        format!("run {run}")
-    }
-
-    fn app(&self) -> Router {
-        let work = self.clone();
-        Router::new().route("/pay", route_post(async move || work.run().await))
-    }
-}
-
-async fn serve(app: Router) -> std::net::SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    tokio::spawn(async move { axum::serve(listener, app).await });
-    address
-}
+use crate::work::{Work, hung_up_then_retried, serve};
+use crate::world::{Answer, layer, post, send};
 
 /// dropshot #701: the handler was dropped in the middle of its work.
 #[tokio::test]
@@ -64,47 +30,6 @@ async fn a_request_goes_on_when_its_client_hangs_up() {
     work.has_begun.notified().await;
     drop(connection);
     hung_up_then_retried(&work, &layer, &app, "a").await;
-}
-
-#[tokio::test]
-async fn a_request_goes_on_when_its_http_2_stream_is_reset() {
-    let (work, layer) = (Work::default(), layer(MemoryCells::new()));
-    let app = work.app().layer(layer.clone());
-    let mut client = http_2(serve(app.clone()).await).await;
-    let response = tokio::spawn(client.send_request(to_server("/pay", "a", Body::empty())));
-    work.has_begun.notified().await;
-    response.abort();
-    hung_up_then_retried(&work, &layer, &app, "a").await;
-}
-
-/// `drain` waits for the work, and a retry gets its answer.
-async fn hung_up_then_retried(
-    work: &Work,
-    layer: &quorate_idempotency_http::IdempotencyLayer,
-    app: &Router,
-    key: &str,
-) {
-    let in_progress = send(app, post("/pay", key, "")).await;
-    assert_eq!(in_progress.problem(), "InProgress");
-    let drained = tokio::time::timeout(Duration::from_millis(50), layer.drain()).await;
-    assert!(drained.is_err(), "the request had not ended");
-    work.may_end.notify_one();
-    layer.drain().await;
-    let retry = send(app, post("/pay", key, "")).await;
-    assert_eq!((&*retry.body, retry.is_replayed()), ("run 1", true));
-    assert_eq!(work.runs.count(), 1);
-}
-
-async fn http_2(address: std::net::SocketAddr) -> hyper::client::conn::http2::SendRequest<Body> {
-    let connection = TokioIo::new(TcpStream::connect(address).await.unwrap());
-    let handshake = hyper::client::conn::http2::handshake(TokioExecutor::new(), connection);
-    let (client, connection) = handshake.await.unwrap();
-    tokio::spawn(connection);
-    client
-}
-
-fn to_server(path: &str, key: &str, body: Body) -> Request {
-    post(&format!("http://localhost{path}"), key, body)
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate_cells::{CellStore, MemoryCells, Swap};
 use quorate_leases::{AcquireError, EndReason, FencingToken};
+use quorate_test_kit::block_until;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::store::{BreakableCells, State};
@@ -77,14 +78,7 @@ async fn l3_the_lease_is_renewed_while_the_program_blocks_its_runtime() {
     let leases = Leases::new(store.clone()).with_ttl(Duration::from_secs(3));
     let _lease = leases.acquire("job").await.unwrap();
     let writes = store.writes();
-    let started = std::time::Instant::now();
-    while store.writes() < writes + 2 {
-        assert!(
-            started.elapsed() < Duration::from_secs(60),
-            "nothing renews the lease"
-        );
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    block_until("two renewals", || store.writes() >= writes + 2);
 }
 
 /// The holder is cut off. Another process asks again and again, and must not get the lease while the first one holds it.

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use quorate_cells::{CellError, CellStore, Swap, Swapped, Version, contract, settle};
 use quorate_cells_redis::{RedisCells, SetupError};
-use quorate_test_servers::{Cut, Proxy, Redis};
+use quorate_test_kit::{Cut, PATIENCE, Proxy};
+use quorate_test_servers::Redis;
 use redis::aio::{ConnectionLike, ConnectionManager};
 use redis::{Cmd, Pipeline, RedisError, RedisFuture, RedisResult, ServerErrorKind, Value};
 
@@ -103,7 +104,7 @@ async fn a_write_whose_answer_was_lost_is_done_once() {
     for (number, cut) in cuts.into_iter().cycle().take(9).enumerate() {
         let swap = Swap::new("cut", version, number.to_string());
         proxy.cut("cells:cut", cut);
-        version = Some(done(settle(&cells, &swap, Duration::from_secs(60)).await));
+        version = Some(done(settle(&cells, &swap, PATIENCE).await));
         assert_eq!(proxy.planned(), 0);
         let seen = direct.load(b"cut").await.expect("the server is up");
         assert_eq!(seen.entry.expect("it was written").value, swap.value);

@@ -2,10 +2,11 @@
 
 use quorate_cells::{CellError, CellStore, Swap, WriteId};
 use quorate_cells_redis::{RedisCells, SetupError};
+use quorate_test_kit::eventually;
 use quorate_test_servers::Redis;
 use redis::{RedisResult, ServerErrorKind};
 
-use crate::support::{command, connect, done, eventually, query, setup};
+use crate::support::{command, connect, done, query, setup};
 
 fn new_cell() -> Swap {
     Swap::new(format!("{:?}", WriteId::random()), None, "value")

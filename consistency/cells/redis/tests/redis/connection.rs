@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use quorate_cells::{CellError, CellStore, Swap, WriteId, contract};
 use quorate_cells_redis::{RedisCells, SetupError};
-use quorate_test_servers::Proxy;
+use quorate_test_kit::{Proxy, eventually};
 use redis::aio::{ConnectionManager, MultiplexedConnection};
 use redis::{AsyncConnectionConfig, RedisError, RedisResult};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::{client, command, connect, done, eventually, query, setup};
+use crate::support::{client, command, connect, done, query, setup};
 
 /// Stands for a name in the DNS.
 struct Name {

@@ -9,12 +9,13 @@ use quorate_cells::{CellStore, Swap, Swapped, WriteId, settle};
 use quorate_cells_redis::RedisCells;
 use quorate_leases::AtomicFence;
 use quorate_leases_tokio::{Lease, Leases};
+use quorate_test_kit::{PATIENCE, eventually, soon, until};
 use quorate_test_servers::{Redis, Sentinel};
 use redis::aio::{ConnectionManager, MultiplexedConnection};
 use redis::{RedisResult, Role};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use crate::support::{PATIENCE, command, connect, done, eventually, query, setup};
+use crate::support::{command, connect, done, query, setup};
 
 /// For a holder that must notice its loss soon.
 const SHORT: Duration = Duration::from_secs(2);
@@ -74,9 +75,7 @@ async fn restart_from_a_file_that_lacks(grants: usize) {
     let b = acquire(restarted.clone(), LONG).await;
     assert!(tokens.iter().all(|token| b.token() > *token), "{tokens:?}");
     only_the_next_holder_writes(&a, &b);
-    timeout(PATIENCE, a.lost())
-        .await
-        .expect("A learns of its loss");
+    soon("the end of A's lease", a.lost()).await;
     // A's release must leave B's grant alone.
     a.release().await;
     let third = Leases::new(restarted.clone()).try_acquire("job").await;
@@ -203,8 +202,8 @@ async fn a_planned_failover_as_in_the_readme_loses_no_write() -> RedisResult<()>
         tokio::spawn(write(stays, Arc::clone(&stayed), Arc::clone(&stops))),
     ];
     let count = |written: &Mutex<Vec<Swap>>| written.lock().expect("no panic").len();
-    let both_write = async || (count(&followed) > 0 && count(&stayed) > 0).then_some(());
-    eventually("writes of both clients", both_write).await;
+    let both_write = || count(&followed) > 0 && count(&stayed) > 0;
+    until("writes of both clients", both_write).await;
 
     command(&group.to_old, "CLIENT PAUSE 600000 WRITE").await?;
     replica_has_caught_up(&group.to_old).await;
@@ -214,8 +213,8 @@ async fn a_planned_failover_as_in_the_readme_loses_no_write() -> RedisResult<()>
     command(&group.to_old, "CLIENT UNPAUSE").await?;
 
     let before = count(&followed);
-    let writes_again = async || (count(&followed) > before + 1).then_some(());
-    eventually("writes on the new primary", writes_again).await;
+    let writes_again = || count(&followed) > before + 1;
+    until("writes on the new primary", writes_again).await;
     stops.store(true, SeqCst);
     for writer in writers {
         writer.await.expect("no panic");
@@ -263,9 +262,7 @@ async fn one_holder_writes_after_a_failover_that_loses_a_grant() -> RedisResult<
         _ => None,
     };
     eventually("the demotion of the old primary", demoted).await;
-    timeout(PATIENCE, a.lost())
-        .await
-        .expect("A learns of its loss");
+    soon("the end of A's lease", a.lost()).await;
     assert!(b.is_held());
     let swap = new_cell();
     done(settle(&follows, &swap, PATIENCE).await);

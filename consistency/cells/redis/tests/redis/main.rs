@@ -4,4 +4,5 @@ mod cells;
 mod checks;
 mod connection;
 mod failover;
+mod processes;
 mod support;

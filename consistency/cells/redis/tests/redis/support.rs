@@ -1,13 +1,8 @@
-use std::time::Duration;
-
 use quorate_cells::{CellError, Swapped, Version};
 use quorate_cells_redis::RedisCells;
 use quorate_test_servers::Redis;
 use redis::aio::{ConnectionManager, ConnectionManagerConfig};
 use redis::{Client, FromRedisValue, RedisResult};
-use tokio::time::{sleep, timeout};
-
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) fn client(port: u16) -> Client {
     Client::open(("127.0.0.1", port)).expect("a valid address")
@@ -50,18 +45,4 @@ pub(crate) fn done(answer: Result<Swapped, CellError>) -> Version {
         Ok(Swapped::Done { version, .. }) => version,
         other => panic!("expected Done, got {other:?}"),
     }
-}
-
-/// Calls `look` until it returns something.
-pub(crate) async fn eventually<T>(awaited: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let found = timeout(PATIENCE, async {
-        loop {
-            if let Some(found) = look().await {
-                return found;
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
-    });
-    let found = found.await;
-    found.unwrap_or_else(|_| panic!("did not see {awaited} within {PATIENCE:?}"))
 }

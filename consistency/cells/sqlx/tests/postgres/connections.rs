@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use quorate_cells::CellStore;
 use quorate_cells_sqlx::{PgCells, PgFence};
-use quorate_test_servers::{Postgres, Proxy};
+use quorate_test_kit::{PATIENCE, Proxy, eventually};
+use quorate_test_servers::Postgres;
 use sqlx::postgres::PgPoolOptions;
 use sqlx::{PgPool, raw_sql};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::server::{
-    SERVER, cells_at, create, done, execute, in_schema, number, soon, until, url_at,
+    SERVER, cells_at, create, done, execute, in_schema, number, until_number, url_at,
 };
 
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +37,7 @@ impl Client {
     async fn connect(url: &str) -> Self {
         let pool = PgPoolOptions::new()
             .max_connections(1)
-            .acquire_timeout(Duration::from_secs(60))
+            .acquire_timeout(PATIENCE)
             // So a call reaches the server first, as when the server fails right after the test of the pool.
             .test_before_acquire(false);
         let pool = pool.connect(url).await.expect("the server is up");
@@ -59,12 +60,13 @@ impl Client {
 
     /// Waits until the connection is back in the pool, and opens one if it was closed.
     async fn settle(&self) {
-        while self.pool.num_idle() == 0 {
+        let is_idle = async || {
             if self.pool.size() == 0 {
                 execute(&self.pool, "select 1").await;
             }
-            sleep(Duration::from_millis(1)).await;
-        }
+            (self.pool.num_idle() > 0).then_some(())
+        };
+        eventually("an idle connection", is_idle).await;
     }
 }
 
@@ -116,7 +118,7 @@ async fn a_call_that_is_dropped_while_the_server_is_silent_frees_its_place() {
     let connect = async || {
         let proxy = Proxy::start(server.port());
         let client = Client::connect(&url_at(proxy.port())).await;
-        soon(client.settle()).await;
+        client.settle().await;
         (proxy, client)
     };
     let moment = Duration::from_millis(50);
@@ -165,7 +167,7 @@ async fn dropped_calls_leave_at_most_twice_the_pool_on_the_server() -> Result<()
     for (call, waiting) in [(Call::Begin, 1), (Call::Swap, 2)] {
         tokio::select! {
             answer = client.call(call) => panic!("the tables are locked: {answer:?}"),
-            () = until(&admin, WAITING, waiting) => {}
+            () = until_number(&admin, WAITING, waiting) => {}
         }
     }
     // The first connection is abandoned, so the second one keeps its place.
@@ -175,14 +177,14 @@ async fn dropped_calls_leave_at_most_twice_the_pool_on_the_server() -> Result<()
 
     lock.commit().await?;
     done(client.cells.swap(&create("value")).await);
-    until(&admin, PROCESSES, 1).await;
+    until_number(&admin, PROCESSES, 1).await;
 
     // The abandoned connection has answered, so another one can be abandoned.
     let mut lock = admin.begin().await?;
     raw_sql(lock_tables).execute(&mut *lock).await?;
     tokio::select! {
         answer = client.call(Call::Swap) => panic!("the tables are locked: {answer:?}"),
-        () = until(&admin, WAITING, 1) => {}
+        () = until_number(&admin, WAITING, 1) => {}
     }
     client.call(Call::Load).await
 }

@@ -8,10 +8,11 @@ use std::time::Duration;
 use quorate_cells::{CellStore, Swap, SwapIn};
 use quorate_cells_sqlx::{FenceError, PgCells, PgFence};
 use quorate_leases_tokio::{Lease, Leases};
-use quorate_test_servers::{Postgres, Proxy};
+use quorate_test_kit::{Proxy, eventually, soon};
+use quorate_test_servers::Postgres;
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool, query_scalar, raw_sql};
 
-use crate::server::{cells_at, done, execute, number, pool, soon, stale, until, url_at};
+use crate::server::{cells_at, done, execute, number, pool, stale, until_number, url_at};
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -29,7 +30,7 @@ impl Holder {
     async fn start(name: &str, url: &str) -> Outcome<Self> {
         let cells = PgCells::new(pool(url, &[]).await);
         let leases = Leases::new(cells.clone()).with_ttl(Duration::from_secs(6));
-        let lease = soon(leases.acquire("job")).await?;
+        let lease = soon("a grant", leases.acquire("job")).await?;
         let fence = cells.raise_fence_for("job", lease.token().0, lease.grant());
         Ok(Self {
             name: name.into(),
@@ -89,7 +90,7 @@ async fn after_the_loss(old: Holder, url: &str) -> Outcome {
     new.write().await?;
     stale(old.write().await);
     stale(old.raise_again().await);
-    soon(old.lease.lost()).await;
+    soon("the end of the old lease", old.lease.lost()).await;
     new.write().await?;
     assert_eq!(writers().await?, format!("first {} new new", old.name));
     done(old.cells.swap(&Swap::new("follows", None, "")).await);
@@ -110,7 +111,7 @@ async fn a_promoted_standby_that_missed_a_grant_has_one_writer() -> Outcome {
     execute(&on_standby, "select pg_reload_conf()").await;
     let follows =
         "select count(*) + length(current_setting('primary_conninfo')) from pg_stat_wal_receiver";
-    until(&on_standby, follows, 0).await;
+    until_number(&on_standby, follows, 0).await;
 
     let old = Holder::start("old", &url).await?;
     old.write().await?;
@@ -137,7 +138,7 @@ async fn a_crash_without_synchronous_commit_leaves_one_writer() -> Outcome {
     }
     execute(&admin, "select pg_reload_conf()").await;
     let applied = "select count(*) where current_setting('synchronous_commit') = 'off'";
-    until(&admin, applied, 1).await;
+    until_number(&admin, applied, 1).await;
 
     for _ in 0..10 {
         let fence = number(&admin, "select newest from quorate_fence").await;
@@ -182,11 +183,10 @@ async fn crash(url: &str) -> Outcome {
             .status()?
             .success()
     );
-    soon(async {
-        while witness.ping().await.is_ok() || PgConnection::connect(url).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    })
-    .await;
+    let is_back = async || {
+        witness.ping().await.err()?;
+        PgConnection::connect(url).await.ok()
+    };
+    eventually("the recovery of the server", is_back).await;
     Ok(())
 }

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use quorate_cells_sqlx::{FenceError, PgCells, sql};
+use quorate_test_kit::soon;
 use quorate_test_servers::PgBouncer;
 use sqlx::{AssertSqlSafe, Connection, PgPool, Row, raw_sql};
 
 use crate::server::{
-    SERVER, cells, cells_at, execute, in_schema, number, pool, soon, stale, until_waiting,
+    SERVER, cells, cells_at, execute, in_schema, number, pool, stale, until_waiting,
 };
 
 const STALL: Duration = Duration::from_secs(2);
@@ -139,8 +140,15 @@ async fn a_waiting_successor_comes_before_later_transactions() -> Result<(), Fen
         until_waiting(&pool, 1).await;
         let later = tokio::spawn(async move { old.begin_with(begin).await });
         until_waiting(&pool, 2).await;
-        let unrelated = soon(cells.raise_fence("other job", token)).await?;
-        soon(unrelated.begin()).await?.commit().await?;
+        let unrelated = soon(
+            "the end of the raise",
+            cells.raise_fence("other job", token),
+        )
+        .await?;
+        soon("a transaction behind another fence", unrelated.begin())
+            .await?
+            .commit()
+            .await?;
         open.commit().await?;
         successor.await.expect("no panic")?;
         stale(later.await.expect("no panic"));
@@ -177,7 +185,7 @@ async fn dropping_a_fenced_transaction_also_undoes_its_savepoints() -> Result<()
         .await?;
     inner.commit().await?;
     drop(tx);
-    soon(cells.raise_fence("nested", 2)).await?;
+    soon("the end of the raise", cells.raise_fence("nested", 2)).await?;
     assert_eq!(number(&pool, "select count(*) from nested").await, 0);
     Ok(())
 }
@@ -194,7 +202,7 @@ async fn the_stall_timeout_ends_a_holder_that_is_idle() -> Result<(), FenceError
         let cells = cells_at(&url).await;
         let fence = cells.raise_fence(resource, 1).await?;
         let idle = fence.with_stall_timeout(STALL).begin().await?;
-        soon(cells.raise_fence(resource, 2)).await?;
+        soon("the end of the raise", cells.raise_fence(resource, 2)).await?;
         assert!(idle.commit().await.is_err());
         Ok(())
     };
@@ -215,7 +223,7 @@ async fn the_stall_timeout_ends_a_holder_that_stops_reading() -> Result<(), Fenc
     let mut rows = raw_sql(large).fetch(&mut *frozen);
     let first = std::future::poll_fn(|context| rows.as_mut().poll_next(context)).await;
     first.expect("there are rows")?;
-    soon(cells.raise_fence("job", 3)).await?;
+    soon("the end of the raise", cells.raise_fence("job", 3)).await?;
     Ok(())
 }
 

@@ -1,8 +1,9 @@
 //! Fences after a loss of writes, when two grants can have the same token.
 
 use quorate_cells_sqlx::FenceError;
+use quorate_test_kit::soon;
 
-use crate::server::{execute, in_schema, number, soon, stale};
+use crate::server::{execute, in_schema, number, stale};
 
 /// The ids of three grants. They differ only in bits that a shorter number would lose.
 const A: u128 = 1 << 127;
@@ -18,9 +19,9 @@ async fn an_equal_token_of_another_grant_is_refused() -> Result<(), FenceError> 
     let a = cells.raise_fence_for("job", 7, A).await?;
     let open = a.begin().await?;
     // Neither a refusal nor a repetition waits for the open transaction.
-    let cause = stale(soon(cells.raise_fence_for("job", 7, B)).await);
+    let cause = stale(soon("the end of the raise", cells.raise_fence_for("job", 7, B)).await);
     assert!(cause.contains("another grant"), "{cause}");
-    soon(cells.raise_fence_for("job", 7, A)).await?;
+    soon("the end of the raise", cells.raise_fence_for("job", 7, A)).await?;
     open.commit().await?;
     a.begin().await?.commit().await?;
 

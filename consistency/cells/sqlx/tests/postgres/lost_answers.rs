@@ -1,14 +1,11 @@
 //! Connections that are cut before a request, after it, and within its answer.
 
-use std::time::Duration;
-
 use quorate_cells::{CellStore, Swap, SwapIn, Swapped, settle};
 use quorate_cells_sqlx::PgCells;
-use quorate_test_servers::{Cut, Proxy};
+use quorate_test_kit::{Cut, PATIENCE, Proxy};
 
 use crate::server::{SERVER, cells, create, done, execute, number, pool};
 
-const PATIENCE: Duration = Duration::from_secs(60);
 const CUTS: [Cut; 3] = [Cut::BeforeRequest, Cut::BeforeAnswer, Cut::WithinAnswer];
 
 /// One writer alone never meets a conflict with itself.

@@ -6,13 +6,12 @@ use std::time::Duration;
 use quorate_cells::{CellStore, Swap, SwapIn, Swapped};
 use quorate_cells_sqlx::PgCells;
 use quorate_clocks::WallTime;
+use quorate_test_kit::soon;
 use quorate_test_servers::{PgBouncer, Postgres};
 use sqlx::raw_sql;
 use tokio::task::JoinSet;
 
-use crate::server::{
-    SERVER, create, done, empty_schema, execute, in_schema, number, pool, soon, stale,
-};
+use crate::server::{SERVER, create, done, empty_schema, execute, in_schema, number, pool, stale};
 
 const FUNCTIONS: &str =
     "select count(*) from pg_proc where pronamespace = current_schema::regnamespace";
@@ -28,7 +27,7 @@ async fn a_start_takes_no_lock_if_the_tables_exist() -> sqlx::Result<()> {
     raw_sql(lock).execute(&mut *tx).await?;
     // The first start creates the function, and the second one finds it.
     for _ in 0..2 {
-        soon(cells.create_tables()).await?;
+        soon("the tables", cells.create_tables()).await?;
         assert_eq!(number(&pool, FUNCTIONS).await, 1);
     }
     Ok(())
@@ -48,7 +47,11 @@ async fn a_start_gives_up_if_another_client_hangs_while_it_creates_a_table() -> 
         .await?;
     let unchanged = "select 1 where current_setting('lock_timeout') = '0'";
     raw_sql(unchanged).fetch_one(&mut *hanging).await?;
-    let error = soon(PgCells::new(pool.clone()).create_tables()).await;
+    let error = soon(
+        "the end of `create_tables`",
+        PgCells::new(pool.clone()).create_tables(),
+    )
+    .await;
     let error = error.expect_err("the tables are not committed").to_string();
     assert!(error.contains("lock timeout"), "{error}");
     Ok(())

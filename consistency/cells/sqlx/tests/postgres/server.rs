@@ -3,10 +3,10 @@
 use std::cell::RefCell;
 use std::io;
 use std::sync::{LazyLock, Once};
-use std::time::Duration;
 
 use quorate_cells::{Swap, Swapped, Version};
 use quorate_cells_sqlx::{FenceError, PgCells};
+use quorate_test_kit::{PATIENCE, eventually};
 use quorate_test_servers::Postgres;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, PgPool};
@@ -58,7 +58,7 @@ pub(crate) async fn pool(url: &str, settings: &[(&str, &str)]) -> PgPool {
     }
     PgPoolOptions::new()
         .max_connections(16)
-        .acquire_timeout(Duration::from_secs(60))
+        .acquire_timeout(PATIENCE)
         .connect_with(options)
         .await
         .expect("the server accepts connections")
@@ -75,27 +75,17 @@ pub(crate) async fn number(pool: &PgPool, query: &'static str) -> i64 {
     number.expect("the query returns a number")
 }
 
-/// Fails the test if `future` hangs.
-pub(crate) async fn soon<T>(future: impl Future<Output = T>) -> T {
-    let answer = tokio::time::timeout(Duration::from_secs(60), future).await;
-    answer.expect("the call ends within a minute")
-}
-
 /// Waits until `query` returns `expected`.
-pub(crate) async fn until(pool: &PgPool, query: &'static str, expected: i64) {
-    soon(async {
-        while number(pool, query).await != expected {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    })
-    .await;
+pub(crate) async fn until_number(pool: &PgPool, query: &'static str, expected: i64) {
+    let look = async || (number(pool, query).await == expected).then_some(());
+    eventually(&format!("{expected} from `{query}`"), look).await;
 }
 
 /// Waits until the number of connections that wait for a lock is `connections`, in a pool from [`empty_schema`].
 pub(crate) async fn until_waiting(pool: &PgPool, connections: i64) {
     let waiting = "select count(*) from pg_stat_activity \
         where wait_event_type = 'Lock' and application_name = current_setting('application_name')";
-    until(pool, waiting, connections).await;
+    until_number(pool, waiting, connections).await;
 }
 
 thread_local! {

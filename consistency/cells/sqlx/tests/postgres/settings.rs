@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use quorate_cells::{CellError, CellStore, Swap, Swapped, settle};
 use quorate_cells_sqlx::{PgCells, sql};
+use quorate_test_kit::PATIENCE;
 use quorate_test_servers::Postgres;
 use sqlx::raw_sql;
 use tokio::task::JoinSet;
 
 use crate::server::{SERVER, cells, cells_at, create, done, empty_schema, execute, pool};
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn instances_that_start_together_all_create_the_tables() {

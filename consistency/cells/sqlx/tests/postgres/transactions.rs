@@ -68,6 +68,9 @@ async fn a_write_waits_for_an_open_transaction_until_the_lock_timeout() -> sqlx:
     let url = SERVER.as_ref().expect("it runs").url();
     let pool_in_a_hurry = pool(&url, &[("lock_timeout", "50ms")]).await;
     let mut tx = pool_in_a_hurry.begin().await?;
+    // The first write may have to wait for other tests, which share the table.
+    let no_hurry = sqlx::query("set local lock_timeout = 0");
+    no_hurry.execute(&mut *tx).await?;
     let first = create("first");
     done(cells.swap_in(&mut *tx, &first).await);
 

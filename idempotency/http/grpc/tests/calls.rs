@@ -1,7 +1,5 @@
 //! Each kind of gRPC call, between tonic's client and tonic's server.
 
-mod peers;
-
 use std::convert::Infallible;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
@@ -9,13 +7,13 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt as _};
 use http_body_util::BodyExt as _;
 use quorate_cells::MemoryCells;
-use quorate_idempotency_http::{Attempt, Fingerprint, Policy, Remember};
+use quorate_idempotency_http::{Attempt, Policy, Remember};
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Response};
 use tower::{Layer as _, ServiceExt as _, service_fn};
 
-use self::peers::{Client, in_pieces, play};
+use crate::peers::{Client, in_pieces, play};
 use crate::world::{Runs, Store, Transaction, layer};
 
 /// The code of `Problem::InDoubt`.
@@ -139,26 +137,6 @@ async fn a_stream_keeps_its_lease_and_fails_if_another_attempt_has_replaced_it()
             (calls.0.status.code(), &*calls.1.outcome().0),
             (first, retry)
         );
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn open_streams_leave_room_for_requests() {
-    let layer = layer(MemoryCells::new()).fingerprint(|_, _| Fingerprint(0));
-    let answer = async || {
-        let start = stream::iter([std::io::Result::Ok(vec![0; 1 << 20])]);
-        let body = axum::body::Body::from_stream(start.chain(stream::pending()));
-        ([("content-type", "application/grpc")], body)
-    };
-    let app = axum::Router::new()
-        .route("/pay", axum::routing::post(answer))
-        .layer(layer);
-    let mut open = Vec::new();
-    for key in 0..70 {
-        let request = crate::world::post("/pay", &key.to_string(), vec![0; 1 << 20]);
-        let response = app.clone().oneshot(request).await.unwrap();
-        assert_eq!(response.status(), 200, "{key}");
-        open.push(response);
     }
 }
 

@@ -59,7 +59,7 @@ impl Decoder for Text {
 
 /// Plays steps that are separated by spaces: `wait` takes 2 s, `hang` never ends, `large` is a message of 2 MiB, a
 /// number is an error with that code, and any other word is a message.
-pub(super) fn play(script: &str) -> BoxStream<'static, Result<String, Status>> {
+pub(crate) fn play(script: &str) -> BoxStream<'static, Result<String, Status>> {
     let steps: Vec<_> = script.split_whitespace().map(str::to_owned).collect();
     let played = stream::iter(steps).filter_map(async |step: String| {
         match (&*step, step.parse()) {
@@ -102,29 +102,29 @@ where
     }
 }
 
-pub(super) struct Client {
-    pub(super) http: SendRequest<tonic::body::Body>,
-    pub(super) runs: Runs,
-    pub(super) key: Option<&'static str>,
+pub(crate) struct Client {
+    pub(crate) http: SendRequest<tonic::body::Body>,
+    pub(crate) runs: Runs,
+    pub(crate) key: Option<&'static str>,
 }
 
 /// All that a client has seen of a call.
 #[derive(Debug)]
-pub(super) struct Call {
-    pub(super) messages: Vec<String>,
-    pub(super) status: Status,
-    pub(super) metadata: MetadataMap,
+pub(crate) struct Call {
+    pub(crate) messages: Vec<String>,
+    pub(crate) status: Status,
+    pub(crate) metadata: MetadataMap,
 }
 
 impl Call {
-    pub(super) fn outcome(&self) -> (String, Code) {
+    pub(crate) fn outcome(&self) -> (String, Code) {
         (self.messages.join(" "), self.status.code())
     }
 }
 
 impl Client {
     /// The unary method answers with the first message or error of the script in its request.
-    pub(super) async fn of(layer: IdempotencyLayer) -> Self {
+    pub(crate) async fn of(layer: IdempotencyLayer) -> Self {
         Self::with_unary(layer, |script| {
             Box::pin(async move {
                 play(script.get_ref())
@@ -137,7 +137,7 @@ impl Client {
         .await
     }
 
-    pub(super) async fn with_unary<U>(layer: IdempotencyLayer, unary: U) -> Self
+    pub(crate) async fn with_unary<U>(layer: IdempotencyLayer, unary: U) -> Self
     where
         U: Fn(Request<String>) -> BoxFuture<'static, Result<Response<String>, Status>>,
         U: Clone + Send + 'static,
@@ -161,7 +161,7 @@ impl Client {
         Self { http, runs, key }
     }
 
-    pub(super) async fn open(
+    pub(crate) async fn open(
         &self,
         method: &'static str,
         messages: impl Stream<Item = String> + Send + 'static,
@@ -181,12 +181,12 @@ impl Client {
     }
 
     /// Sends one message.
-    pub(super) async fn call(&self, method: &'static str, message: &str) -> Call {
+    pub(crate) async fn call(&self, method: &'static str, message: &str) -> Call {
         Self::finish(self.open(method, stream::iter([message.to_owned()])).await).await
     }
 
     /// Sends the messages of a script.
-    pub(super) async fn stream(&self, method: &'static str, script: &str) -> Call {
+    pub(crate) async fn stream(&self, method: &'static str, script: &str) -> Call {
         Self::finish(self.open(method, play(script).map(Result::unwrap)).await).await
     }
 
@@ -211,7 +211,7 @@ impl Client {
 }
 
 /// A request for the unary method whose bytes arrive in `pieces`, each after a `pause`.
-pub(super) fn in_pieces(
+pub(crate) fn in_pieces(
     kind: &str,
     pieces: &'static [&'static [u8]],
     pause: Duration,

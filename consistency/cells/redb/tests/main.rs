@@ -1,0 +1,4 @@
+//! Cells in a file, and files of earlier releases.
+
+mod formats;
+mod redb;

@@ -1,0 +1,4 @@
+//! Cells in memory, the contract that every store must keep, and writes under faults.
+
+mod contract;
+mod faults;

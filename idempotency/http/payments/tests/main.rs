@@ -1,0 +1,4 @@
+//! Payments on a private PostgreSQL server.
+
+mod killed;
+mod slow;
