@@ -1,15 +1,13 @@
 //! Correct nodes exchange messages, refuse what does not fit, and reconnect.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-// why: these tests need sockets.
-
-mod common;
 
 use std::time::Duration;
 
-use common::*;
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_tcp::{BindError, TcpOptions, TcpTransport};
+use quorate_test_kit::until;
 use quorate_transport::{Lane, Refused, Transport};
+
+use crate::common::*;
 
 #[tokio::test]
 async fn everyone_reaches_everyone_in_every_lane() {
@@ -24,7 +22,10 @@ async fn everyone_reaches_everyone_in_every_lane() {
     for node in &nodes {
         let stats = node.stats();
         // A frame is counted after its write, and may arrive before that.
-        eventually("all are counted", || stats.counts().frames_sent == 6).await;
+        until("the count of all messages", || {
+            stats.counts().frames_sent == 6
+        })
+        .await;
         let counts = stats.counts();
         assert_eq!(counts.frames_received, 6);
         assert_eq!((counts.connections_opened, counts.frames_bad), (4, 0));
@@ -55,7 +56,10 @@ async fn a_lane_keeps_its_order_and_loses_nothing_while_the_connection_lives() {
         );
     }
     let stats = sender.await.unwrap().stats();
-    eventually("all are counted", || stats.counts().frames_sent == NOTES).await;
+    until("the count of all messages", || {
+        stats.counts().frames_sent == NOTES
+    })
+    .await;
     let counts = stats.counts();
     assert!(counts.writes < NOTES, "not batched at all: {counts:?}");
 }
@@ -85,7 +89,6 @@ async fn a_full_queue_refuses_and_urgent_overtakes_it() {
     let mut ports = Ports::new(2);
     let mut options = ports.options(1);
     options.queue_frames = 8;
-    options.write_timeout = 2 * PATIENCE;
     let mut one = bind(options).await;
     let mut options = ports.options(2);
     options.receive_frames = 1;
@@ -140,9 +143,7 @@ async fn a_peer_that_floods_is_limited_and_does_not_block_others() {
     const FILLING: usize = 64 << 10;
     const FIT: u64 = 4;
     let mut ports = Ports::new(3);
-    let mut options = ports.options(1);
-    options.write_timeout = 2 * PATIENCE;
-    let mut flood = bind(options).await;
+    let mut flood = ports.node(1).await;
     let mut options = ports.options(2);
     options.receive_bytes = FIT as usize * (FILLING + 100);
     let mut slow = bind(options).await;
@@ -156,11 +157,11 @@ async fn a_peer_that_floods_is_limited_and_does_not_block_others() {
     }
     let stats = slow.stats();
     let arrived = || stats.counts().frames_received;
-    eventually("as many as fit wait", || arrived() >= FIT).await;
+    until("a full queue", || arrived() >= FIT).await;
     // Messages from another lane and from another peer still arrive, but no more of the flood.
     send(&mut flood, note(2, Lane::Bulk, NOTES)).await;
     send(&mut calm, note(2, Lane::Log, NOTES + 1)).await;
-    eventually("the others arrive", || arrived() >= FIT + 2).await;
+    until("the other messages", || arrived() >= FIT + 2).await;
     assert_eq!(arrived(), FIT + 2);
 
     let (mut next, mut others) = (0, Vec::new());
@@ -184,9 +185,7 @@ async fn a_peer_that_floods_is_limited_and_does_not_block_others() {
 #[tokio::test]
 async fn a_message_of_more_bytes_than_may_wait_arrives_alone() {
     let mut ports = Ports::new(2);
-    let mut options = ports.options(1);
-    options.write_timeout = 2 * PATIENCE;
-    let mut one = bind(options).await;
+    let mut one = ports.node(1).await;
     let mut options = ports.options(2);
     options.receive_bytes = 1;
     let mut two = bind(options).await;
@@ -211,7 +210,7 @@ async fn bulk_gets_its_turn() {
     }
     nodes[0].send(note(2, Lane::Bulk, u64::MAX)).unwrap();
     let stats = nodes[1].stats();
-    eventually("all arrived", || stats.counts().frames_received == 201).await;
+    until("all messages", || stats.counts().frames_received == 201).await;
     let mut before = 0;
     while receive(&mut nodes[1]).await.message.number != u64::MAX {
         before += 1;
@@ -283,11 +282,11 @@ async fn a_peer_that_dials_is_dialed_without_waiting() {
     let mut ports = Ports::new(2);
     drop(ports.listener(2));
     let mut options = ports.options(1);
-    options.redial_base = 100 * PATIENCE;
-    options.redial_cap = 100 * PATIENCE;
+    options.redial_base = NEVER;
+    options.redial_cap = NEVER;
     let mut one = bind(options).await;
     let stats = one.stats();
-    eventually("both groups wait", || {
+    until("a failed attempt of each group", || {
         stats.counts().connections_failed == 2
     })
     .await;

@@ -1,15 +1,13 @@
 //! Several machines share the connections of a node.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-// why: these tests need sockets.
-
-mod common;
 
 use std::future::poll_fn;
 
-use common::*;
 use quorate_clocks::NodeId;
 use quorate_tcp::TcpTransport;
+use quorate_test_kit::{soon, until};
 use quorate_transport::{Lane, Mux, Received, Tagged, Transport};
+
+use crate::common::*;
 
 /// The newer node has one more machine. Its messages do not disturb the machines that both nodes have.
 #[tokio::test]
@@ -20,7 +18,7 @@ async fn a_machine_that_the_peer_lacks_does_not_disturb_others() {
     let bound = TcpTransport::<Tagged<Note>>::bind(ports.options(2)).await;
     let two = bound.unwrap();
     let (stats, peers) = (one.stats(), [NodeId(2)]);
-    eventually("they are connected", || stats.connected() == peers).await;
+    until("the connections", || stats.connected() == peers).await;
 
     let (one, two) = (Mux::new(one), Mux::new(two));
     let mut of_one: Vec<_> = (0..3).map(|it| one.port(it, 64).unwrap()).collect();
@@ -35,8 +33,8 @@ async fn a_machine_that_the_peer_lacks_does_not_disturb_others() {
     for port in &mut of_two {
         let channel = u64::from(port.channel());
         for number in 0..50 {
-            let next = tokio::time::timeout(PATIENCE, poll_fn(|cx| port.poll_recv(cx)));
-            let Received { from, message } = next.await.expect("it arrives");
+            let next = soon("a message", poll_fn(|cx| port.poll_recv(cx)));
+            let Received { from, message } = next.await;
             assert_eq!((from, message.number), (NodeId(1), number * 10 + channel));
         }
     }

@@ -1,18 +1,17 @@
 //! A protocol tells the transport where its members are, and hears nodes that are not members yet.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-// why: these tests need sockets and files.
 
-mod common;
-
-use std::task::{Context, Waker};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll, Waker};
 
 use bytes::{BufMut, BytesMut};
-use common::log::Log;
-use common::*;
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_tcp::TcpOptions;
+use quorate_test_kit::{eventually, until};
 use quorate_transport::{Lane, Refused, Transport, encode_frame};
 use tokio::io::AsyncWriteExt;
+
+use crate::common::log::Log;
+use crate::common::*;
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
@@ -27,10 +26,18 @@ fn alone(ports: &mut Ports) -> TcpOptions {
 
 /// Sends until a message arrives, because messages on a connection that ends are lost.
 async fn reaches(from: &mut Node, to: u64, receiver: &mut Node) {
+    // Messages of an earlier call may still arrive.
+    static CALLS: AtomicU64 = AtomicU64::new(1_000);
+    let number = CALLS.fetch_add(1, Ordering::Relaxed);
     let mut cx = Context::from_waker(Waker::noop());
-    eventually("a message arrives", || {
-        let _ = from.send(note(to, Lane::Log, 0));
-        receiver.poll_recv(&mut cx).is_ready()
+    until("a message", || {
+        let _ = from.send(note(to, Lane::Log, number));
+        while let Poll::Ready(received) = receiver.poll_recv(&mut cx) {
+            if received.message.number == number {
+                return true;
+            }
+        }
+        false
     })
     .await;
 }
@@ -55,7 +62,7 @@ async fn a_protocol_adds_moves_and_removes_a_peer() {
 
     // Another process has the same id, at a new address.
     let new = ports.address(3);
-    let nobody = [(ONE, "127.0.0.1:1".to_owned())].into();
+    let nobody = [(ONE, nowhere())].into();
     let mut options = TcpOptions::new(TWO, CLUSTER, new, nobody);
     options.listener = Some(ports.listener(3));
     let mut moved = bind(options).await;
@@ -70,6 +77,7 @@ async fn a_protocol_adds_moves_and_removes_a_peer() {
     connected(&two, &[]).await;
 }
 
+/// This test never yields to the runtime, so the invented hosts are never looked up.
 #[tokio::test]
 async fn the_operator_wins_over_the_protocol_and_the_protocol_over_the_options() {
     let directory = tempfile::tempdir().unwrap();
@@ -123,9 +131,9 @@ async fn the_operator_wins_over_the_protocol_and_the_protocol_over_the_options()
 async fn an_old_address_from_the_protocol_does_not_hide_the_one_from_the_options() {
     let mut ports = Ports::new(2);
     let mut one = ports.node(1).await;
-    one.connect(TWO, "127.0.0.1:1");
+    one.connect(TWO, &nowhere());
     let mut two = ports.node(2).await;
-    two.connect(ONE, "127.0.0.1:1");
+    two.connect(ONE, &nowhere());
     exchange((1, &mut one), (2, &mut two)).await;
 }
 
@@ -204,11 +212,8 @@ async fn the_number_of_strangers_is_limited() {
     reaches(&mut two, 1, &mut one).await;
     // The place of a stranger that has left is free.
     drop(strangers.pop());
-    let mut answer = None;
-    while answer.is_none() {
-        (late, answer) = knock(address, &hello(164, 1, 0)).await;
-    }
-    drop(late);
+    let answer = async || knock(address, &hello(164, 1, 0)).await.1;
+    eventually("a free place", answer).await;
 }
 
 #[tokio::test]
@@ -227,10 +232,10 @@ async fn the_messages_of_a_stranger_are_limited() {
     }
     let stats = one.stats();
     let arrived = || stats.counts().frames_received;
-    eventually("as many as fit wait", || arrived() >= FIT).await;
+    until("a full queue", || arrived() >= FIT).await;
     // Another stranger has its own limit.
     send(&mut three, note(1, Lane::Log, NOTES)).await;
-    eventually("the other one arrives", || arrived() > FIT).await;
+    until("the other message", || arrived() > FIT).await;
     assert_eq!(arrived(), FIT + 1);
     for _ in 0..=NOTES {
         receive(&mut one).await;
@@ -246,7 +251,10 @@ async fn the_messages_of_a_stranger_are_limited() {
     frame.put_slice(&[0; 8]);
     large.write_all(&frame).await.unwrap();
     closed(&mut large).await;
-    eventually("it is counted", || stats.counts().frames_bad == 1).await;
+    until("the count of the bad frame", || {
+        stats.counts().frames_bad == 1
+    })
+    .await;
 }
 
 /// For example, a node was removed and still runs, and a new node has its id. Its incarnation starts again at 0.

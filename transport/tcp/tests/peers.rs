@@ -1,14 +1,12 @@
 //! Peers are added, moved and removed at run time.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-// why: these tests need sockets.
 
-mod common;
-
-use common::*;
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_tcp::{PeerError, TcpOptions};
+use quorate_test_kit::{soon, until};
 use quorate_transport::{Lane, Refused, Transport};
 use tokio::runtime::Handle;
+
+use crate::common::*;
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
@@ -26,7 +24,7 @@ async fn a_third_node_joins_two_that_run() {
     connected(&nodes[0], &[2]).await;
     let mut three = ports.node(3).await;
     let turned_away = || nodes[0].stats().counts().connections_refused > 0;
-    eventually("a stranger is turned away", turned_away).await;
+    until("a refused stranger", turned_away).await;
     let early = note(3, Lane::Log, 0);
     let refused = nodes[0].send(early.clone());
     assert_eq!(refused, Err(Refused::UnknownPeer(early)));
@@ -37,7 +35,7 @@ async fn a_third_node_joins_two_that_run() {
         assert_eq!(peers.addresses().len(), 2);
     }
     for node in nodes.iter().chain([&three]) {
-        eventually("all are connected", || fully_connected(node) == 2).await;
+        until("all connections", || fully_connected(node) == 2).await;
     }
     for (node, id) in nodes.iter_mut().zip(1..) {
         exchange((id, node), (3, &mut three)).await;
@@ -53,24 +51,24 @@ async fn a_peer_that_moves_is_dialed_at_its_new_address_at_once() {
     let mut options = ports.options(1);
     options.peers.remove(&THREE);
     // With such a long delay, only the new address can cause a new connection.
-    options.redial_base = 100 * PATIENCE;
-    options.redial_cap = 100 * PATIENCE;
+    options.redial_base = NEVER;
+    options.redial_cap = NEVER;
     let mut one = bind(options).await;
     let _old = ports.node(2).await;
     let peers = one.peers();
     let opened = || one.stats().counts().connections_opened;
-    eventually("both groups are connected", || fully_connected(&one) == 1).await;
+    until("connections of both groups", || fully_connected(&one) == 1).await;
 
     peers.set(TWO, ports.table[&TWO].clone()).unwrap();
     let new = ports.address(3);
     // The new node knows no address, so it cannot announce itself.
-    let nobody = [(ONE, "127.0.0.1:1".to_owned())].into();
+    let nobody = [(ONE, nowhere())].into();
     let mut options = TcpOptions::new(TWO, CLUSTER, new, nobody);
     options.listener = Some(ports.listener(3));
     let mut two = bind(options).await;
     assert_eq!(opened(), 2, "it had not moved");
     peers.set(TWO, new.to_string()).unwrap();
-    eventually("both groups have moved", || opened() == 4).await;
+    until("both groups move", || opened() == 4).await;
     assert_eq!(peers.addresses()[&TWO], new.to_string());
     send(&mut one, note(2, Lane::Log, 7)).await;
     assert_eq!(receive(&mut two).await.message.number, 7);
@@ -80,12 +78,10 @@ async fn a_peer_that_moves_is_dialed_at_its_new_address_at_once() {
 #[tokio::test]
 async fn a_removed_peer_is_turned_away_and_what_waited_for_it_is_lost() {
     let mut ports = Ports::new(3);
-    let mut options = ports.options(1);
-    options.write_timeout = 2 * PATIENCE;
-    let mut one = bind(options).await;
+    let mut one = ports.node(1).await;
     let mut three = ports.node(3).await;
     for node in [&one, &three] {
-        eventually("they are connected", || fully_connected(node) == 1).await;
+        until("the connections", || fully_connected(node) == 1).await;
     }
     let alone = Handle::current().metrics().num_alive_tasks();
 
@@ -102,7 +98,7 @@ async fn a_removed_peer_is_turned_away_and_what_waited_for_it_is_lost() {
     }
     let stats = one.stats();
     let begun = || stats.counts().bytes_sent > 2 * LONG as u64 + 1_000;
-    eventually("the third is being written", begun).await;
+    until("the start of the third message", begun).await;
     for number in 3..6 {
         one.send(note(2, Lane::Log, number)).unwrap();
     }
@@ -111,24 +107,27 @@ async fn a_removed_peer_is_turned_away_and_what_waited_for_it_is_lost() {
     assert!(!one.peers().remove(TWO), "it is gone");
     let late = note(2, Lane::Log, 0);
     assert_eq!(one.send(late.clone()), Err(Refused::UnknownPeer(late)));
-    eventually("they are lost", || stats.counts().frames_lost == 4).await;
+    until("4 lost messages", || stats.counts().frames_lost == 4).await;
     assert_eq!(stats.counts().frames_sent, 2);
     connected(&one, &[3]).await;
     connected(&two, &[3]).await;
     let turned_away = || stats.counts().connections_refused > refused;
-    eventually("it is turned away", turned_away).await;
+    until("a refusal", turned_away).await;
     exchange((1, &mut one), (3, &mut three)).await;
 
     // No task of the removed peer is left. Node 3 still dials it.
     two.close().await;
     let tasks = || Handle::current().metrics().num_alive_tasks();
-    eventually("its tasks end", || tasks() == alone - 2).await;
+    until("the end of its tasks", || tasks() == alone - 2).await;
 
     // Removing a peer forgets its incarnation.
     one.peers().set(TWO, ports.table[&TWO].clone()).unwrap();
+    let (_, answer) = knock(one.local_addr(), &hello(2, 1, 0)).await;
+    assert!(answer.is_some(), "node 1 admits an older incarnation");
     let mut two = ports.node(2).await;
     connected(&one, &[2, 3]).await;
-    connected(&two, &[1]).await;
+    // Node 3 remembers incarnation 5. It admits the older one when that has answered at the address of node 2.
+    connected(&two, &[1, 3]).await;
     exchange((1, &mut one), (2, &mut two)).await;
 }
 
@@ -146,12 +145,11 @@ async fn a_node_closes_while_its_peers_change() {
                 peers.remove(NodeId(id - 1));
             }
         });
-        let closed = tokio::time::timeout(PATIENCE, one.close()).await;
-        closed.expect("it closes");
+        soon("the end of the close", one.close()).await;
         changing.await.unwrap();
     }
     let tasks = || Handle::current().metrics().num_alive_tasks();
-    eventually("all tasks end", || tasks() == alone).await;
+    until("the end of all tasks", || tasks() == alone).await;
 }
 
 #[tokio::test]
@@ -159,22 +157,23 @@ async fn invalid_peers_are_refused_and_change_nothing() {
     let mut ports = Ports::new(1);
     let one = ports.node(1).await;
     let peers = one.peers();
+    let address = nowhere();
     let error = peers.set(TWO, "here").unwrap_err();
     assert!(matches!(error, PeerError::Address { peer: TWO, .. }));
-    peers.set(ONE, "127.0.0.1:1").unwrap();
+    peers.set(ONE, &address).unwrap();
     assert!(peers.addresses().is_empty(), "it is no peer of its own");
 
     // After the close, new peers are not dialed.
     one.close().await;
     for id in 2..4_098 {
-        peers.set(NodeId(id), "127.0.0.1:1").unwrap();
+        peers.set(NodeId(id), &address).unwrap();
     }
-    let error = peers.set(NodeId(4_098), "127.0.0.1:1").unwrap_err();
+    let error = peers.set(NodeId(4_098), &address).unwrap_err();
     assert_eq!(
         error.to_string(),
         "cannot add n4098: the limit is 4096 peers; remove those that are gone with TcpPeers::remove"
     );
-    peers.set(TWO, "127.0.0.1:2").unwrap();
+    peers.set(TWO, nowhere()).unwrap();
     assert!(peers.remove(TWO));
-    peers.set(NodeId(4_098), "127.0.0.1:1").unwrap();
+    peers.set(NodeId(4_098), &address).unwrap();
 }

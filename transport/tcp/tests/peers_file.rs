@@ -1,15 +1,14 @@
 //! Changes of the peers survive a restart.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-// why: these tests need sockets and files.
-
-mod common;
+//!
+//! The tests with invented hosts never yield to the runtime, so these hosts are never looked up.
 
 use std::fs;
 use std::path::Path;
 
-use common::*;
 use quorate_clocks::NodeId;
 use quorate_tcp::{BindError, PeerError, PeersFileError, TcpOptions, TcpTransport};
+
+use crate::common::*;
 
 const TWO: NodeId = NodeId(2);
 const THREE: NodeId = NodeId(3);
@@ -18,8 +17,8 @@ const FOUR: NodeId = NodeId(4);
 /// The options of node 1 with these peers and a file.
 fn options(peers: &[(u64, &str)], file: &Path) -> TcpOptions {
     let peers = peers.iter().map(|(id, at)| (NodeId(*id), (*at).to_owned()));
-    let any = "127.0.0.1:0".parse().unwrap();
-    let mut options = TcpOptions::new(NodeId(1), CLUSTER, any, peers.collect());
+    let mut options = Ports::new(1).options(1);
+    options.peers = peers.collect();
     options.peers_file = Some(file.to_owned());
     options
 }

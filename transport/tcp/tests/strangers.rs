@@ -1,18 +1,16 @@
 //! Strangers and faulty peers connect. In each test, the correct nodes must not be disturbed.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-// why: these tests need sockets.
-
-mod common;
 
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use common::log::Log;
-use common::*;
 use quorate_clocks::{Incarnation, NodeId};
+use quorate_test_kit::until;
 use quorate_transport::{Frame, Hello, Lane, LaneGroup, Refused, Transport};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+
+use crate::common::log::Log;
+use crate::common::*;
 
 #[tokio::test]
 async fn a_node_of_another_cluster_is_turned_away_by_both_sides() {
@@ -26,10 +24,7 @@ async fn a_node_of_another_cluster_is_turned_away_by_both_sides() {
     connected(&one, &[2]).await;
     connected(&two, &[1]).await;
     let stats = three.stats();
-    eventually("it was turned away", || {
-        stats.counts().connections_refused > 4
-    })
-    .await;
+    until("a refusal", || stats.counts().connections_refused > 4).await;
     exchange((1, &mut one), (2, &mut two)).await;
     assert!(three.connected().is_empty());
     let counts = stats.counts();
@@ -44,9 +39,7 @@ async fn a_node_of_another_cluster_is_turned_away_by_both_sides() {
 async fn the_log_says_who_was_turned_away_and_why() {
     let log = Log::capture();
     let mut ports = Ports::new(2);
-    let mut options = ports.options(1);
-    options.handshake_timeout = Duration::from_millis(300);
-    let one = bind(options).await;
+    let one = ports.node(1).await;
     let address = one.local_addr();
 
     let (_living, answer) = knock(address, &hello(2, 1, 5)).await;
@@ -73,12 +66,16 @@ async fn the_log_says_who_was_turned_away_and_why() {
         log.warns(&["refused a connection", &from, line]).await;
         closed(&mut stream).await;
     }
-    for (said, line) in [
+    let mut options = Ports::new(1).options(1);
+    options.handshake_timeout = Duration::from_millis(300);
+    let impatient = bind(options).await;
+    for (address, said, line) in [
         (
+            address,
             &b"GET / HTTP/1.1\r\n"[..],
             "the other side is not a Quorate node: it sent \"GET / HT\"",
         ),
-        (b"", "no handshake within 300ms"),
+        (impatient.local_addr(), b"", "no handshake within 300ms"),
     ] {
         let mut stream = TcpStream::connect(address).await.unwrap();
         let from = format!("address={}", stream.local_addr().unwrap());
@@ -101,10 +98,7 @@ async fn a_node_at_the_address_of_another_is_not_taken_for_it() {
     connected(&one, &[3]).await;
     connected(&two, &[1, 3]).await;
     let stats = three.stats();
-    eventually("it was turned away", || {
-        stats.counts().connections_refused > 0
-    })
-    .await;
+    until("a refusal", || stats.counts().connections_refused > 0).await;
     let meant_for_two = note(2, Lane::Log, 1);
     assert_eq!(
         one.send(meant_for_two.clone()),
@@ -140,9 +134,7 @@ async fn the_dialed_side_names_itself_even_when_it_refuses() {
 #[tokio::test]
 async fn garbage_is_turned_away_before_the_timeout() {
     let mut ports = Ports::new(2);
-    let mut options = ports.options(1);
-    options.handshake_timeout = 10 * PATIENCE;
-    let mut one = bind(options).await;
+    let mut one = ports.node(1).await;
     let mut two = ports.node(2).await;
     for garbage in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0; 8], &[0xFF; 4_096]] {
         let mut stranger = TcpStream::connect(one.local_addr()).await.unwrap();
@@ -193,7 +185,6 @@ async fn a_crowd_of_silent_connections_is_bounded() {
     let mut ports = Ports::new(2);
     let mut options = ports.options(1);
     options.max_handshakes = 4;
-    options.handshake_timeout = 10 * PATIENCE;
     let mut one = bind(options).await;
 
     let mut crowd = Vec::new();
@@ -268,7 +259,10 @@ async fn a_bad_frame_closes_its_connection_only() {
         three.write_all(&bad).await.unwrap();
         closed(&mut three).await;
         let stats = one.stats();
-        eventually("it is counted", || stats.counts().frames_bad == count).await;
+        until("the count of the bad frame", || {
+            stats.counts().frames_bad == count
+        })
+        .await;
         assert_eq!(stats.counts().frames_unknown, count);
     }
     exchange((1, &mut one), (2, &mut two)).await;
@@ -315,9 +309,8 @@ async fn a_new_life_of_a_peer_is_dialed_at_once() {
     let mut ports = Ports::new(2);
     let peer = Puppet::new(ports.listener(2));
     let mut options = ports.options(1);
-    options.redial_base = 100 * PATIENCE;
-    options.redial_cap = 100 * PATIENCE;
-    options.write_timeout = 100 * PATIENCE;
+    options.redial_base = NEVER;
+    options.redial_cap = NEVER;
     let one = bind(options).await;
     let mut dead = [peer.accept(5).await, peer.accept(5).await];
     connected(&one, &[2]).await;
@@ -331,7 +324,7 @@ async fn a_new_life_of_a_peer_is_dialed_at_once() {
         closed(stream).await;
     }
     let _living = [peer.accept(6).await, peer.accept(6).await];
-    eventually("both groups are connected", || fully_connected(&one) == 1).await;
+    until("connections of both groups", || fully_connected(&one) == 1).await;
     assert_eq!(one.stats().counts().connections_opened, 4);
 }
 
@@ -342,18 +335,14 @@ async fn a_peer_that_stops_reading_is_given_up() {
     let stopped = Puppet::new(ports.listener(2));
     let mut options = ports.options(1);
     options.write_timeout = Duration::from_millis(200);
-    options.queue_frames = 4;
     let mut one = bind(options).await;
 
     // Answers both hellos, and then reads nothing.
     let _held = [stopped.accept(0).await, stopped.accept(0).await];
-    connected(&one, &[2]).await;
-    let start = Instant::now();
-    while !one.connected().is_empty() {
-        let _ = one.send(filled(2, Lane::Log, 0, 1 << 20));
-        assert!(start.elapsed() < PATIENCE, "it was never given up");
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    until("connections of both groups", || fully_connected(&one) == 1).await;
+    // Too large for the kernel's buffers.
+    one.send(filled(2, Lane::Log, 0, 15 << 20)).unwrap();
+    connected(&one, &[]).await;
     assert!(one.stats().counts().frames_lost > 0);
     let message = note(2, Lane::Urgent, 0);
     assert_eq!(
@@ -379,14 +368,14 @@ async fn a_peer_that_acknowledges_nothing_is_given_up_even_if_little_is_written(
     options.write_timeout = Duration::from_millis(200);
     let mut one = bind(options).await;
     let _held = [stopped.accept(0).await, stopped.accept(0).await];
-    connected(&one, &[2]).await;
+    until("connections of both groups", || fully_connected(&one) == 1).await;
 
     let notes = 64;
     for number in 0..notes {
         one.send(filled(2, Lane::Log, number, 1_000)).unwrap();
     }
     let stats = one.stats();
-    eventually("the kernel took all", || {
+    until("the kernel accept all messages", || {
         stats.counts().frames_sent == notes
     })
     .await;
@@ -422,7 +411,7 @@ async fn an_idle_connection_is_watched_by_both_sides() {
         }
         (accepted, dialed) == (4, 4)
     };
-    eventually("keepalive runs on all ends", watched).await;
+    until("keepalive on all ends", watched).await;
 }
 
 #[tokio::test]

@@ -1,18 +1,14 @@
 //! Nodes of different releases talk to each other during a rolling upgrade.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-// why: these tests need sockets.
-
-mod common;
-
-use std::future::poll_fn;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use common::log::Log;
-use common::*;
 use quorate_clocks::NodeId;
 use quorate_tcp::TcpTransport;
-use quorate_transport::{Hello, Lane, Received, Refused, Transmit, Transport, Wire, WireError};
+use quorate_test_kit::{soon, until};
+use quorate_transport::{Hello, Lane, Refused, Transmit, Transport, Wire, WireError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use crate::common::log::Log;
+use crate::common::*;
 
 /// A message of a release whose newest version is `NEWEST`. Only version 2 has a tag, and can send [`NEEDS_TAG`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -90,15 +86,9 @@ fn bytes_of(hex: &str) -> Vec<u8> {
 
 async fn hears(stream: &mut tokio::net::TcpStream, hex: &str) {
     let mut heard = vec![0; hex.len() / 2];
-    let read = tokio::time::timeout(PATIENCE, stream.read_exact(&mut heard)).await;
-    read.expect("it speaks").unwrap();
+    soon(hex, stream.read_exact(&mut heard)).await.unwrap();
     let heard: String = heard.iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(heard, hex);
-}
-
-async fn receive<M: Wire + Send + 'static>(node: &mut TcpTransport<M>) -> Received<M> {
-    let next = tokio::time::timeout(PATIENCE, poll_fn(|cx| node.poll_recv(cx)));
-    next.await.expect("a message arrives")
 }
 
 #[tokio::test]
@@ -137,7 +127,7 @@ async fn a_new_node_talks_to_one_of_the_first_release() {
         held.push((first[11], stream));
     }
     let stats = new.stats();
-    eventually("it is connected", || stats.connected() == [NodeId(2)]).await;
+    until("the connection", || stats.connected() == [NodeId(2)]).await;
     let transmit = Transmit {
         to: NodeId(2),
         lane: Lane::Log,
@@ -160,7 +150,7 @@ async fn two_new_nodes_speak_the_new_version() {
         streams.push(peer.accept_as(|answer| Hello { versions, ..answer }).await);
     }
     let stats = new.stats();
-    eventually("it is connected", || stats.connected() == [NodeId(2)]).await;
+    until("the connection", || stats.connected() == [NodeId(2)]).await;
     let transmit = Transmit {
         to: NodeId(2),
         lane: Lane::Log,
@@ -179,19 +169,17 @@ async fn real_nodes_of_two_releases_exchange_and_a_third_is_too_new() {
     let new = TcpTransport::<Memo<2>>::bind(ports.options(2)).await;
     let (mut old, mut new) = (old.unwrap(), new.unwrap());
     let (of_old, of_new) = (old.stats(), new.stats());
-    eventually("both are connected", || {
+    until("both connections", || {
         of_old.connected() == [NodeId(2)] && of_new.connected() == [NodeId(1)]
     })
     .await;
     for lane in Lane::ALL {
         let (to, message) = (NodeId(1), MEMO);
-        new.send_when_connected(Transmit { to, lane, message })
-            .await;
+        send(&mut new, Transmit { to, lane, message }).await;
         let received = receive(&mut old).await.message;
         assert_eq!((received.number, received.tag), (7, 0));
         let (to, message) = (NodeId(2), received);
-        old.send_when_connected(Transmit { to, lane, message })
-            .await;
+        send(&mut old, Transmit { to, lane, message }).await;
         assert_eq!(receive(&mut new).await.message, Memo { number: 7, tag: 0 });
     }
 
@@ -224,26 +212,15 @@ async fn an_old_peer_is_sent_everything_but_new_messages() {
             number: 1,
             tag: NEEDS_TAG,
         };
-        new.send_when_connected(transmit(1, MEMO)).await;
+        send(&mut new, transmit(1, MEMO)).await;
         let refused = new.send(transmit(1, only_new));
         assert_eq!(refused, Err(Refused::Unsupported(transmit(1, only_new))));
         new.send(transmit(1, MEMO)).unwrap();
         for _ in 0..2 {
             assert_eq!(receive(&mut old).await.message.number, MEMO.number);
         }
-        new.send_when_connected(transmit(3, only_new)).await;
+        send(&mut new, transmit(3, only_new)).await;
         assert_eq!(receive(&mut newer).await.message, only_new);
     }
     assert_eq!(old.stats().counts().frames_received, 6);
-}
-
-/// Retries, because the bulk lane may connect a little later than the others.
-trait SendWhenConnected<M> {
-    async fn send_when_connected(&mut self, transmit: Transmit<M>);
-}
-
-impl<M: Wire + Clone + Send + 'static> SendWhenConnected<M> for TcpTransport<M> {
-    async fn send_when_connected(&mut self, transmit: Transmit<M>) {
-        eventually("it is taken", || self.send(transmit.clone()).is_ok()).await;
-    }
 }

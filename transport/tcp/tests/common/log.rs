@@ -3,13 +3,21 @@
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex, OnceLock};
 
+use quorate_test_kit::until;
 use tracing::Dispatch;
 use tracing::subscriber::{DefaultGuard, NoSubscriber};
 
-use super::eventually;
+/// Call this before a node logs anything.
+///
+/// With at most one subscriber, tracing asks only the thread that logs a line first whether anybody reads it. A test without a
+/// subscriber would then disable the line for all tests.
+pub(crate) fn prepare() {
+    static OTHERS: OnceLock<[Dispatch; 2]> = OnceLock::new();
+    OTHERS.get_or_init(|| [(); 2].map(|()| Dispatch::new(NoSubscriber::new())));
+}
 
 /// Everything that is logged on this thread. In a single-threaded test, this is the log of all nodes.
-pub struct Log {
+pub(crate) struct Log {
     lines: Lines,
     _guard: DefaultGuard,
 }
@@ -18,11 +26,8 @@ pub struct Log {
 struct Lines(Arc<Mutex<Vec<u8>>>);
 
 impl Log {
-    pub fn capture() -> Self {
-        // With a single subscriber, tracing asks only the thread that logs a line first whether anybody reads it. Another test
-        // without a subscriber would then disable the line for this one.
-        static OTHER: OnceLock<Dispatch> = OnceLock::new();
-        OTHER.get_or_init(|| Dispatch::new(NoSubscriber::new()));
+    pub(crate) fn capture() -> Self {
+        prepare();
         let lines = Lines::default();
         let writer = lines.clone();
         let subscriber = tracing_subscriber::fmt()
@@ -36,19 +41,19 @@ impl Log {
         }
     }
 
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(&self.lines.0.lock().unwrap()).into_owned()
     }
 
     /// Waits for a warning that contains all `parts`.
-    pub async fn warns(&self, parts: &[&str]) {
+    pub(crate) async fn warns(&self, parts: &[&str]) {
         let has_all = |line: &str| parts.iter().all(|part| line.contains(part));
         let found = || {
             let text = self.text();
             text.lines()
                 .any(|line| line.contains(" WARN ") && has_all(line))
         };
-        eventually(&format!("{parts:?} in {}", self.text()), found).await;
+        until(&format!("{parts:?} in {}", self.text()), found).await;
     }
 }
 

@@ -4,10 +4,11 @@ use std::fs;
 
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_tcp::{BindError, TcpTransport, TlsError};
+use quorate_test_kit::until;
 use quorate_transport::Lane;
 use rcgen::ExtendedKeyUsagePurpose;
 
-use crate::authority::{Authority, Files};
+use super::authority::{Authority, Files};
 use crate::common::*;
 
 #[tokio::test]
@@ -21,7 +22,7 @@ async fn everyone_reaches_everyone_in_every_lane() {
         nodes.push(bind(options).await);
     }
     for node in &nodes {
-        eventually("all are connected", || fully_connected(node) == 2).await;
+        until("all connections", || fully_connected(node) == 2).await;
     }
     for one in 0..3 {
         for other in one + 1..3 {
@@ -37,8 +38,7 @@ async fn everyone_reaches_everyone_in_every_lane() {
         assert!(receive(&mut nodes[1]).await.message == sent.message);
     }
     // Messages that are queued at the close still arrive.
-    let one = nodes.remove(0);
-    let mut one = one;
+    let mut one = nodes.remove(0);
     for number in 0..500 {
         send(&mut one, note(2, Lane::Log, number)).await;
     }
@@ -62,7 +62,7 @@ async fn a_peer_comes_and_goes_with_its_certificate() {
     options.tls = Some(files.node(2, &authority));
     let mut two = bind(options).await;
     let refused = || one.stats().counts().connections_refused;
-    eventually("it is turned away", || refused() > 0).await;
+    until("a refusal", || refused() > 0).await;
 
     let (peers, address) = (one.peers(), ports.table[&NodeId(2)].clone());
     peers.set(NodeId(2), address).unwrap();
@@ -74,7 +74,7 @@ async fn a_peer_comes_and_goes_with_its_certificate() {
     assert!(peers.remove(NodeId(2)));
     connected(&two, &[]).await;
     let refused = || one.stats().counts().connections_refused;
-    eventually("it is turned away again", || refused() > before).await;
+    until("another refusal", || refused() > before).await;
 }
 
 /// Replaces the authority while the nodes run: trust both, renew the certificates, then remove the old one.

@@ -3,12 +3,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_test_kit::{soon, until};
 use quorate_transport::{HELLO_BYTES, Refused, Transport};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::authority::{Authority, Certified, DOMAIN, Files};
+use super::authority::{Authority, Certified, DOMAIN, Files};
 use crate::common::log::Log;
 use crate::common::*;
 
@@ -25,8 +26,7 @@ async fn knock_as_two(
         stream.write_all(&hello(2, 1, 9).encode()).await?;
         stream.read_exact(&mut [0; HELLO_BYTES]).await
     };
-    let answered = tokio::time::timeout(PATIENCE, attempt).await;
-    answered.expect("an answer or a close").is_ok()
+    soon("an answer or a close", attempt).await.is_ok()
 }
 
 #[tokio::test]
@@ -80,7 +80,7 @@ async fn strangers_without_a_valid_certificate_are_refused() {
         let mut plain = TcpStream::connect(address).await.unwrap();
         plain.write_all(first).await.unwrap();
         closed(&mut plain).await;
-        eventually("it is logged", || {
+        until("the warning", || {
             log.text().matches("the peer does not speak TLS").count() > before
         })
         .await;
@@ -148,8 +148,7 @@ async fn silent_and_slow_connections_are_closed_at_the_timeout() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let closed = tokio::time::timeout(PATIENCE, slow).await;
-    closed.expect("all of them are closed");
+    soon("the end of all connections", slow).await;
     log.warns(&["too many others are in their handshake"]).await;
     log.warns(&["no handshake within 1s"]).await;
 
@@ -231,7 +230,7 @@ async fn a_node_at_the_address_of_another_is_not_told_anything() {
         "the peer refuses this node's certificate",
     ])
     .await;
-    eventually("it was turned away", || {
+    until("a refusal", || {
         three.stats().counts().connections_refused > 0
     })
     .await;

@@ -1,0 +1,17 @@
+//! The transport on real sockets of this host.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "opens sockets and files"
+)]
+
+mod common;
+mod exchange;
+mod machines;
+mod members;
+mod peers;
+mod peers_file;
+mod strangers;
+#[cfg(feature = "tls")]
+mod tls;
+mod versions;

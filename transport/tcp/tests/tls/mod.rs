@@ -1,0 +1,5 @@
+//! Nodes that use TLS, and strangers without a valid certificate.
+
+mod authority;
+mod nodes;
+mod strangers;
