@@ -41,8 +41,8 @@ pub(crate) const LOCK: &str = "lock";
 #[derive(Debug)]
 pub(crate) struct LockedDirectory {
     path: PathBuf,
-    /// The operating system releases the lock when this file is closed, even if the process is killed.
-    _lock: File,
+    /// The operating system releases the lock if the process is killed.
+    lock: File,
 }
 
 impl LockedDirectory {
@@ -63,8 +63,16 @@ impl LockedDirectory {
         }
         Ok(Self {
             path: path.to_path_buf(),
-            _lock: lock,
+            lock,
         })
+    }
+}
+
+impl Drop for LockedDirectory {
+    fn drop(&mut self) {
+        // Closing is not enough. While another thread starts a process, the child has a copy of the descriptor, and the copy keeps
+        // the lock. If unlocking fails, closing the last copy releases the lock.
+        let _ = FileExt::unlock(&self.lock);
     }
 }
 
@@ -130,5 +138,20 @@ impl DiskFile for File {
 
     fn sync(&self) -> io::Result<()> {
         self.sync_data()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The clone stands for a child process, which has copies of all descriptors between `fork` and `exec`.
+    #[test]
+    fn a_drop_unlocks_the_directory_although_a_copy_of_the_descriptor_exists() {
+        let directory = tempfile::tempdir().unwrap();
+        let locked = LockedDirectory::open(directory.path()).unwrap();
+        let _copy = locked.lock.try_clone().unwrap();
+        drop(locked);
+        LockedDirectory::open(directory.path()).unwrap();
     }
 }
