@@ -86,8 +86,8 @@
 //! | `snapshot-<index>-<term>.snapshot` | a snapshot; only the newest is kept |
 //! | `*.tmp` | unfinished; removed when the log is opened |
 //!
-//! **Leave the file `disk` out of backups**, and copy the directory only while the member is stopped. A restored copy has forgotten
-//! its newest votes and entries. Without this file, the other members notice.
+//! **Do not use copies of the directory as backups.** A copy lacks the newest votes and acknowledged entries, so a member on it can make
+//! the cluster lose entries. If a tool backs up whole machines, exclude the file `disk`: the other members then reject a restored copy.
 //!
 //! Each file has a format version. This version reads all of them:
 //!

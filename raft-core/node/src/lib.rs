@@ -114,8 +114,16 @@
 //!
 //! To use the id 2 again, first remove it, then add it as a learner.
 //!
-//! For a backup, stop a member and copy its directory **without the file `disk`**. A member on such a copy counts as one whose disk is
-//! lost. Nobody can recognise a copy that has the file, and it can lose commands.
+//! # Backups
+//!
+//! Back up the state, not the directory: export it in a [`Node::read`] with [`ReadLevel::Linearizable`]. To restore it, found a new cluster
+//! on empty directories, and propose the data to it. Give the new cluster another id in its transport, so that old members cannot reach it.
+//!
+//! **Do not use copies of directories as backups.** A copy lacks the newest votes of its member, and commands that the member has
+//! acknowledged. The others cannot tell it from the real directory, so a member on a copy can make the cluster lose commands.
+//!
+//! If a tool backs up whole machines, exclude the file `disk`. The others then reject a member that is restored by mistake. The directory
+//! of a [`Host`] has no such file, so exclude all of it.
 //!
 //! # Upgrades
 //!

@@ -37,7 +37,7 @@ impl<S: Replicated> Node<S> {
     }
 
     /// Like [`open`](Self::open), with a log in a storage engine of your own. `directory` is for large snapshots and durable states. It
-    /// must belong to the log: back up, move and delete both together.
+    /// must belong to the log: move and delete both together.
     pub fn open_with_store<T>(
         directory: &Path,
         options: impl Into<NodeOptions>,
