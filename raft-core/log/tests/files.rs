@@ -1,6 +1,4 @@
 //! The log on real files: locking, creating directories, and errors.
-// The tests use files.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,4 @@
 //! A known bug of other implementations that concerns the disk. `raft-core/tests/hall` has the others.
-// The test uses files.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,10 +1,11 @@
 //! How a shared log frees space while its groups go on writing.
 
+use quorate_clocks::SplitMix64;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, Index, Snapshot};
 
 use super::shared::{all_of, interleave, open_shared};
-use super::{Random, SimulatedDisk, at, entries, snapshot};
+use super::{SimulatedDisk, at, entries, snapshot};
 use crate::format::segment_name;
 use crate::{GroupLog, LogStore};
 
@@ -143,7 +144,7 @@ impl Model {
 #[test]
 fn compactions_between_writes_and_crashes_lose_nothing() {
     for seed in 0..12 {
-        let (disk, mut random) = (SimulatedDisk::default(), Random(seed));
+        let (disk, mut random) = (SimulatedDisk::default(), SplitMix64::new(seed));
         let log = open_shared(&disk).unwrap();
         let model = |id| Model {
             log: log.group(GroupId(id)).unwrap(),

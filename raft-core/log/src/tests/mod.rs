@@ -19,7 +19,7 @@ use quorate_raft_core::{
     Entry, HardState, Index, Membership, Payload, Persist, Position, Snapshot, Term,
 };
 
-pub(crate) use simulated::{Random, SimulatedDisk};
+pub(crate) use simulated::SimulatedDisk;
 
 use crate::{Log, LogOptions, OpenError, Opened};
 

@@ -1,10 +1,11 @@
 //! Random operations, crashes and failures. The recovered log must be in one of the possible states.
 
 use proptest::prelude::*;
+use quorate_clocks::SplitMix64;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Entry, HardState, Index, Persist, Position};
 
-use super::{Random, SimulatedDisk, all, at, entry, hard_state, open, snapshot};
+use super::{SimulatedDisk, all, at, entry, hard_state, open, snapshot};
 use crate::format::is_unfinished;
 use crate::{Log, Opened, PreparedSnapshot, WriteError};
 
@@ -336,7 +337,7 @@ impl Run {
         self.saving = None;
     }
 
-    fn check_reads(&self, random: &mut Random) {
+    fn check_reads(&self, random: &mut SplitMix64) {
         let (start, last) = (self.log.start().index.0, self.log.last().index.0);
         assert_eq!(self.log.last(), self.now().last());
         let from = start + 1 + random.below(last - start + 1);
@@ -373,7 +374,7 @@ proptest! {
         seed in any::<u64>(),
     ) {
         let mut run = Run::new();
-        let mut random = Random(seed);
+        let mut random = SplitMix64::new(seed);
         let mut crash_seed = seed;
         for step in &steps {
             if let Step::Fail { seed, .. } = step {

@@ -5,29 +5,12 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use quorate_clocks::SplitMix64;
+
 use crate::disk::{Disk, DiskFile};
 
 /// The largest write that no crash can tear.
 const SECTOR_BYTES: usize = 512;
-
-/// A seeded generator of random numbers.
-#[derive(Clone, Debug)]
-pub(crate) struct Random(pub(crate) u64);
-
-impl Random {
-    pub(crate) fn next(&mut self) -> u64 {
-        // SplitMix64 (Steele, Lea, Flood 2014).
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound.max(1)
-    }
-}
 
 #[derive(Clone, Debug, Default)]
 struct Inode {
@@ -118,7 +101,7 @@ impl SimulatedDisk {
 
     /// The disk after a power failure: all synced data, and random parts of the other writes and renames.
     pub(crate) fn crash(&self, seed: u64) -> Self {
-        let mut random = Random(seed);
+        let mut random = SplitMix64::new(seed);
         let state = self.state();
         // With 0, all unsynced data is lost. With 4, it all survives.
         let chance = random.below(5);

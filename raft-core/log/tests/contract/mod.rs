@@ -1,6 +1,4 @@
 //! The test kit accepts correct stores, and names the rule that another one breaks.
-// The tests start processes and use files.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod memory;
 
@@ -90,17 +88,17 @@ fn kills_do_not_harm_a_shared_log() {
         };
         Ok::<_, StoreError>(SharedLog::open(directory, options)?.group(GroupId(1))?)
     };
-    contract::check_kills(2, "kills_do_not_harm_a_shared_log", open).unwrap();
+    contract::check_kills(2, "contract::kills_do_not_harm_a_shared_log", open).unwrap();
 }
 
 #[test]
 fn kills_do_not_harm_the_log() {
-    contract::check_kills(1, "kills_do_not_harm_the_log", open_log).unwrap();
+    contract::check_kills(1, "contract::kills_do_not_harm_the_log", open_log).unwrap();
 }
 
 #[test]
 fn a_store_that_dies_with_its_process_is_caught() {
-    let test = "a_store_that_dies_with_its_process_is_caught";
+    let test = "contract::a_store_that_dies_with_its_process_is_caught";
     let disk = Disk::default();
     let violation = killed(test, |directory| {
         let mut store = MemoryLog::open(&disk, 0);
@@ -115,7 +113,7 @@ fn a_store_that_dies_with_its_process_is_caught() {
 
 #[test]
 fn a_store_that_two_processes_can_open_is_caught() {
-    let test = "a_store_that_two_processes_can_open_is_caught";
+    let test = "contract::a_store_that_two_processes_can_open_is_caught";
     let process = std::process::id().to_string();
     let violation = killed(test, |directory| open_log(&directory.join(&process)));
     assert!(

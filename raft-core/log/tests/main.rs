@@ -1,0 +1,10 @@
+//! The log on real files, and the contract of a store.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "the tests use files and start processes"
+)]
+
+mod contract;
+mod files;
+mod hall;
