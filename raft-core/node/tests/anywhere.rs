@@ -1,44 +1,28 @@
 //! Proposals on members that do not lead.
 
-mod common;
-
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use common::{Cluster, Ledger, commands, soon};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Config, Message};
 use quorate_raft_node::{Node, ProposeFailed, ReadLevel};
+use quorate_test_kit::soon;
 use quorate_transport::{Faults, Faulty, Memory};
 use tokio::task::JoinSet;
 
+use crate::common::{AnyTransport, Cluster, Ledger, commands};
+
 #[tokio::test]
 async fn every_member_returns_the_response_of_its_own_state_machine() {
-    let cluster = Cluster::start(3);
-    let mut applied = 0;
+    let cluster = Cluster::calm(3, |_| {}).await;
     for (count, command) in commands(30).into_iter().enumerate() {
         let node = cluster.node(count % 3);
-        let answer = soon("a proposal", async {
-            loop {
-                soon("a leader", node.leader()).await.unwrap();
-                match node.propose_anywhere(command.clone()).await {
-                    Err(failed) if failed.is_retryable() => {}
-                    answer => break answer,
-                }
-            }
-        });
-        match answer.await {
-            Ok(answer) => {
-                applied = answer.response;
-                // The state machine of this very member has applied the command.
-                let newest = node.read(ReadLevel::Local, |ledger, _| ledger.0.last().cloned());
-                assert_eq!(soon("a read", newest).await, Ok(Some(command)));
-            }
-            // On a busy machine, an answer may take longer than an election timeout.
-            Err(failed) => assert_eq!(failed, ProposeFailed::Unknown),
-        }
+        let answer = soon("a response", node.propose_anywhere(command.clone())).await;
+        assert_eq!(answer.unwrap().response, count + 1);
+        // The state machine of this very member has applied the command.
+        let newest = node.read(ReadLevel::Local, |ledger, _| ledger.0.last().cloned());
+        assert_eq!(soon("a read", newest).await, Ok(Some(command)));
     }
-    assert!(applied > 0);
 }
 
 #[tokio::test]
@@ -46,7 +30,7 @@ async fn a_member_without_a_leader_refuses_at_once() {
     let cluster = Cluster::start(3);
     cluster.propose("a").await;
     let away = (cluster.leader().await + 1) % 3;
-    cluster.cut(away, true);
+    cluster.cut(away);
     let nobody = |status: &quorate_raft_node::NodeStatus| status.raft.leader.is_none();
     cluster.wait_status(away, "no leader", nobody).await;
     let refused = cluster.node(away).propose_anywhere("b".into());
@@ -61,16 +45,17 @@ async fn a_member_without_a_leader_refuses_at_once() {
 async fn a_request_without_an_answer_ends_as_unknown() {
     let cluster = Cluster::start(3);
     loop {
-        cluster.propose("a").await;
+        let term = cluster.propose("a").await.position.term;
         let leader = cluster.leader().await;
         let other = (leader + 1) % 3;
-        cluster.cut(leader, true);
+        cluster.cut(leader);
         let ended = soon("an end", cluster.node(other).propose_anywhere("b".into())).await;
-        cluster.cut(leader, false);
+        cluster.mend(leader);
         match ended {
             Err(ProposeFailed::Unknown) => return,
-            // There was an election before the call.
-            Ok(_) | Err(ProposeFailed::NotLeader { .. }) => {}
+            // There was an election before the call, so the request did not go to the lost leader.
+            Ok(applied) => assert!(applied.position.term > term),
+            Err(ProposeFailed::NotLeader { .. }) => {}
             Err(other) => panic!("{other}"),
         }
     }
@@ -86,7 +71,7 @@ fn start(directory: &std::path::Path) -> Vec<Node<Ledger>> {
         ..Faults::NONE
     };
     let start = |(id, transport): (NodeId, Memory<Message>)| {
-        let transport = Faulty::new(transport, faults, id.0);
+        let transport = AnyTransport::new(Faulty::new(transport, faults, id.0));
         let directory = directory.join(id.0.to_string());
         Node::open(
             &directory,

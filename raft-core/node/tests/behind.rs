@@ -1,29 +1,27 @@
 //! Members that catch up while the others write.
-// One test damages files.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-
-mod common;
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use common::{Cluster, commands, soon};
 use quorate_raft_node::NodeStatus;
+use quorate_test_kit::soon;
+
+use crate::common::{Cluster, commands};
 
 /// While the member receives the snapshot, the leader takes newer ones.
 #[tokio::test]
 async fn one_snapshot_is_enough_to_catch_up_under_steady_writes() {
-    let mut cluster = Cluster::start_with(3, |options| {
+    // A new leader would send the snapshot from the start.
+    let mut cluster = Cluster::calm(3, |options| {
         options.snapshot_every = 20;
         options.snapshot_every_bytes = 64 << 10;
         options.keep_entries = 5;
         options.keep_bytes_for_followers = 64 << 10;
         options.raft.snapshot_chunk_bytes = 40_000;
-        // A new leader would send the snapshot from the start.
-        options.raft.election_timeout = Duration::from_secs(2);
-    });
+    })
+    .await;
     cluster.propose("before").await;
     let leader = cluster.leader().await;
     let away = (leader + 1) % 3;
@@ -37,16 +35,16 @@ async fn one_snapshot_is_enough_to_catch_up_under_steady_writes() {
             status.raft.start.index.0 > 10
         })
         .await;
-    cluster.chunks[away].store(0, Ordering::Relaxed);
+    cluster.tricks.chunks[away].store(0, Ordering::Relaxed);
     cluster.start_node(away);
     let restored = |cluster: &Cluster| cluster.node(away).status().counters.snapshots_restored;
     while restored(&cluster) == 0 {
         for command in commands(25) {
             cluster.propose(command).await;
         }
-        cluster.chunks[away].fetch_add(1, Ordering::Relaxed);
+        cluster.tricks.chunks[away].fetch_add(1, Ordering::Relaxed);
     }
-    cluster.chunks[away].store(usize::MAX, Ordering::Relaxed);
+    cluster.tricks.chunks[away].store(usize::MAX, Ordering::Relaxed);
     let last = cluster.propose("last").await;
     let ledger = cluster.ledger(away, last.position.index).await;
     assert_eq!(ledger.len(), last.response);

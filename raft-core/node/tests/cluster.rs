@@ -1,14 +1,11 @@
 //! Clusters with real logs: proposals, restarts, snapshots and blocked state machines.
 
-mod common;
-
-use std::time::Duration;
-
-use common::{Cluster, commands, soon};
 use quorate_clocks::NodeId;
-use quorate_raft_core::Role;
 use quorate_raft_node::{NodeOptions, ProposeFailed, ReadFailed, ReadLevel};
+use quorate_test_kit::soon;
 use tokio::task::JoinSet;
+
+use crate::common::{Cluster, commands};
 
 #[tokio::test]
 async fn every_node_applies_all_commands_in_the_same_order() {
@@ -27,27 +24,19 @@ async fn every_node_applies_all_commands_in_the_same_order() {
 
 #[tokio::test]
 async fn a_follower_refuses_requests_and_names_the_leader() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::calm(3, |_| {}).await;
     cluster.propose("first").await;
-    let leader = cluster.leader().await;
-    let follower = (leader + 1) % 3;
-    let known = soon("the leader", cluster.node(follower).leader()).await;
-    assert!(known.is_ok());
-    // There may have been an election meanwhile, so check only the kind of error.
-    let answer = soon("a refusal", cluster.node(follower).propose("x".into())).await;
-    if cluster.node(follower).status().raft.role != Role::Leader {
-        let Err(ProposeFailed::NotLeader { leader: hint }) = answer else {
-            panic!("{answer:?}");
-        };
-        assert_ne!(hint, Some(NodeId(follower as u64)));
-        let read = cluster
-            .node(follower)
-            .read(ReadLevel::Linearizable, |_, _| ());
-        assert!(matches!(
-            soon("a refusal", read).await,
-            Err(ReadFailed::NotLeader { .. })
-        ));
-    }
+    let follower = cluster.node(1);
+    assert_eq!(soon("the leader", follower.leader()).await, Ok(NodeId(0)));
+    let leader = Some(NodeId(0));
+    let answer = soon("a refusal", follower.propose("x".into())).await;
+    assert_eq!(answer, Err(ProposeFailed::NotLeader { leader }));
+    let read = soon(
+        "a refusal",
+        follower.read(ReadLevel::Linearizable, |_, _| ()),
+    )
+    .await;
+    assert_eq!(read, Err(ReadFailed::NotLeader { leader }));
 }
 
 #[tokio::test]
@@ -207,7 +196,7 @@ async fn entries_that_are_not_in_memory_are_read_from_the_log() {
 /// bounded.
 #[tokio::test]
 async fn a_blocked_state_machine_does_not_stop_the_cluster() {
-    let cluster = Cluster::start_with(3, |options| options.raft.max_committed_bytes = 1);
+    let cluster = Cluster::calm(3, |options| options.raft.max_committed_bytes = 1).await;
     cluster.propose("before").await;
     let leader = cluster.leader().await;
     let follower = (leader + 1) % 3;
@@ -237,13 +226,12 @@ async fn a_blocked_state_machine_does_not_stop_the_cluster() {
 
 #[tokio::test]
 async fn a_leader_with_a_blocked_state_machine_still_sends_entries() {
-    let mut cluster = Cluster::start_with(3, |options| {
-        // Prevents elections on a busy machine.
-        options.raft.election_timeout = Duration::from_secs(2);
+    let mut cluster = Cluster::calm(3, |options| {
         options.raft.max_committed_bytes = 1;
         // The leader must read old entries from the disk.
         options.raft.window_bytes = 0;
-    });
+    })
+    .await;
     cluster.propose("before").await;
     let leader = cluster.leader().await;
     let away = (leader + 1) % 3;
@@ -270,17 +258,13 @@ async fn a_leader_with_a_blocked_state_machine_still_sends_entries() {
     drop(go);
     soon("the closure", blocked).await.unwrap().unwrap();
     for proposal in proposals {
-        // On a busy machine, there may have been an election, and the proposal may fail.
-        let _ = soon("an answer", proposal).await.unwrap();
+        soon("an answer", proposal).await.unwrap().unwrap();
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_proposals_share_syncs() {
-    // Prevents elections on a busy machine.
-    let cluster = Cluster::start_with(3, |options| {
-        options.raft.election_timeout = Duration::from_secs(2);
-    });
+    let cluster = Cluster::calm(3, |_| {}).await;
     cluster.propose("first").await;
     let leader = cluster.node(cluster.leader().await).clone();
     let before = soon("a status", leader.fresh_status())
@@ -293,7 +277,7 @@ async fn concurrent_proposals_share_syncs() {
         proposers.spawn(async move {
             for round in 0..20 {
                 let command = format!("{proposer} {round}").into();
-                leader.propose(command).await.expect("no election");
+                leader.propose(command).await.unwrap();
             }
         });
     }
@@ -314,7 +298,6 @@ async fn a_new_subscriber_sees_no_change_until_the_next_status() {
     let cluster = Cluster::start(1);
     cluster.leader().await;
     let node = cluster.node(0);
-    // A status may be published between the two calls, but not every time.
-    let mut quiet = (0..1_000).map(|_| !node.subscribe().has_changed().unwrap());
-    assert!(quiet.any(|quiet| quiet));
+    // The node runs on this thread, so it cannot publish a status between the two calls.
+    assert!(!node.subscribe().has_changed().unwrap());
 }

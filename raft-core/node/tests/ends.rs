@@ -1,10 +1,5 @@
 //! Shutdowns, faults and refused starts. All callers get an answer.
 
-// One test reads on its own threads.
-#![allow(clippy::disallowed_methods)]
-
-mod common;
-
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +8,6 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use common::{Cluster, Ledger, soon};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Config, Index, Message};
 use quorate_raft_log::{Log, LogOptions};
@@ -21,8 +15,11 @@ use quorate_raft_node::{
     Fault, Node, NodeOptions, NodeStatus, ProposeFailed, ReadFailed, ReadLevel, RestoreError,
     StartError, StateMachine, Stopped,
 };
-use quorate_transport::{Memory, Received, Refused, Transmit, Transport};
+use quorate_test_kit::{PATIENCE, soon};
+use quorate_transport::{Received, Refused, Transmit, Transport};
 use tokio::task::JoinSet;
+
+use crate::common::{AnyState, AnyTransport, Cluster, Ledger, alone, commands};
 
 /// Returns a leader without a majority, with three proposals that cannot complete.
 async fn stranded() -> (Cluster, usize, JoinSet<Result<usize, ProposeFailed>>) {
@@ -30,7 +27,7 @@ async fn stranded() -> (Cluster, usize, JoinSet<Result<usize, ProposeFailed>>) {
     loop {
         cluster.propose("x").await;
         let leader = cluster.leader().await;
-        cluster.cut(leader, true);
+        cluster.cut(leader);
         let mut proposals = JoinSet::new();
         for count in 0..3 {
             let propose = cluster.node(leader).propose(format!("{count}").into());
@@ -43,7 +40,7 @@ async fn stranded() -> (Cluster, usize, JoinSet<Result<usize, ProposeFailed>>) {
         if taken.await.open_proposals == 3 {
             return (cluster, leader, proposals);
         }
-        cluster.cut(leader, false);
+        cluster.mend(leader);
     }
 }
 
@@ -97,10 +94,10 @@ async fn proposals_over_the_limit_are_refused() {
 async fn proposals_that_a_new_leader_replaced_are_lost() {
     let (cluster, old, proposals) = stranded().await;
     // A proposal is lost when another entry is committed in its place.
-    for command in common::commands(3) {
+    for command in commands(3) {
         cluster.propose(command).await;
     }
-    cluster.cut(old, false);
+    cluster.mend(old);
     let answers = soon("answers", proposals.join_all()).await;
     assert_eq!(answers, [const { Err(ProposeFailed::Lost) }; 3]);
 }
@@ -172,7 +169,7 @@ fn all_calls_end_when_the_runtime_shuts_down() {
     });
     drop(proposals);
     let late = node.propose("x".into());
-    runtime.shutdown_timeout(Duration::from_secs(10));
+    runtime.shutdown_timeout(PATIENCE);
     let other = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build()
@@ -211,7 +208,7 @@ fn start<S: StateMachine>(
     state: S,
 ) -> Result<Node<S>, StartError> {
     let (log, opened) = Log::open(dir, LogOptions::default()).unwrap();
-    let transport = Memory::<Message>::mesh([NodeId(0)], 1).pop().unwrap();
+    let transport = alone(NodeId(0));
     let options = NodeOptions::new(Config::new(NodeId(0), voters.iter().copied()));
     Node::start(options, log, opened, transport, state)
 }
@@ -227,14 +224,14 @@ async fn a_node_refuses_invalid_settings_and_unreadable_snapshots() {
     cluster.stop_node(0).await;
     let dir = cluster.log_dir(0);
     assert!(matches!(
-        start(&dir, &[NodeId(0)], Picky),
+        start(&dir, &[NodeId(0)], AnyState::new(Picky)),
         Err(StartError::Restore { .. })
     ));
     // The refused start has not changed the log, and has unlocked it.
     let (log, opened) = Log::open(&dir, LogOptions::default()).unwrap();
     let mut options = NodeOptions::new(Config::new(NodeId(0), [NodeId(0)]));
     options.raft.heartbeat_interval = Duration::ZERO;
-    let transport = Memory::mesh([NodeId(0)], 1).pop().unwrap();
+    let transport = alone(NodeId(0));
     let started = Node::start(options, log, opened, transport, Ledger::default());
     assert!(matches!(started, Err(StartError::Raft(_))));
     let empty = tempfile::tempdir().unwrap();
@@ -248,7 +245,7 @@ async fn a_node_refuses_invalid_settings_and_unreadable_snapshots() {
     };
     let (log, opened) = Log::open(&dir, small).unwrap();
     let options = NodeOptions::new(Config::new(NodeId(0), [NodeId(0)]));
-    let transport = Memory::mesh([NodeId(0)], 1).pop().unwrap();
+    let transport = alone(NodeId(0));
     let started = Node::start(options, log, opened, transport, Ledger::default());
     assert!(matches!(
         started,
@@ -277,7 +274,13 @@ async fn a_node_refuses_a_transport_that_cannot_carry_its_largest_command() {
             closed: Arc::default(),
             carried_bytes,
         };
-        Node::start(options, log, opened, transport, Ledger::default())
+        Node::start(
+            options,
+            log,
+            opened,
+            AnyTransport::new(transport),
+            Ledger::default(),
+        )
     };
     let refused = start(16 << 20).unwrap_err().to_string();
     for part in [
@@ -398,12 +401,12 @@ async fn committed_proposals_that_a_snapshot_replaces_end_as_unknown() {
             break (old, release, proposals);
         }
     };
-    cluster.cut(old, true);
+    cluster.cut(old);
     let mut last = Index::ZERO;
-    for command in common::commands(30) {
+    for command in commands(30) {
         last = cluster.propose(command).await.position.index;
     }
-    cluster.cut(old, false);
+    cluster.mend(old);
     cluster
         .wait_status(old, "a snapshot", |status| status.raft.last.index >= last)
         .await;
@@ -463,7 +466,14 @@ async fn a_shutdown_waits_until_the_transport_is_closed() {
         carried_bytes: usize::MAX,
     };
     let options = NodeOptions::new(Config::new(NodeId(1), [NodeId(1)]));
-    let node = Node::start(options, log, opened, transport, Ledger::default()).unwrap();
+    let node = Node::start(
+        options,
+        log,
+        opened,
+        AnyTransport::new(transport),
+        Ledger::default(),
+    )
+    .unwrap();
     soon("a shutdown", node.shutdown()).await.unwrap();
     assert!(closed.load(Ordering::Relaxed));
 }

@@ -1,17 +1,17 @@
 //! An endless stream of messages does not block the other work of a node.
 
-mod common;
-
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use common::{Ledger, soon};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Config, HeartbeatReply, Message, Term};
 use quorate_raft_log::{Log, LogOptions};
 use quorate_raft_node::{Node, NodeOptions};
+use quorate_test_kit::soon;
 use quorate_transport::{Received, Refused, Transmit, Transport};
 use tokio::sync::mpsc;
+
+use crate::common::{AnyTransport, Ledger};
 
 /// A transport that always has another message. It receives through a tokio channel, so that tokio's limit for each turn
 /// applies, as with sockets.
@@ -50,7 +50,7 @@ async fn a_flood_of_messages_does_not_block_proposals_or_a_shutdown() {
         options,
         log,
         opened,
-        Flood { full, queue },
+        AnyTransport::new(Flood { full, queue }),
         Ledger::default(),
     )
     .unwrap();

@@ -1,20 +1,17 @@
 //! A node refuses the directory of another member, and a changed list of founders.
-// One test removes a file.
-#![allow(clippy::disallowed_methods)]
-
-mod common;
 
 use std::path::Path;
 
-use common::{Ledger, soon};
 use quorate_clocks::NodeId;
 use quorate_raft_core::Config;
 use quorate_raft_log::ClaimError;
 use quorate_raft_node::{Node, StartError};
-use quorate_transport::Memory;
+use quorate_test_kit::soon;
+
+use crate::common::{Ledger, alone};
 
 fn open(directory: &Path, config: Config) -> Result<Node<Ledger>, StartError> {
-    let transport = Memory::mesh([config.id], 64).remove(0);
+    let transport = alone(config.id);
     Node::open(directory, config, transport, Ledger::default())
 }
 

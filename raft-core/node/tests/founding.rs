@@ -1,18 +1,16 @@
 //! Members that were started by mistake: with another list of founders, on a new disk, or after their removal.
-// The tests open sockets.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-
-mod common;
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::Path;
 
-use common::{Ledger, soon};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Config, Membership, Message, Rejection};
-use quorate_raft_node::{Fault, Node, NodeOptions, NodeStatus, StartError};
+use quorate_raft_node::{Fault, Node, NodeOptions, StartError};
 use quorate_tcp::{TcpOptions, TcpTransport};
+use quorate_test_kit::{eventually, soon};
+
+use crate::common::{AnyTransport, Ledger, leader, propose};
 
 const IDS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
@@ -20,17 +18,20 @@ const IDS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 struct Site {
     directory: tempfile::TempDir,
     addresses: BTreeMap<NodeId, String>,
+    /// They stay open between two starts of a member, so that no other program takes a port.
+    listeners: BTreeMap<NodeId, TcpListener>,
 }
 
 impl Site {
     fn new() -> Self {
-        let free = |id| {
-            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-            (id, listener.local_addr().unwrap().to_string())
-        };
+        let listeners = IDS.map(|id| (id, TcpListener::bind("127.0.0.1:0").unwrap()));
+        let addresses = listeners
+            .iter()
+            .map(|(id, listener)| (*id, listener.local_addr().unwrap().to_string()));
         Self {
             directory: tempfile::tempdir().unwrap(),
-            addresses: IDS.map(free).into(),
+            addresses: addresses.collect(),
+            listeners: listeners.into(),
         }
     }
 
@@ -44,8 +45,9 @@ impl Site {
         let peers = self.addresses.iter();
         let peers = peers.filter(|(id, _)| founders.contains(id));
         let peers = peers.map(|(id, address)| (*id, address.clone()));
-        let tcp = TcpOptions::new(id, 7, address.parse().unwrap(), peers.collect());
-        let transport = TcpTransport::<Message>::bind(tcp).await.unwrap();
+        let mut tcp = TcpOptions::new(id, 7, address.parse().unwrap(), peers.collect());
+        tcp.listener = Some(self.listeners[&id].try_clone().unwrap());
+        let transport = AnyTransport::new(TcpTransport::<Message>::bind(tcp).await.unwrap());
         let mut options = NodeOptions::new(Config::new(id, founders.iter().copied()));
         options.address.clone_from(address);
         Node::open(&self.path(id), options, transport, Ledger::default())
@@ -105,10 +107,9 @@ async fn a_member_whose_disk_was_wiped_does_not_vote_acknowledged_commands_away(
         soon("the founders to know each other", all).await.unwrap();
     }
     soon("a shutdown", nodes[&away].shutdown()).await.unwrap();
+    let remaining = [leader, wiped].map(|id| nodes[&id].clone());
     for number in 0..50 {
-        let command = number.to_string();
-        let done = nodes[&leader].propose(command.into());
-        soon("a command", done).await.unwrap();
+        propose(&remaining, number.to_string().into()).await;
     }
     for id in [wiped, leader] {
         soon("a shutdown", nodes[&id].shutdown()).await.unwrap();
@@ -120,10 +121,9 @@ async fn a_member_whose_disk_was_wiped_does_not_vote_acknowledged_commands_away(
     let wiped_again = site.start(wiped, &IDS).await.unwrap();
     let cause = rejection(&wiped_again).await;
     assert!(matches!(cause, Rejection::OtherDisk { .. }), "{cause}");
-    let _leader_again = site.start(leader, &IDS).await.unwrap();
-    soon("a leader", away_again.leader()).await.unwrap();
-    let last = soon("a command", away_again.propose_anywhere("last".into())).await;
-    assert_eq!(last.unwrap().response, 51);
+    let leader_again = site.start(leader, &IDS).await.unwrap();
+    let last = propose(&[away_again, leader_again], "last".into()).await;
+    assert_eq!(last.response, 51);
 }
 
 /// The membership has the old addresses, and without a majority it cannot get the new ones.
@@ -131,35 +131,34 @@ async fn a_member_whose_disk_was_wiped_does_not_vote_acknowledged_commands_away(
 async fn all_members_can_move_at_once() {
     let mut site = Site::new();
     for round in 1..=2 {
-        let mut nodes = BTreeMap::new();
+        let mut nodes = Vec::new();
         for id in IDS {
-            nodes.insert(id, site.start(id, &IDS).await.unwrap());
+            nodes.push(site.start(id, &IDS).await.unwrap());
         }
-        let leader = soon("a leader", nodes[&IDS[0]].leader()).await.unwrap();
-        let leader = &nodes[&leader];
-        let applied = soon("a command", leader.propose("a".into())).await;
-        assert_eq!(applied.unwrap().response, round);
+        assert_eq!(propose(&nodes, "a".into()).await.response, round);
         // From now on, the membership records the addresses.
-        let mut status = leader.subscribe();
-        soon("the addresses", async {
-            let moved = |status: &NodeStatus| {
-                let contacts = status.raft.membership.contacts().iter();
-                let current =
-                    contacts.filter(|(id, contact)| contact.address == site.addresses[id]);
-                current.count() == IDS.len()
-            };
-            while !moved(&status.borrow_and_update().clone()) {
-                let here = site.addresses[&leader.id()].clone();
-                let change = leader.change().at(leader.id(), here);
-                let _ = leader.change_membership(change).await;
-                status.changed().await.unwrap();
+        eventually("the new addresses", async || {
+            let leader = leader(&nodes).await;
+            let membership = leader.status().raft.membership;
+            let contacts = membership.contacts().iter();
+            let current = contacts.filter(|(id, contact)| contact.address == site.addresses[id]);
+            if current.count() == IDS.len() {
+                return Some(());
             }
+            let here = site.addresses[&leader.id()].clone();
+            let _ = leader
+                .change_membership(leader.change().at(leader.id(), here))
+                .await;
+            None
         })
         .await;
-        for node in nodes.values() {
+        for node in &nodes {
             soon("a shutdown", node.shutdown()).await.unwrap();
         }
-        site.addresses = Site::new().addresses;
+        site = Site {
+            directory: site.directory,
+            ..Site::new()
+        };
     }
 }
 
@@ -170,31 +169,25 @@ async fn a_member_that_was_removed_while_it_was_down_stops_and_remembers() {
     for id in IDS {
         nodes.insert(id, site.start(id, &IDS).await.unwrap());
     }
-    let leader = soon("a leader", nodes[&IDS[0]].leader()).await.unwrap();
-    let gone = *IDS.iter().find(|id| **id != leader).unwrap();
+    let first = soon("a leader", nodes[&IDS[0]].leader()).await.unwrap();
+    let gone = *IDS.iter().find(|id| **id != first).unwrap();
     soon("a shutdown", nodes[&gone].shutdown()).await.unwrap();
     nodes.remove(&gone);
-    soon("the removal", async {
-        let leader = &nodes[&leader];
-        while leader
+    let nodes: Vec<_> = nodes.into_values().collect();
+    eventually("the removal", async || {
+        let leader = leader(&nodes).await;
+        leader
             .change_membership(leader.change().remove(gone))
             .await
-            .is_err()
-        {
-            tokio::task::yield_now().await;
-        }
+            .ok()
     })
     .await;
     let back = site.start(gone, &IDS).await.unwrap();
+    // A node has unlocked its directory when it reports its fault.
     assert!(matches!(rejection(&back).await, Rejection::Removed { .. }));
-    drop(back);
-    let refused = loop {
-        // The port and the directory are free when the node has ended.
-        match site.start(gone, &IDS).await {
-            Err(StartError::Removed { id, directory }) => break (id, directory),
-            Err(StartError::Log(_)) => tokio::task::yield_now().await,
-            other => panic!("{:?}", other.map(|node| node.id())),
-        }
+    let refused = match site.start(gone, &IDS).await {
+        Err(StartError::Removed { id, directory }) => (id, directory),
+        other => panic!("{:?}", other.map(|node| node.id())),
     };
     assert_eq!(refused, (gone, site.path(gone)));
     assert!(Path::exists(&site.path(gone)));

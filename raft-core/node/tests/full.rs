@@ -1,13 +1,8 @@
 //! A disk that has room for the log, but not for snapshots.
-#![cfg(target_os = "linux")]
-// The test links files to `/dev/full`.
-#![allow(clippy::disallowed_methods)]
-
-mod common;
 
 use std::os::unix::fs::symlink;
 
-use common::{Cluster, commands};
+use crate::common::{Cluster, commands};
 
 /// The disks of all members often fill up together. If every node stopped then, the cluster would be down.
 #[tokio::test]

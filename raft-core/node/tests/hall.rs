@@ -1,9 +1,9 @@
 //! A known bug of another implementation that concerns the driver. `raft-core/tests/hall` has the others.
 
-mod common;
-
-use common::{Cluster, commands, soon};
+use quorate_test_kit::soon;
 use tokio::task::JoinSet;
+
+use crate::common::{Cluster, commands};
 
 /// B-60: if a snapshot becomes due while another is being saved, the node takes it afterwards, without another proposal.
 ///

@@ -1,15 +1,15 @@
 //! A new member that receives the whole log instead of a snapshot.
 
-mod common;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use common::soon;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Config, Index};
 use quorate_raft_node::{Memory, Node, NodeOptions, RestoreError, StateMachine};
+use quorate_test_kit::soon;
+
+use crate::common::{AnyState, AnyTransport, commands};
 
 /// Counts its snapshots.
 struct SnapshotCount(Arc<AtomicUsize>);
@@ -49,12 +49,18 @@ async fn no_snapshot_is_taken_before_the_membership_is_known() {
             let path = directory.path().join(config.id.to_string());
             let mut options = NodeOptions::new(config);
             options.snapshot_every = 10;
-            Node::open(&path, options, transport, SnapshotCount(taken)).unwrap()
+            Node::open(
+                &path,
+                options,
+                AnyTransport::new(transport),
+                AnyState::new(SnapshotCount(taken)),
+            )
+            .unwrap()
         })
         .collect();
     let leader = &nodes[0];
     soon("a leader", leader.leader()).await.unwrap();
-    for command in common::commands(100) {
+    for command in commands(100) {
         soon("a proposal", leader.propose(command)).await.unwrap();
     }
     let learner = leader.change().learner(joining);

@@ -1,8 +1,4 @@
 //! Snapshots that are too large for the log travel as files.
-// One test damages files.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-
-mod common;
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -11,11 +7,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use common::{Cluster, soon};
 use quorate_clocks::NodeId;
 use quorate_raft_core::Config;
 use quorate_raft_node::{Index, Node, NodeOptions, NodeStatus, RestoreError, StateMachine};
-use quorate_transport::Memory;
+use quorate_test_kit::{soon, until};
+
+use crate::common::{AnyState, Cluster, alone};
 
 const CHUNK_BYTES: usize = 4 << 10;
 const COMMAND_BYTES: usize = 100_000;
@@ -70,20 +67,18 @@ fn files(cluster: &Cluster, at: usize) -> Vec<PathBuf> {
 async fn a_member_continues_to_receive_after_a_restart() {
     let (mut cluster, _, away) = with_one_behind().await;
     let first = CHUNKS * 3 / 4;
-    cluster.chunks[away].store(first, Ordering::Relaxed);
+    cluster.tricks.chunks[away].store(first, Ordering::Relaxed);
     cluster.start_node(away);
-    soon("the first chunks", async {
-        while cluster.chunks[away].load(Ordering::Relaxed) > 0 {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+    until("the first chunks", || {
+        cluster.tricks.chunks[away].load(Ordering::Relaxed) == 0
     })
     .await;
     cluster.stop_node(away).await;
     let many = 1_000_000;
-    cluster.chunks[away].store(many, Ordering::Relaxed);
+    cluster.tricks.chunks[away].store(many, Ordering::Relaxed);
     cluster.start_node(away);
     catches_up(&cluster, away).await;
-    let rest = many - cluster.chunks[away].load(Ordering::Relaxed);
+    let rest = many - cluster.tricks.chunks[away].load(Ordering::Relaxed);
     // It may have lost what was in flight, and what was not durable yet.
     assert!(rest <= CHUNKS - first + 3 * WINDOW, "{rest} chunks");
 
@@ -98,13 +93,16 @@ async fn a_member_continues_to_receive_after_a_restart() {
 #[tokio::test]
 async fn a_member_catches_up_although_its_answer_to_the_snapshot_was_lost() {
     let (mut cluster, leader, away) = with_one_behind().await;
-    cluster.acknowledged.store(0, Ordering::Relaxed);
+    cluster.tricks.acknowledged.store(0, Ordering::Relaxed);
     cluster.start_node(away);
     let has_restored = |status: &NodeStatus| status.counters.snapshots_restored > 0;
     cluster
         .wait_status(away, "the snapshot", has_restored)
         .await;
-    cluster.acknowledged.store(u64::MAX, Ordering::Relaxed);
+    cluster
+        .tricks
+        .acknowledged
+        .store(u64::MAX, Ordering::Relaxed);
     // Without a command, because that could lead to a newer snapshot.
     let id = cluster.node(away).id();
     let has_all = |status: &NodeStatus| {
@@ -117,7 +115,7 @@ async fn a_member_catches_up_although_its_answer_to_the_snapshot_was_lost() {
 #[tokio::test]
 async fn a_member_of_an_older_version_receives_the_state_in_messages() {
     let (mut cluster, _, away) = with_one_behind().await;
-    cluster.all_are_old.store(true, Ordering::Relaxed);
+    cluster.tricks.all_are_old.store(true, Ordering::Relaxed);
     cluster.start_node(away);
     catches_up(&cluster, away).await;
 }
@@ -151,10 +149,8 @@ async fn only_the_files_of_the_newest_snapshot_stay() {
         cluster.propose("more").await;
     }
     for at in [leader, away] {
-        soon("old files to be removed", async {
-            while files(&cluster, at).len() != 1 {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
+        until("the removal of old files", || {
+            files(&cluster, at).len() == 1
         })
         .await;
     }
@@ -184,8 +180,8 @@ async fn a_large_state_is_saved_again_only_when_the_log_has_grown_by_a_quarter_o
     options.snapshot_every = 10;
     options.snapshot_every_bytes = 0;
     let dir = tempfile::tempdir().unwrap();
-    let transport = Memory::mesh([id], 100).remove(0);
-    let state = Large(vec![7; 80_000_000].into());
+    let transport = alone(id);
+    let state = AnyState::new(Large(vec![7; 80_000_000].into()));
     let node = Node::open(dir.path(), options, transport, state).unwrap();
     soon("a leader", node.leader()).await.unwrap();
 

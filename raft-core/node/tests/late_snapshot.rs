@@ -1,34 +1,26 @@
 //! A member that writes a snapshot for so long that it receives a newer one from the leader meanwhile.
-// Writing the snapshot waits for the test.
-#![allow(clippy::disallowed_methods)]
-
-mod common;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, ready};
-use std::thread::sleep;
-use std::time::Duration;
 
-use common::soon;
 use quorate_raft_node::{
-    Bytes, Config, Frozen, Index, Memory, Message, Node, NodeId, NodeOptions, NodeStatus,
-    RestoreError, StateMachine, Transport,
+    Bytes, Frozen, Index, NodeOptions, NodeStatus, RestoreError, StateMachine,
 };
-use quorate_transport::{Received, Refused, Transmit};
+use quorate_test_kit::{block_until, soon, until};
 
-const MEMBERS: [NodeId; 3] = [NodeId(0), NodeId(1), NodeId(2)];
+use crate::common::{AnyState, Cluster, no_elections};
 
-#[derive(Clone, Default)]
-struct Switches {
-    /// Whether the member is disconnected.
-    is_cut: Arc<AtomicBool>,
-    is_writing: Arc<AtomicBool>,
-    /// Whether the member may finish its snapshot.
-    is_held: Arc<AtomicBool>,
+/// A follower.
+const SLOW: usize = 1;
+
+#[derive(Default)]
+struct Gate {
+    is_writing: AtomicBool,
+    /// The member may not finish its snapshot.
+    is_held: AtomicBool,
 }
 
-struct Nothing(Switches);
+struct Nothing(Arc<Gate>);
 
 impl StateMachine for Nothing {
     type Response = ();
@@ -44,95 +36,62 @@ impl StateMachine for Nothing {
     }
 
     fn freeze(&self) -> Frozen {
-        let switches = self.0.clone();
+        let gate = Arc::clone(&self.0);
         Frozen::new(move |_| {
-            switches.is_writing.store(true, Ordering::Relaxed);
-            while switches.is_held.load(Ordering::Relaxed) {
-                sleep(Duration::from_millis(1));
-            }
+            gate.is_writing.store(true, Ordering::Relaxed);
+            block_until("an open gate", || !gate.is_held.load(Ordering::Relaxed));
             Ok(())
         })
     }
 }
 
-struct Cable(Memory<Message>, Switches);
-
-impl Transport for Cable {
-    type Message = Message;
-
-    fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
-        if self.1.is_cut.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        self.0.send(transmit)
-    }
-
-    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Message>> {
-        loop {
-            let received = ready!(self.0.poll_recv(cx));
-            if !self.1.is_cut.load(Ordering::Relaxed) {
-                return Poll::Ready(received);
-            }
-        }
-    }
-}
-
-async fn propose(leader: &Node<Nothing>, count: usize) {
+async fn propose_many(cluster: &Cluster<AnyState>, count: usize) {
     for _ in 0..count {
-        soon("a result", leader.propose(Bytes::new()))
-            .await
-            .unwrap();
+        cluster.propose(Bytes::new()).await;
     }
-}
-
-async fn wait(node: &Node<Nothing>, what: &str, is: impl FnMut(&NodeStatus) -> bool) -> NodeStatus {
-    let mut status = node.subscribe();
-    soon(what, status.wait_for(is)).await.unwrap().clone()
 }
 
 #[tokio::test]
 async fn an_own_snapshot_does_not_replace_a_newer_one_from_the_leader() {
-    let directory = tempfile::tempdir().unwrap();
-    let switches = MEMBERS.map(|_| Switches::default());
-    let mut nodes = Vec::new();
-    for (memory, switches) in Memory::mesh(MEMBERS, 1_024).into_iter().zip(&switches) {
-        let id = memory.id();
-        let mut options = NodeOptions::new(Config::new(id, MEMBERS));
+    let gates: [Arc<Gate>; 3] = Default::default();
+    let gate = Arc::clone(&gates[SLOW]);
+    let adjust = |options: &mut NodeOptions| {
+        no_elections(options);
         options.snapshot_every = 20;
         options.keep_entries = 0;
         options.keep_bytes_for_followers = 0;
-        let place = directory.path().join(id.to_string());
-        let (cable, state) = (Cable(memory, switches.clone()), Nothing(switches.clone()));
-        nodes.push(Node::open(&place, options, cable, state).unwrap());
-    }
-    let leader = soon("a leader", nodes[0].leader()).await.unwrap().0 as usize;
-    let (leader, slow) = (&nodes[leader], (leader + 1) % 3);
-    let (slow, switches) = (&nodes[slow], &switches[slow]);
+    };
+    let state = move |at: usize| AnyState::new(Nothing(Arc::clone(&gates[at])));
+    let cluster = Cluster::of(3, Box::new(adjust), Box::new(state));
+    cluster.elect().await;
+    let slow = cluster.node(SLOW);
 
-    switches.is_held.store(true, Ordering::Relaxed);
-    propose(leader, 25).await;
-    soon("a snapshot to begin", async {
-        while !switches.is_writing.load(Ordering::Relaxed) {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
+    gate.is_held.store(true, Ordering::Relaxed);
+    // The member applies each command before the next, so it needs no snapshot from the leader yet.
+    for _ in 0..25 {
+        let last = cluster.propose(Bytes::new()).await;
+        cluster.applied(SLOW, last.position.index).await;
+    }
+    until("a begun snapshot", || {
+        gate.is_writing.load(Ordering::Relaxed)
     })
     .await;
-    switches.is_cut.store(true, Ordering::Relaxed);
+    cluster.cut(SLOW);
     let last = slow.fresh_status().await.unwrap().raft.last.index;
-    propose(leader, 40).await;
-    wait(leader, "old entries to be removed", |status| {
-        status.raft.start.index > last
-    })
-    .await;
-    switches.is_cut.store(false, Ordering::Relaxed);
+    propose_many(&cluster, 40).await;
+    let compacted = |status: &NodeStatus| status.raft.start.index > last;
+    cluster.wait_status(0, "a compacted log", compacted).await;
+    cluster.mend(SLOW);
     let has_restored = |status: &NodeStatus| status.counters.snapshots_restored == 1;
-    let restored = wait(slow, "the leader's snapshot", has_restored).await;
+    let restored = cluster
+        .wait_status(SLOW, "the leader's snapshot", has_restored)
+        .await;
     assert_eq!(restored.counters.snapshots_saved, 0);
 
-    switches.is_held.store(false, Ordering::Relaxed);
+    gate.is_held.store(false, Ordering::Relaxed);
     let saved = soon("the next snapshot", async {
         loop {
-            propose(leader, 1).await;
+            propose_many(&cluster, 1).await;
             let status = slow.fresh_status().await.unwrap();
             if status.snapshot > restored.snapshot {
                 return status.counters.snapshots_saved;

@@ -1,12 +1,8 @@
 //! Membership changes and leadership transfers.
-#![allow(missing_docs)]
-
-mod common;
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use common::{Cluster, commands, soon};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
     ChangeError, Membership, MembershipChange, Role, TransferError, Transition,
@@ -14,6 +10,9 @@ use quorate_raft_core::{
 use quorate_raft_node::{
     ChangeFailed, NodeOptions, ProposeFailed, ReadFailed, ReadLevel, TransferFailed,
 };
+use quorate_test_kit::soon;
+
+use crate::common::{Cluster, Ledger, commands};
 
 /// The first three nodes found the cluster. The others join later.
 fn three_founders(options: &mut NodeOptions) {
@@ -90,9 +89,9 @@ async fn members_join_catch_up_vote_and_leave() {
 #[tokio::test]
 async fn a_removed_leader_completes_its_removal_and_steps_down() {
     let cluster = Cluster::start(3);
+    cluster.propose("a").await;
     let first = cluster.leader().await;
     let me = NodeId(first as u64);
-    cluster.propose("a").await;
     let leader = cluster.node(first);
     let done = soon(
         "the removal",
@@ -110,7 +109,7 @@ async fn a_removed_leader_completes_its_removal_and_steps_down() {
 
 #[tokio::test]
 async fn an_impossible_change_is_refused_with_the_reason() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::calm(3, |_| {}).await;
     let first = cluster.leader().await;
     cluster.propose("a").await;
     let leader = cluster.node(first);
@@ -132,7 +131,7 @@ async fn an_impossible_change_is_refused_with_the_reason() {
 
 #[tokio::test]
 async fn a_joint_membership_can_last_until_it_is_left_explicitly() {
-    let cluster = Cluster::start_with(4, three_founders);
+    let cluster = Cluster::calm(4, three_founders).await;
     change(&cluster, |change| change.learner(NodeId(3)))
         .await
         .unwrap();
@@ -155,13 +154,13 @@ async fn a_change_is_lost_when_its_leader_is_cut_off_and_replaced() {
     let cluster = Cluster::start_with(4, three_founders);
     cluster.propose("a").await;
     let old = cluster.leader().await;
-    cluster.cut(old, true);
+    cluster.cut(old);
     let leader = cluster.node(old);
     let doomed = leader.change_membership(leader.change().learner(NodeId(3)));
     let doomed = tokio::spawn(doomed);
     // The others elect a new leader, whose entries replace the change.
     cluster.propose("b").await;
-    cluster.cut(old, false);
+    cluster.mend(old);
     let ended = soon("the end of the change", doomed).await.unwrap();
     // The change is refused if the old leader stepped down before it received the request.
     assert!(
@@ -178,7 +177,7 @@ async fn a_shutdown_answers_an_open_change() {
     let cluster = Cluster::start_with(4, three_founders);
     cluster.propose("a").await;
     let old = cluster.leader().await;
-    cluster.cut(old, true);
+    cluster.cut(old);
     let leader = cluster.node(old);
     let open = tokio::spawn(leader.change_membership(leader.change().learner(NodeId(3))));
     let taken = |status: &quorate_raft_node::NodeStatus| {
@@ -203,14 +202,13 @@ async fn a_shutdown_answers_an_open_change() {
 
 #[tokio::test]
 async fn a_transfer_returns_the_new_leader() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::calm(3, |_| {}).await;
     let first = cluster.leader().await;
     cluster.propose("a").await;
     let next = NodeId((first as u64 + 1) % 3);
     let leader = cluster.node(first);
     let handed = soon("a transfer", leader.transfer_leadership(next)).await;
-    // On a busy machine, the third member may win the election.
-    assert_ne!(handed.unwrap(), NodeId(first as u64));
+    assert_eq!(handed, Ok(next));
     let myself = NodeId(cluster.leader().await as u64);
     let leads = cluster
         .node(myself.0 as usize)
@@ -234,7 +232,7 @@ async fn a_transfer_to_an_unreachable_member_is_given_up() {
     let first = cluster.leader().await;
     cluster.propose("a").await;
     let away = (first + 1) % 3;
-    cluster.cut(away, true);
+    cluster.cut(away);
     let to = NodeId(away as u64);
     let leader = cluster.node(first);
     // `join!` starts the transfer first.
@@ -262,7 +260,7 @@ async fn a_failed_transfer_does_not_return_the_old_leader() {
     cluster.propose("a").await;
     let leader = cluster.leader().await;
     let other = 1 - leader;
-    cluster.loses_votes[other].store(true, Ordering::Relaxed);
+    cluster.tricks.loses_votes[other].store(true, Ordering::Relaxed);
     let to = NodeId(other as u64);
     let ended = cluster.node(leader).transfer_leadership(to);
     let ended = soon("the end of a transfer", ended).await;
@@ -310,7 +308,7 @@ async fn every_member_serves_linearizable_reads_through_the_leader() {
             let (seen, at) = soon("a read", async {
                 loop {
                     let node = cluster.node(at);
-                    let look = |ledger: &common::Ledger, at| (ledger.0.len(), at);
+                    let look = |ledger: &Ledger, at| (ledger.0.len(), at);
                     match node.read(ReadLevel::Anywhere, look).await {
                         Ok(seen) => break seen,
                         Err(ReadFailed::NoLeader) => {
@@ -326,7 +324,7 @@ async fn every_member_serves_linearizable_reads_through_the_leader() {
     }
     // A member that is cut off refuses the read.
     let away = (cluster.leader().await + 1) % 3;
-    cluster.cut(away, true);
+    cluster.cut(away);
     let read = cluster.node(away).read(ReadLevel::Anywhere, |_, _| ());
     assert_eq!(
         soon("a read that fails", read).await,

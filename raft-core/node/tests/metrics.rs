@@ -1,12 +1,11 @@
 //! The feature `metrics`: what a recorder sees.
 
-mod common;
-
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use common::{Cluster, soon};
 use metrics_util::debugging::{DebugValue, DebuggingRecorder, Snapshotter};
+use quorate_test_kit::until;
+
+use crate::common::Cluster;
 
 /// Adds what was reported since the last call: sums of counters, the highest values of gauges, and the numbers of durations in
 /// histograms.
@@ -38,7 +37,8 @@ fn read(snapshotter: &Snapshotter, values: &mut BTreeMap<String, f64>) {
 async fn the_metrics_of_the_docs_go_on_after_a_restart() {
     let recorder = DebuggingRecorder::new();
     let snapshotter = recorder.snapshotter();
-    recorder.install().unwrap();
+    // The node reports on this thread, so other tests do not reach the recorder.
+    let _installed = metrics::set_default_local_recorder(&recorder);
     let mut cluster = Cluster::start(1);
     for _ in 0..4 {
         cluster.propose("a").await;
@@ -49,19 +49,13 @@ async fn the_metrics_of_the_docs_go_on_after_a_restart() {
         cluster.propose("b").await;
     }
     let mut values = BTreeMap::new();
-    soon("the metrics of all commands", async {
-        loop {
-            read(&snapshotter, &mut values);
-            let is = |name, expected| values.get(name) == Some(&expected);
-            // Each leader also appends an entry of its own.
-            if is("quorate_proposals_total", 7.0)
-                && is("quorate_commit_duration_seconds", 9.0)
-                && is("quorate_is_leader", 1.0)
-            {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+    until("the metrics of all commands", || {
+        read(&snapshotter, &mut values);
+        let is = |name, expected| values.get(name) == Some(&expected);
+        // Each leader also appends an entry of its own.
+        is("quorate_proposals_total", 7.0)
+            && is("quorate_commit_duration_seconds", 9.0)
+            && is("quorate_is_leader", 1.0)
     })
     .await;
     let docs = include_str!("../src/lib.rs");

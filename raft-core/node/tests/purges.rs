@@ -1,16 +1,15 @@
 //! How a node lets its log remove old entries.
 
-mod common;
-
 use std::path::Path;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use common::{Ledger, soon};
 use quorate_raft_core::{HardState, Persist, Snapshot};
 use quorate_raft_node::{
-    Bytes, Config, Entry, Index, Log, LogOptions, LogStore, Memory, Node, NodeId, NodeOptions,
-    StoreError,
+    Bytes, Config, Entry, Index, Log, LogOptions, LogStore, Node, NodeId, NodeOptions, StoreError,
 };
+use quorate_test_kit::soon;
+
+use crate::common::{Ledger, alone};
 
 /// A log that tells its purges, and never finishes freeing their space.
 struct Watched(Box<dyn LogStore>, Sender<Index>);
@@ -67,7 +66,7 @@ async fn start(directory: &Path) -> (Node<Ledger>, Receiver<Index>) {
     let (log, _) = Log::open(directory, LogOptions::default()).unwrap();
     let (tell, purges) = channel();
     let log = Watched(Box::new(log), tell);
-    let transport = Memory::mesh([id], 1).remove(0);
+    let transport = alone(id);
     let node =
         Node::open_with_store(directory, options, log, transport, Ledger::default()).unwrap();
     soon("a leader", node.leader()).await.unwrap();

@@ -1,15 +1,13 @@
 //! Reads at each consistency level, and the reported age of the state.
-// One closure sleeps for longer than a lease.
-#![allow(clippy::disallowed_methods)]
-
-mod common;
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::Instant;
 
-use common::{Cluster, Ledger, soon};
 use quorate_raft_core::Role;
 use quorate_raft_node::{Node, NodeStatus, ReadAt, ReadFailed, ReadLevel};
+use quorate_test_kit::{eventually, soon};
+
+use crate::common::{Cluster, Ledger};
 
 async fn read(node: &Node<Ledger>, level: ReadLevel) -> Result<(usize, ReadAt), ReadFailed> {
     let read = node.read(level, |ledger, at| (ledger.0.len(), at));
@@ -18,36 +16,31 @@ async fn read(node: &Node<Ledger>, level: ReadLevel) -> Result<(usize, ReadAt), 
 
 #[tokio::test]
 async fn a_linearizable_read_sees_all_acknowledged_commands() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::calm(3, |_| {}).await;
     for count in 1..20 {
         let applied = cluster.propose("x").await;
-        let leader = cluster.leader().await;
-        // If the leader has just changed, the read fails, and the next round reads from the new leader.
-        if let Ok((seen, at)) = read(cluster.node(leader), ReadLevel::Linearizable).await {
-            assert_eq!(seen, count);
-            assert!(at.applied >= applied.position.index);
-            assert_eq!(at.level_served, ReadLevel::Linearizable);
-            assert!(at.staleness.is_some());
-        }
+        let (seen, at) = read(cluster.node(0), ReadLevel::Linearizable)
+            .await
+            .unwrap();
+        assert_eq!(seen, count);
+        assert!(at.applied >= applied.position.index);
+        assert_eq!(at.level_served, ReadLevel::Linearizable);
+        assert!(at.staleness.is_some());
     }
 }
 
 #[tokio::test]
 async fn a_lease_read_uses_a_valid_lease() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::calm(3, |_| {}).await;
     cluster.propose("x").await;
-    let served_on_lease = async {
-        loop {
-            let leader = cluster.leader().await;
-            if let Ok((1, at)) = read(cluster.node(leader), ReadLevel::Lease).await
-                && at.level_served == ReadLevel::Lease
-            {
-                return at;
-            }
-        }
-    };
-    let at = soon("a lease", served_on_lease).await;
-    assert!(at.staleness.unwrap() < cluster.options(0).raft.election_timeout);
+    let asked_at = Instant::now();
+    // A majority confirms this read, which starts a lease. The lease lasts for most of the long election timeout.
+    read(cluster.node(0), ReadLevel::Linearizable)
+        .await
+        .unwrap();
+    let (seen, at) = read(cluster.node(0), ReadLevel::Lease).await.unwrap();
+    assert_eq!((seen, at.level_served), (1, ReadLevel::Lease));
+    assert!(at.staleness.unwrap() <= asked_at.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -88,7 +81,7 @@ async fn a_leader_that_is_cut_off_serves_only_local_reads_and_reports_their_age(
         }
     })
     .await;
-    cluster.cut(old, true);
+    cluster.cut(old);
     let node = cluster.node(old);
     assert!(matches!(
         read(node, ReadLevel::Linearizable).await,
@@ -111,7 +104,7 @@ async fn a_leader_that_is_cut_off_serves_only_local_reads_and_reports_their_age(
     assert!(later.staleness >= first.staleness);
     assert!(later.staleness > Some(cluster.options(0).raft.election_timeout / 2));
     // The old leader catches up when it is connected again.
-    cluster.cut(old, false);
+    cluster.mend(old);
     assert_eq!(cluster.ledger(old, applied.position.index).await.len(), 2);
 }
 
@@ -121,18 +114,15 @@ async fn a_follower_reports_the_age_of_its_state() {
     let applied = cluster.propose("x").await;
     let follower = (cluster.leader().await + 1) % 3;
     cluster.ledger(follower, applied.position.index).await;
-    let fresh = async {
-        loop {
-            let (_, at) = read(cluster.node(follower), ReadLevel::Local)
-                .await
-                .unwrap();
-            if at.staleness.is_some_and(|age| age < Duration::from_secs(1)) {
-                return at;
-            }
-            tokio::task::yield_now().await;
-        }
-    };
-    let at = soon("a fresh state", fresh).await;
+    let since = Instant::now();
+    let at = eventually("a proof from a later heartbeat", async || {
+        let passed = since.elapsed();
+        let (_, at) = read(cluster.node(follower), ReadLevel::Local)
+            .await
+            .unwrap();
+        (at.staleness? < passed).then_some(at)
+    })
+    .await;
     assert_eq!(at.level_served, ReadLevel::Local);
     assert!(at.applied >= applied.position.index);
 }
@@ -169,12 +159,12 @@ async fn a_read_that_waits_for_entries_ends_when_the_leader_is_lost() {
     let behind = (cluster.leader().await + 1) % 3;
     let node = cluster.node(behind);
     soon("a leader", node.leader()).await.unwrap();
-    cluster.loses_entries[behind].store(true, Ordering::Relaxed);
+    cluster.tricks.loses_entries[behind].store(true, Ordering::Relaxed);
     cluster.propose("b").await;
     let read = tokio::spawn(node.read(ReadLevel::Anywhere, |ledger, _| ledger.0.len()));
     let answered = |status: &NodeStatus| status.counters.reads_confirmed > 0;
     cluster.wait_status(behind, "an answer", answered).await;
-    cluster.cut(behind, true);
+    cluster.cut(behind);
     let ended = soon("the end of a read", read).await.unwrap();
     assert_eq!(ended, Err(ReadFailed::NoLeader));
 }

@@ -1,13 +1,11 @@
 //! The flight recorder: after a fault, its file can be replayed.
-// The test reads and removes this file.
-#![allow(clippy::disallowed_methods)]
 
-mod common;
-
-use common::{Cluster, commands, soon};
 use quorate_raft_core::Role;
 use quorate_raft_core::recording::Recording;
 use quorate_raft_node::FlightRecorder;
+use quorate_test_kit::soon;
+
+use crate::common::{Cluster, commands};
 
 #[tokio::test]
 async fn a_fault_leaves_a_recording_that_replays_to_the_same_state() {

@@ -1,13 +1,13 @@
 //! Removed leaders no longer hear from the cluster, but all their callers still get an answer.
 
-mod common;
-
 use std::sync::atomic::Ordering;
 
-use common::{Cluster, Ledger, soon};
 use quorate_clocks::NodeId;
 use quorate_raft_core::Position;
 use quorate_raft_node::{ChangeFailed, Node, ProposeFailed, TransferFailed};
+use quorate_test_kit::soon;
+
+use crate::common::{Cluster, Ledger};
 
 /// Removes the leader of three members, and calls `ask` on it immediately afterwards. Returns both results.
 async fn remove_leader<R>(
@@ -40,7 +40,10 @@ async fn proposals_end_as_unknown_if_a_removed_leader_cannot_see_them_committed(
     let only_the_removal = async |cluster: &Cluster, leader: usize| {
         let status = soon("a status", cluster.node(leader).fresh_status()).await;
         let removal = status.unwrap().raft.last.index.next();
-        cluster.acknowledged.store(removal.0, Ordering::Relaxed);
+        cluster
+            .tricks
+            .acknowledged
+            .store(removal.0, Ordering::Relaxed);
     };
     let (removed, proposed) = remove_leader(only_the_removal, propose).await;
     assert!(removed.is_ok(), "{removed:?}");
@@ -50,7 +53,7 @@ async fn proposals_end_as_unknown_if_a_removed_leader_cannot_see_them_committed(
 /// The others may have committed the removal, and do not tell the removed member.
 #[tokio::test]
 async fn a_leader_that_is_cut_off_during_its_removal_answers_all_callers() {
-    let cut = async |cluster: &Cluster, leader: usize| cluster.cut(leader, true);
+    let cut = async |cluster: &Cluster, leader: usize| cluster.cut(leader);
     let (removed, proposed) = remove_leader(cut, propose).await;
     assert_eq!(removed, Err(ChangeFailed::Unknown));
     assert_eq!(proposed, Err(ProposeFailed::Unknown));

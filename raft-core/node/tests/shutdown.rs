@@ -1,32 +1,25 @@
 //! A leader hands over before it stops. Most of these clusters have an election timeout that no test waits for.
 
-mod common;
-
 use std::sync::atomic::Ordering;
 
-use common::{Cluster, soon};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Role, TransferError};
 use quorate_raft_node::{NodeOptions, NodeStatus, ProposeFailed, TransferFailed};
+use quorate_test_kit::soon;
 use tokio::task::JoinSet;
 
-fn no_elections(options: &mut NodeOptions) {
-    options.raft.election_timeout = common::LONG * 4;
-}
+use crate::common::{Cluster, commands};
 
-/// A cluster that only elects a leader when it is told to.
-async fn calm(size: u64, adjust: fn(&mut NodeOptions)) -> Cluster {
-    let cluster = Cluster::start_with(size, adjust);
-    soon("a campaign", cluster.node(0).campaign())
-        .await
-        .unwrap();
+/// A cluster without elections by timeout, after its first command.
+async fn calm(size: usize, adjust: fn(&mut NodeOptions)) -> Cluster {
+    let cluster = Cluster::calm(size, adjust).await;
     cluster.propose("first").await;
     cluster
 }
 
 #[tokio::test]
 async fn writes_go_on_while_each_member_is_restarted() {
-    let mut cluster = calm(3, no_elections).await;
+    let mut cluster = calm(3, |_| {}).await;
     let mut count = 1;
     for _ in 0..2 {
         for at in 0..3 {
@@ -53,7 +46,7 @@ async fn writes_go_on_while_each_member_is_restarted() {
 /// The leader has accepted them, and waits for their results. Later ones are told whom to ask.
 #[tokio::test]
 async fn a_leader_that_stops_answers_its_open_proposals() {
-    let cluster = calm(3, no_elections).await;
+    let cluster = calm(3, |_| {}).await;
     let leader = cluster.leader().await;
     let node = cluster.node(leader).clone();
     let mut proposals = JoinSet::new();
@@ -61,7 +54,7 @@ async fn a_leader_that_stops_answers_its_open_proposals() {
         let node = node.clone();
         async move { node.shutdown().await }
     });
-    for command in common::commands(200) {
+    for command in commands(200) {
         proposals.spawn(node.propose(command));
         tokio::task::yield_now().await;
     }
@@ -83,7 +76,6 @@ async fn a_leader_that_stops_answers_its_open_proposals() {
 #[tokio::test]
 async fn a_leader_without_another_voter_stops_at_once() {
     let one_founder = |options: &mut NodeOptions| {
-        no_elections(options);
         options.raft.founders = quorate_raft_core::Membership::default();
         if options.raft.id == NodeId(0) {
             options.raft.founders = quorate_raft_core::Membership::of_voters([NodeId(0)]).unwrap();
@@ -103,7 +95,7 @@ async fn a_leader_without_another_voter_stops_at_once() {
 
 #[tokio::test]
 async fn a_leader_can_hand_over_and_go_on() {
-    let cluster = calm(3, no_elections).await;
+    let cluster = calm(3, |_| {}).await;
     let old = cluster.leader().await;
     let handed = soon("a transfer", cluster.node(old).hand_over()).await;
     let next = handed.unwrap();
@@ -143,7 +135,7 @@ async fn a_transfer_ends_although_nobody_leads_afterwards() {
     let cluster = Cluster::start(2);
     cluster.propose("a").await;
     let leader = cluster.leader().await;
-    for loses in &cluster.loses_votes {
+    for loses in &cluster.tricks.loses_votes {
         loses.store(true, Ordering::Relaxed);
     }
     let to = NodeId(1 - leader as u64);

@@ -1,10 +1,10 @@
 //! The status counts and times what a node does.
 
-mod common;
-
 use std::sync::atomic::Ordering;
 
-use common::{Cluster, soon};
+use quorate_test_kit::soon;
+
+use crate::common::Cluster;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_step_of_a_command_is_timed() {
@@ -25,9 +25,9 @@ async fn each_step_of_a_command_is_timed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_entries_count_as_resent() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::calm(3, |_| {}).await;
     let follower = (cluster.leader().await + 1) % 3;
-    cluster.loses_entries[follower].store(true, Ordering::Relaxed);
+    cluster.tricks.loses_entries[follower].store(true, Ordering::Relaxed);
     soon("a resend", async {
         loop {
             cluster.propose("a").await;

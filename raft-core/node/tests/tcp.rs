@@ -1,19 +1,17 @@
 //! Adding and removing members over TCP, without a restart of the others.
-// The test opens sockets.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-
-mod common;
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
 
-use common::{Ledger, soon};
 use quorate_clocks::NodeId;
-use quorate_raft_core::{ChangeError, Config, Index, MembershipChange, Message, Role};
-use quorate_raft_node::{ChangeFailed, Node, NodeOptions, ProposeFailed, ReadLevel};
+use quorate_raft_core::{ChangeError, Config, MembershipChange, Message};
+use quorate_raft_node::{ChangeFailed, Node, NodeOptions, ReadLevel};
 use quorate_tcp::{TcpOptions, TcpTransport};
+use quorate_test_kit::soon;
+
+use crate::common::{AnyTransport, Ledger, leader, propose};
 
 const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const FOURTH: NodeId = NodeId(4);
@@ -29,45 +27,12 @@ async fn start(
     node.address = address.to_string();
     let mut options = TcpOptions::new(id, 77, address, peers.clone());
     options.listener = Some(listener);
-    let transport = TcpTransport::<Message>::bind(options).await.unwrap();
+    let transport = AnyTransport::new(TcpTransport::<Message>::bind(options).await.unwrap());
     let dir = dir.join(id.to_string());
     Node::open(&dir, node, transport, Ledger::default()).unwrap()
 }
 
-/// Waits for a leader, and returns it.
-async fn leader(members: &BTreeMap<NodeId, Node<Ledger>>) -> &Node<Ledger> {
-    loop {
-        let mut nodes = members.values();
-        if let Some(leader) = nodes.find(|node| node.status().raft.role == Role::Leader) {
-            return leader;
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
-async fn propose(members: &BTreeMap<NodeId, Node<Ledger>>, command: &'static str) -> Index {
-    soon("a proposal", async {
-        loop {
-            match leader(members).await.propose(command.into()).await {
-                Ok(applied) => return applied.position.index,
-                Err(
-                    ProposeFailed::NotLeader { .. }
-                    | ProposeFailed::Transferring { .. }
-                    | ProposeFailed::Lost,
-                ) => {
-                    tokio::time::sleep(Duration::from_millis(5)).await;
-                }
-                Err(other) => panic!("{other}"),
-            }
-        }
-    })
-    .await
-}
-
-async fn change(
-    members: &BTreeMap<NodeId, Node<Ledger>>,
-    change: impl Fn(MembershipChange) -> MembershipChange,
-) {
+async fn change(members: &[Node<Ledger>], change: impl Fn(MembershipChange) -> MembershipChange) {
     soon("a change of the members", async {
         loop {
             let leader = leader(members).await;
@@ -99,28 +64,27 @@ async fn a_fourth_member_joins_over_tcp_and_a_founder_leaves() {
         .iter()
         .map(|(id, listener)| (*id, address(listener)))
         .collect();
-    let mut members = BTreeMap::new();
+    let mut members = Vec::new();
     for (id, listener) in listeners {
         let config = Config::new(id, FOUNDERS);
         let member = start(dir.path(), config, listener, &addresses).await;
-        members.insert(id, member);
+        members.push(member);
     }
-    propose(&members, "before").await;
+    propose(&members, "before".into()).await;
 
     let listener = listen();
     addresses.insert(FOURTH, address(&listener));
     // The fourth member knows nobody. The leader tells the others where it is, and they introduce themselves.
     let joining = Config::joining(FOURTH);
     let fourth = start(dir.path(), joining, listener, &BTreeMap::new()).await;
-    members.insert(FOURTH, fourth);
+    members.push(fourth.clone());
     let address = &addresses[&FOURTH];
     change(&members, |change| {
         change.learner(FOURTH).at(FOURTH, address)
     })
     .await;
     change(&members, |change| change.voter(FOURTH)).await;
-    let with_four = propose(&members, "with four").await;
-    let fourth = &members[&FOURTH];
+    let with_four = propose(&members, "with four".into()).await.position.index;
     soon(
         "the fourth member to catch up",
         fourth.wait_applied(with_four),
@@ -131,11 +95,10 @@ async fn a_fourth_member_joins_over_tcp_and_a_founder_leaves() {
     assert_eq!(soon("a read", read).await.unwrap(), ["before", "with four"]);
 
     // The fourth member votes: one founder is removed and another is stopped, so a majority needs its vote.
-    let [gone, stopped, _] = FOUNDERS;
+    let gone = FOUNDERS[0];
     change(&members, |change| change.remove(gone)).await;
-    for id in [gone, stopped] {
-        let member = members.remove(&id).unwrap();
+    for member in members.drain(..2) {
         soon("a shutdown", member.shutdown()).await.unwrap();
     }
-    propose(&members, "after").await;
+    propose(&members, "after".into()).await;
 }

@@ -1,31 +1,25 @@
 //! Runs `examples/tcp.rs` in one process for each member. Members are killed and restarted, and another one joins.
-// The test starts processes and opens sockets.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-// Each run has its own loopback address. Only Linux accepts every address that begins with 127.
-#![cfg(target_os = "linux")]
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::process::Stdio;
 
 use quorate_raft_node::NodeId;
+use quorate_test_kit::{PATIENCE, Process, block_for, this_test};
+use tokio::net::TcpSocket;
 
-#[allow(dead_code)]
+#[allow(dead_code, reason = "the test calls `run`, not `main`")]
 #[path = "../examples/tcp.rs"]
 mod example;
 
 const MEMBER: &str = "QUORATE_EXAMPLE_MEMBER";
 
-/// The code of the member processes. As a normal test, it does nothing.
 #[test]
+#[ignore = "the body of a child process"]
 fn member() {
-    let Ok(member) = std::env::var(MEMBER) else {
-        return;
-    };
+    let member = std::env::var(MEMBER).unwrap();
     let arguments: Vec<&str> = member.splitn(3, ' ').collect();
     let [id, host, directory] = arguments[..] else {
         panic!("{member}");
@@ -36,37 +30,44 @@ fn member() {
     panic!("{ended:?}");
 }
 
-/// Kills the process when it is dropped.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Returns a loopback address on which the fixed ports of the example are free. The search begins at the id of this process, so that two
+/// runs at the same time take different addresses.
+fn free_host() -> String {
+    let [_, a, b, c] = std::process::id().to_be_bytes();
+    let is_free = |host: &String| {
+        (7_101..=7_104).chain(7_201..=7_204).all(|port| {
+            // The socket does not listen, so a copy in a new child process cannot block the port.
+            let socket = TcpSocket::new_v4().unwrap();
+            socket.set_reuseaddr(true).unwrap();
+            socket
+                .bind(format!("{host}:{port}").parse().unwrap())
+                .is_ok()
+        })
+    };
+    let mut hosts = (1 + a % 254..=254).map(|a| format!("127.{a}.{b}.{c}"));
+    hosts
+        .find(is_free)
+        .expect("no loopback address has the ports of the example free")
 }
 
-struct Cluster {
+struct Members {
     host: String,
     directory: tempfile::TempDir,
     members: BTreeMap<u64, Process>,
 }
 
-impl Cluster {
+impl Members {
     fn start(&mut self, id: u64) {
         let directory = self.directory.path().join(id.to_string());
         let member = format!("{id} {} {}", self.host, directory.display());
-        let process = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "member", "--nocapture"])
-            .env(MEMBER, member)
-            .stdout(Stdio::null())
-            .spawn();
-        self.members.insert(id, Process(process.unwrap()));
+        let mut command = this_test("tcp_example::member");
+        command.env(MEMBER, member).stdout(Stdio::null());
+        self.members.insert(id, Process::start(&mut command));
     }
 
     fn ask(&self, id: u64, line: &str) -> io::Result<String> {
         let mut stream = TcpStream::connect((&self.host[..], 7_200 + id as u16))?;
-        stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+        stream.set_read_timeout(Some(PATIENCE))?;
         writeln!(stream, "{line}")?;
         let mut answer = String::new();
         BufReader::new(stream).read_line(&mut answer)?;
@@ -80,20 +81,10 @@ impl Cluster {
         line: &str,
         parse: impl Fn(&str) -> Option<T>,
     ) -> (u64, T) {
-        let begun = Instant::now();
-        let mut last = None;
-        // Even on a busy machine, no answer takes nearly as long.
-        while begun.elapsed() < Duration::from_secs(120) {
-            for &id in members {
-                let answer = self.ask(id, line);
-                if let Some(found) = answer.as_deref().ok().and_then(&parse) {
-                    return (id, found);
-                }
-                last = Some(answer);
-            }
-            sleep(Duration::from_millis(20));
-        }
-        panic!("no member accepted {line:?} within 120 s; the last answer was {last:?}");
+        let ask = |&id| Some((id, parse(&self.ask(id, line).ok()?)?));
+        block_for(&format!("an answer to {line:?}"), || {
+            members.iter().find_map(ask)
+        })
     }
 }
 
@@ -108,9 +99,8 @@ fn done(answer: &str) -> Option<()> {
 
 #[test]
 fn members_restart_after_a_kill_and_a_fourth_one_joins() {
-    let [_, a, b, c] = std::process::id().to_be_bytes();
-    let mut cluster = Cluster {
-        host: format!("127.{}.{b}.{c}", 1 + a % 254),
+    let mut cluster = Members {
+        host: free_host(),
         directory: tempfile::tempdir().unwrap(),
         members: BTreeMap::new(),
     };
@@ -120,11 +110,8 @@ fn members_restart_after_a_kill_and_a_fourth_one_joins() {
     // Every member takes commands. A change of the members is for the leader, and the others name it.
     let (_, first) = cluster.ask_any(&[1], "add 5", sum);
     cluster.ask_any(&[2], "add 1", sum);
-    let leader = (1..=3).find(|id| {
-        let answer = cluster.ask(*id, "remove 9").unwrap();
-        !answer.starts_with("ask ")
-    });
-    let leader = leader.expect("two of three members name the third");
+    let names_nobody = |answer: &str| (!answer.starts_with("ask ")).then_some(());
+    let (leader, ()) = cluster.ask_any(&[1, 2, 3], "remove 9", names_nobody);
     let follower = leader % 3 + 1;
 
     // Dropping the process kills it.

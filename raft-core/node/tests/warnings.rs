@@ -1,8 +1,4 @@
 //! A node warns at its start if the log has a torn end or a damaged snapshot.
-// The test damages files.
-#![allow(clippy::disallowed_methods)]
-
-mod common;
 
 use std::fs;
 use std::io::{self, Write};
@@ -10,11 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use bytes::Bytes;
-use common::{Ledger, soon};
 use quorate_clocks::NodeId;
 use quorate_raft_core::Config;
 use quorate_raft_node::Node;
-use quorate_transport::Memory;
+use quorate_test_kit::soon;
+use tracing::Dispatch;
+use tracing::subscriber::NoSubscriber;
+
+use crate::common::{Ledger, alone};
 
 static OUTPUT: Mutex<Vec<u8>> = Mutex::new(Vec::new());
 
@@ -32,7 +31,7 @@ impl Write for Output {
 
 fn open(directory: &Path) -> Node<Ledger> {
     let id = NodeId(1);
-    let transport = Memory::mesh([id], 64).remove(0);
+    let transport = alone(id);
     Node::open(
         directory,
         Config::new(id, [id]),
@@ -66,6 +65,9 @@ async fn a_torn_end_and_a_damaged_snapshot_cause_warnings() {
     let snapshot = directory.path().join(snapshot);
     fs::write(&snapshot, "half").unwrap();
 
+    // While only one subscriber exists, the first thread that reaches a warning decides whether it is enabled. That can be the thread of
+    // another test, which has no subscriber.
+    let _second = Dispatch::new(NoSubscriber::new());
     let subscriber = tracing_subscriber::fmt()
         .with_writer(|| Output)
         .with_ansi(false)

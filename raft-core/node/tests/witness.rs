@@ -1,12 +1,11 @@
 //! A witness: a member that votes, but stores no commands.
-#![allow(missing_docs)]
 
-mod common;
-
-use common::{Cluster, commands, soon};
 use quorate_clocks::NodeId;
 use quorate_raft_core::Membership;
 use quorate_raft_node::{NodeOptions, NodeStatus, ProposeFailed, ReadLevel};
+use quorate_test_kit::soon;
+
+use crate::common::{Cluster, commands};
 
 const WITNESS: usize = 2;
 

@@ -2,20 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use quorate_raft_node::{
-    Applied, GroupId, Host, HostOptions, Memory, Node, NodeId, Parcel, ReadLevel, Replicated, Role,
-    Transport,
+    Applied, GroupId, Host, HostOptions, Memory, Message, Node, NodeId, Parcel, ReadLevel,
+    Replicated, Transport,
 };
+use quorate_test_kit::{Cable, Switch, eventually, soon, until};
 use quorate_transport::{Received, Refused, Transmit};
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 
-use crate::common::{Ledger, soon};
+use crate::common::{Ledger, leader};
 
 pub(crate) const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 /// A host that founds no group.
@@ -23,26 +24,32 @@ pub(crate) const SPARE: NodeId = NodeId(4);
 
 pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// Enough heartbeats for a request and its answer to travel between any hosts several times.
+const HEARTBEATS: usize = 12;
+
 /// What a test sees and controls of a host's network.
 #[derive(Default)]
 pub(crate) struct Wire {
-    pub(crate) is_cut: AtomicBool,
+    switch: Switch,
     /// Sent messages of single groups, and heartbeats of single groups in shared messages.
-    pub(crate) sent_for_groups: AtomicU64,
-    /// Sent messages with shared heartbeats.
-    pub(crate) beats: AtomicU64,
+    sent_for_groups: AtomicU64,
+    /// Received messages with shared heartbeats.
+    beats: AtomicU64,
+    /// The groups whose leadership the host has handed over, and to whom.
+    pub(crate) handed_over: Mutex<BTreeSet<(GroupId, NodeId)>>,
     /// If set, the host stands still before it gets the next shared heartbeats, and is cut off after them. Gets the time of their arrival.
     pub(crate) last_beats: Mutex<Option<oneshot::Sender<Instant>>>,
 }
 
-struct Cable {
-    inner: Memory<Parcel>,
+/// A transport that reports to a [`Wire`].
+struct Tapped {
+    inner: Cable<Memory<Parcel>>,
     wire: Arc<Wire>,
     /// The hosts whose address this one knows.
     known: BTreeSet<NodeId>,
 }
 
-impl Transport for Cable {
+impl Transport for Tapped {
     type Message = Parcel;
 
     fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>> {
@@ -50,19 +57,24 @@ impl Transport for Cable {
             return Err(Refused::UnknownPeer(transmit));
         }
         let for_groups = match &transmit.message {
-            Parcel::Beats(beats) => {
-                self.wire.beats.fetch_add(1, Ordering::Relaxed);
-                // The shared heartbeat and its answer count as one each.
-                beats.len().saturating_sub(2) as u64
+            // The shared heartbeat and its answer count as one each.
+            Parcel::Beats(beats) => beats.len().saturating_sub(2) as u64,
+            Parcel::Group {
+                group,
+                message: Message::TimeoutNow(_),
+            } => {
+                self.wire
+                    .handed_over
+                    .lock()
+                    .unwrap()
+                    .insert((*group, transmit.to));
+                1
             }
             _ => 1,
         };
         self.wire
             .sent_for_groups
             .fetch_add(for_groups, Ordering::Relaxed);
-        if self.wire.is_cut.load(Ordering::Relaxed) {
-            return Ok(());
-        }
         self.inner.send(transmit)
     }
 
@@ -71,20 +83,16 @@ impl Transport for Cable {
     }
 
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Parcel>> {
-        loop {
-            let received = std::task::ready!(self.inner.poll_recv(cx));
-            if self.wire.is_cut.load(Ordering::Relaxed) {
-                continue;
-            }
-            if matches!(received.message, Parcel::Beats(_))
-                && let Some(arrived) = self.wire.last_beats.lock().unwrap().take()
-            {
+        let received = ready!(self.inner.poll_recv(cx));
+        if matches!(received.message, Parcel::Beats(_)) {
+            self.wire.beats.fetch_add(1, Ordering::Relaxed);
+            if let Some(arrived) = self.wire.last_beats.lock().unwrap().take() {
                 std::thread::sleep(ELECTION_TIMEOUT / 6);
-                self.wire.is_cut.store(true, Ordering::Relaxed);
+                self.wire.switch.cut();
                 arrived.send(Instant::now()).unwrap();
             }
-            return Poll::Ready(received);
         }
+        Poll::Ready(received)
     }
 }
 
@@ -113,20 +121,24 @@ impl Cluster {
     }
 
     pub(crate) fn open(&mut self, id: NodeId) {
+        let wire = Arc::clone(self.wires.entry(id).or_default());
+        let transport = Tapped {
+            inner: Cable::new(self.network.rejoin(id).unwrap(), &wire.switch),
+            wire,
+            known: FOUNDERS.into_iter().filter(|_| id != SPARE).collect(),
+        };
+        let host = Host::open(&self.path(id), self.options(id), transport);
+        self.hosts.insert(id, host.unwrap());
+    }
+
+    fn options(&self, id: NodeId) -> HostOptions {
         let mut options = HostOptions::new(id);
         options.groups.raft.election_timeout = ELECTION_TIMEOUT;
         options.groups.raft.heartbeat_interval = ELECTION_TIMEOUT / 6;
         options.groups.address = id.to_string();
         options.spread_leaders = false;
         (self.adjust)(&mut options);
-        let wire = Arc::clone(self.wires.entry(id).or_default());
-        let cable = Cable {
-            inner: self.network.rejoin(id).unwrap(),
-            wire,
-            known: FOUNDERS.into_iter().filter(|_| id != SPARE).collect(),
-        };
-        self.hosts
-            .insert(id, Host::open(&self.path(id), options, cable).unwrap());
+        options
     }
 
     pub(crate) fn path(&self, id: NodeId) -> PathBuf {
@@ -137,8 +149,12 @@ impl Cluster {
         &self.hosts[&id]
     }
 
-    pub(crate) fn cut(&self, id: NodeId, is_cut: bool) {
-        self.wires[&id].is_cut.store(is_cut, Ordering::Relaxed);
+    pub(crate) fn cut(&self, id: NodeId) {
+        self.wires[&id].switch.cut();
+    }
+
+    pub(crate) fn mend(&self, id: NodeId) {
+        self.wires[&id].switch.mend();
     }
 
     /// Starts a group on all founders.
@@ -161,51 +177,50 @@ impl Cluster {
             .collect()
     }
 
-    /// Waits until the hosts exchange only shared heartbeats for two election timeouts.
-    pub(crate) async fn wait_idle(&self) {
-        let sum = |count: fn(&Wire) -> &AtomicU64| -> u64 {
-            self.wires
-                .values()
-                .map(|wire| count(wire).load(Ordering::Relaxed))
+    /// Waits until the hosts of the running `members` have acted on all timers that are due within `timeouts` election timeouts.
+    ///
+    /// A clock alone cannot tell, because a busy machine may not run the hosts. So each host must receive [`HEARTBEATS`] more heartbeats
+    /// after that time, in step with the others. Returns the time before the first of them.
+    pub(crate) async fn outlast<S: Replicated>(
+        &self,
+        members: &[Node<S>],
+        timeouts: u32,
+    ) -> Instant {
+        let running = members.iter().filter(|node| !node.status().stopped);
+        let beats: Vec<_> = running.map(|node| &self.wires[&node.id()].beats).collect();
+        let counts = || beats.iter().map(|count| count.load(Ordering::Relaxed));
+        let next_heartbeat = async || {
+            let before: Vec<_> = counts().collect();
+            let all_have_one = || counts().zip(&before).all(|(now, before)| now > *before);
+            until("a heartbeat at each host", all_have_one).await;
+        };
+        let due = Instant::now() + timeouts * self.options(SPARE).groups.raft.election_timeout;
+        while Instant::now() < due {
+            next_heartbeat().await;
+        }
+        let since = Instant::now();
+        for _ in 0..HEARTBEATS {
+            next_heartbeat().await;
+        }
+        since
+    }
+
+    /// Waits until all groups are idle: the hosts of `members` have exchanged only shared heartbeats for more than an election timeout.
+    /// Returns a time after which each host has received [`HEARTBEATS`] of them.
+    pub(crate) async fn wait_idle<S: Replicated>(&self, members: &[Node<S>]) -> Instant {
+        let sent = || -> u64 {
+            let wires = self.wires.values();
+            wires
+                .map(|wire| wire.sent_for_groups.load(Ordering::Relaxed))
                 .sum()
         };
-        soon("idle groups", async {
-            loop {
-                let before = (sum(|wire| &wire.sent_for_groups), sum(|wire| &wire.beats));
-                tokio::time::sleep(2 * ELECTION_TIMEOUT).await;
-                if sum(|wire| &wire.sent_for_groups) == before.0
-                    && sum(|wire| &wire.beats) > before.1
-                {
-                    return;
-                }
-            }
+        eventually("idle groups", async || {
+            let before = sent();
+            let since = self.outlast(members, 1).await;
+            (sent() == before).then_some(since)
         })
-        .await;
+        .await
     }
-}
-
-pub(crate) async fn until(what: &str, mut is: impl FnMut() -> bool) {
-    soon(what, async {
-        while !is() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    })
-    .await;
-}
-
-/// Waits until one of the members leads.
-pub(crate) async fn leader<S: Replicated>(members: &[Node<S>]) -> &Node<S> {
-    let mut leader = None;
-    until("a leader", || {
-        let leaders = members.iter().filter(|node| {
-            let status = node.status();
-            status.raft.role == Role::Leader && !status.stopped
-        });
-        leader = leaders.max_by_key(|node| node.status().raft.term);
-        leader.is_some()
-    })
-    .await;
-    leader.unwrap()
 }
 
 /// Proposes a command until it is applied. It runs twice if an answer is lost.

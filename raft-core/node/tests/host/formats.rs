@@ -11,10 +11,10 @@ use quorate_raft_node::{
     Bytes, Config, Durable, GroupId, Host, HostOptions, Index, Memory, Node, NodeId, ReadLevel,
     Replicated, RestoreError, StateMachine,
 };
+use quorate_test_kit::soon;
 use tempfile::TempDir;
 
-use crate::common::soon;
-use crate::lines::Lines;
+use crate::common::{Lines, alone};
 
 const ID: NodeId = NodeId(1);
 
@@ -111,7 +111,7 @@ fn hurry(config: &mut Config) {
 }
 
 fn reopen<S: Replicated>(directory: &TempDir, state: S) -> Node<S> {
-    let transport = Memory::mesh([ID], 64).remove(0);
+    let transport = alone(ID);
     let mut config = Config::new(ID, [ID]);
     hurry(&mut config);
     Node::reopen(directory.path(), config, transport, state).unwrap()

@@ -1,24 +1,23 @@
 //! A host whose process is killed again and again, while its groups commit commands, and while it creates and removes others.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, mpsc};
 use std::time::Duration;
-use std::{env, io, thread};
+use std::{env, io, iter};
 
 use quorate_clocks::SplitMix64;
 use quorate_raft_node::{Durable, GroupId, Host, HostOptions, Node, NodeId, Parcel, ReadLevel};
 use quorate_tcp::{TcpOptions, TcpTransport};
+use quorate_test_kit::{Process, soon, this_test, until};
 use tokio::task::JoinSet;
 
-use crate::cluster::{FOUNDERS, propose, until};
-use crate::common::{LONG, soon};
-use crate::durable::Ledger;
+use super::cluster::{FOUNDERS, propose};
+use crate::kills::ledger::Ledger;
 
 const KILLED: NodeId = FOUNDERS[2];
 const KILLS: usize = 14;
@@ -57,12 +56,11 @@ async fn open(
     (host, members)
 }
 
-/// The code of the process. As a normal test, it does nothing. It prints each step of [`SCRATCH`] when that is durable.
+/// Prints each step of [`SCRATCH`] when that is durable.
 #[test]
+#[ignore = "the body of a child process"]
 fn host() {
-    let Some(place) = env::var_os(PLACE).map(PathBuf::from) else {
-        return;
-    };
+    let place = PathBuf::from(env::var_os(PLACE).unwrap());
     let listener = io::stdin().as_fd().try_clone_to_owned().unwrap().into();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let (host, members) = open(KILLED, &place, listener, &env::var(ADDRESSES).unwrap()).await;
@@ -82,58 +80,25 @@ fn host() {
     });
 }
 
-/// Dropping it kills the process.
-struct Process {
-    child: Child,
-    /// The commands in [`SCRATCH`] after each step.
-    counts: mpsc::Receiver<usize>,
-}
-
-impl Process {
-    fn start(place: &Path, listener: &TcpListener, addresses: &str) -> Self {
-        let mut child = Command::new(env::current_exe().unwrap())
-            .args(["--exact", "kills::host", "--nocapture"])
+/// Runs [`host`] in a process, and kills it after some steps. Returns the number of commands in [`SCRATCH`] after each step.
+fn run_and_kill(place: &Path, listener: &TcpListener, addresses: &str, steps: usize) -> Vec<usize> {
+    let mut process = Process::start(
+        this_test("host::kills::host")
             .env(PLACE, place)
             .env(ADDRESSES, addresses)
             // The process inherits the listener, so that no other program can take its port between two starts.
             .stdin(OwnedFd::from(listener.try_clone().unwrap()))
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let (said, counts) = mpsc::channel();
-        thread::spawn(move || {
-            let count = |line: String| line.strip_prefix("scratch ")?.parse().ok();
-            let mut counts = lines.map_while(Result::ok).filter_map(count);
-            counts.try_for_each(|count| said.send(count))
-        });
-        Self { child, counts }
-    }
-
-    /// Kills the process after some steps, and returns all its steps.
-    fn kill_after(mut self, steps: u64) -> Vec<usize> {
-        let next = |_| {
-            self.counts
-                .recv_timeout(LONG)
-                .expect("the host makes progress")
-        };
-        let mut counts: Vec<_> = (0..steps).map(next).collect();
-        assert_eq!(
-            self.child.try_wait().unwrap(),
-            None,
-            "the host ended by itself"
-        );
-        self.child.kill().unwrap();
-        counts.extend(self.counts.iter());
-        counts
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-    }
+            .stdout(Stdio::piped()),
+    );
+    let count = |line: String| line.strip_prefix("scratch ")?.parse::<usize>().ok();
+    let mut counts: Vec<_> = iter::from_fn(|| process.line())
+        .filter_map(count)
+        .take(steps)
+        .collect();
+    assert_eq!(counts.len(), steps, "the host ended by itself");
+    process.kill();
+    counts.extend(iter::from_fn(|| process.line()).filter_map(count));
+    counts
 }
 
 /// Proposes different commands, each once. Returns those that were acknowledged.
@@ -183,8 +148,7 @@ async fn a_killed_host_has_every_command_once_and_no_removed_group() {
     let mut random = SplitMix64::new(1);
     let (mut count, mut removals) = (0, 0);
     for _ in 0..KILLS {
-        let process = Process::start(&place(KILLED), &killed, &addresses);
-        let steps = process.kill_after(1 + random.below(14));
+        let steps = run_and_kill(&place(KILLED), &killed, &addresses, 1 + random.index(14));
         // The step in which the last process was killed may have happened without being printed.
         let goes_on = (count + 1..=count + 2).contains(&steps[0])
             || count >= SCRATCH_COMMANDS && steps[0] == 1;

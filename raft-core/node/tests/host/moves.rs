@@ -7,12 +7,11 @@ use quorate_raft_node::{
     Durable, Fault, GroupId, HostOptions, Membership, MembershipChange, Node, ReadLevel, Rejection,
     Replicated,
 };
+use quorate_test_kit::{soon, until};
 
-use crate::cluster::{
-    Cluster, ELECTION_TIMEOUT, FOUNDERS, SPARE, commands, leader, propose, until,
-};
-use crate::common::{Ledger, soon};
-use crate::durable;
+use super::cluster::{Cluster, FOUNDERS, SPARE, commands, propose};
+use crate::common::{Ledger, leader};
+use crate::kills::ledger as durable;
 
 fn short_logs(options: &mut HostOptions) {
     options.groups.snapshot_every = 8;
@@ -142,7 +141,7 @@ async fn a_member_that_starts_late_joins_an_unused_group() {
     )
     .await;
     // Long enough for any other group to become idle.
-    tokio::time::sleep(5 * ELECTION_TIMEOUT).await;
+    cluster.outlast(&members, 5).await;
     cluster.open(SPARE);
     let new = cluster.host(SPARE).group(GroupId(7), [], Ledger::default());
     assert_eq!(commands(&new.unwrap(), &last).await, ["x"]);
@@ -162,7 +161,7 @@ async fn an_idle_group_keeps_its_addresses_and_tells_a_removed_member() {
         |now| !now.contains(removed),
     )
     .await;
-    cluster.wait_idle().await;
+    cluster.wait_idle(&members).await;
     for member in &members {
         let membership = member.fresh_status().await.unwrap().raft.membership;
         assert_eq!(membership.removed(), [removed]);
@@ -208,7 +207,7 @@ async fn an_idle_group_rejects_two_founders_that_it_has_left() {
         soon("a shutdown", cluster.host(old.id()).shutdown()).await;
     }
     propose(&members, "x").await;
-    cluster.wait_idle().await;
+    cluster.wait_idle(&members).await;
 
     left.into_iter().for_each(|id| cluster.open(id));
     for again in left.map(|id| cluster.host(id).group(group, FOUNDERS, Ledger::default())) {
@@ -227,7 +226,7 @@ async fn a_founder_that_was_deleted_cannot_vote_again() {
     let knows_all = |node: &Node<Ledger>| node.status().raft.unaware_founders.is_empty();
     until("the founding", || members.iter().all(knows_all)).await;
     // The others must also know it when they are idle.
-    cluster.wait_idle().await;
+    cluster.wait_idle(&members).await;
     members[0].shutdown().await.unwrap();
     let host = cluster.host(FOUNDERS[0]);
     host.remove(GroupId(7)).unwrap();

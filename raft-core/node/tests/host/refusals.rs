@@ -7,8 +7,8 @@ use quorate_raft_node::{
     StartError,
 };
 
-use crate::cluster::propose;
-use crate::common::Ledger;
+use super::cluster::propose;
+use crate::common::{Ledger, alone};
 
 const ID: NodeId = NodeId(1);
 
@@ -81,7 +81,7 @@ async fn a_group_runs_once_and_keeps_its_founders() {
 async fn a_host_and_a_single_node_refuse_each_others_directories() {
     let [of_host, of_node] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let single = |directory| {
-        let transport = Memory::mesh([ID], 8).remove(0);
+        let transport = alone(ID);
         Node::open(
             directory,
             Config::new(ID, [ID]),

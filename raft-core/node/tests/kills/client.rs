@@ -4,10 +4,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_raft_node::{Applied, ProposeFailed};
+use quorate_test_kit::soon;
 use tokio::task::JoinSet;
 
-use crate::common::soon;
-use crate::{Member, SNAPSHOT_EVERY};
+use super::{Member, SNAPSHOT_EVERY};
 
 /// Proposes different commands.
 pub(crate) struct Client {

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::common::soon;
+use quorate_test_kit::soon;
 
 /// The names and lengths of all files.
 #[derive(Clone, Eq, PartialEq)]

@@ -3,15 +3,16 @@
 use std::net::TcpListener;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{env, io, thread};
 
 use quorate_raft_node::NodeId;
+use quorate_test_kit::{Process, this_test};
 use tokio::runtime::Runtime;
 
-use crate::ledger::Ledger;
-use crate::{Addresses, KILLED, start};
+use super::ledger::Ledger;
+use super::{Addresses, KILLED};
 
 // The environment of the process.
 const PLACE: &str = "QUORATE_KILLED_PLACE";
@@ -19,50 +20,30 @@ const PLACE: &str = "QUORATE_KILLED_PLACE";
 const ADDRESSES: &str = "QUORATE_KILLED_ADDRESSES";
 const INSTALLS: &str = "QUORATE_KILLED_INSTALLS";
 
-/// Dropping it kills the process.
-pub(crate) struct Process(Child);
-
-impl Process {
-    /// Starts this program, which runs only the test `member`. Unless it `installs` copies of the state, it stops in the middle of that.
-    pub(crate) fn start(
-        place: &Path,
-        listener: &TcpListener,
-        addresses: &Addresses,
-        installs: bool,
-    ) -> Self {
-        let addresses = addresses.iter();
-        let addresses = addresses.map(|(id, address)| format!("{}={address}", id.0));
-        let child = Command::new(env::current_exe().unwrap())
-            .args(["--exact", "process::member", "--nocapture"])
+/// Starts a process that runs [`member`]. Unless it `installs` copies of the state, it stops in the middle of that.
+pub(super) fn start(
+    place: &Path,
+    listener: &TcpListener,
+    addresses: &Addresses,
+    installs: bool,
+) -> Process {
+    let addresses = addresses.iter();
+    let addresses = addresses.map(|(id, address)| format!("{}={address}", id.0));
+    Process::start(
+        this_test("kills::process::member")
             .env(PLACE, place)
             .env(ADDRESSES, addresses.collect::<Vec<_>>().join(" "))
             .env(INSTALLS, installs.to_string())
             // The process inherits the listener, so that no other program can take its port between two starts.
             .stdin(OwnedFd::from(listener.try_clone().unwrap()))
-            .stdout(Stdio::null())
-            .spawn();
-        Self(child.unwrap())
-    }
-
-    pub(crate) fn kill(mut self) {
-        let ended = self.0.try_wait().unwrap();
-        assert_eq!(ended, None, "the member ended before it was killed");
-    }
+            .stdout(Stdio::null()),
+    )
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
-}
-
-/// The code of the process. As a normal test, it does nothing.
 #[test]
+#[ignore = "the body of a child process"]
 fn member() {
-    let Some(place) = env::var_os(PLACE).map(PathBuf::from) else {
-        return;
-    };
+    let place = PathBuf::from(env::var_os(PLACE).unwrap());
     let addresses = env::var(ADDRESSES).unwrap();
     let addresses = addresses.split(' ').map(|member| {
         let (id, address) = member.split_once('=').unwrap();
@@ -81,7 +62,7 @@ fn member() {
         Ledger::open(place)
     };
     Runtime::new().unwrap().block_on(async {
-        let node = start(KILLED, &place, &listener.into(), &addresses, open).await;
+        let node = super::start(KILLED, &place, &listener.into(), &addresses, open).await;
         panic!("{:?}", node.failed().await);
     });
 }

@@ -1,30 +1,25 @@
 //! Many groups in each process.
-// The tests use files, sockets and processes.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod cluster;
-#[path = "../common/mod.rs"]
-mod common;
-#[path = "../kills/ledger.rs"]
-mod durable;
 mod formats;
 mod kills;
-#[path = "../common/lines.rs"]
-mod lines;
 mod moves;
 mod refusals;
 
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use cluster::{Cluster, ELECTION_TIMEOUT, FOUNDERS, commands, leader, propose, until};
-use common::{Ledger, soon};
+use cluster::{Cluster, FOUNDERS, commands, propose};
 use quorate_raft_core::Leadership;
 use quorate_raft_node::{
-    Bytes, Fault, GroupId, Index, Node, ReadLevel, RestoreError, Role, StateMachine,
+    Bytes, Fault, GroupId, HostOptions, Index, Node, NodeId, ReadLevel, RestoreError, Role,
+    StateMachine,
 };
+use quorate_test_kit::{eventually, soon, until};
 use tokio::sync::oneshot;
+
+use crate::common::{AnyState, Ledger, leader};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_are_apart_and_survive_a_restart() {
@@ -54,58 +49,65 @@ async fn groups_are_apart_and_survive_a_restart() {
     }
 }
 
+/// An election timeout that is much longer than the heartbeats that [`Cluster::wait_idle`] counts.
+const LONG_TIMEOUT: Duration = Duration::from_secs(2);
+
+fn long_leases(options: &mut HostOptions) {
+    options.groups.raft.election_timeout = LONG_TIMEOUT;
+}
+
+/// Whether a lease that began after `since` may have ended. Until then, the group keeps its leader under any scheduling.
+fn may_have_expired(since: Instant) -> bool {
+    since.elapsed() > LONG_TIMEOUT * 3 / 4
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_groups_share_one_heartbeat_and_stay_ready() {
-    let cluster = Cluster::start(|_| {});
+    let cluster = Cluster::start(long_leases);
     let groups = cluster.groups(50);
     for members in &groups {
         propose(members, "x").await;
     }
-    // A busy machine can stop for longer than a lease lasts.
-    soon("an idle group with a lease", async {
-        for members in groups.iter().cycle() {
-            cluster.wait_idle().await;
-            let leader = leader(members).await;
-            let follower = members
-                .iter()
-                .find(|node| node.id() != leader.id())
-                .unwrap();
-            let local = follower.read(ReadLevel::Local, |_, at| at.staleness).await;
-            let lease = leader.read(ReadLevel::Lease, |_, at| at.level_served).await;
-            let is_fresh = local.unwrap().is_some_and(|age| age < ELECTION_TIMEOUT);
-            if is_fresh && lease == Ok(ReadLevel::Lease) {
-                return;
-            }
-        }
-    })
-    .await;
+    // The leases from before the groups became idle have expired. Only shared heartbeats can have renewed them.
+    let since = cluster.wait_idle(&groups[0]).await;
+    for members in &groups {
+        let leader = leader(members).await;
+        let follower = members
+            .iter()
+            .find(|node| node.id() != leader.id())
+            .unwrap();
+        let age = follower.read(ReadLevel::Local, |_, at| at.staleness).await;
+        let is_fresh = matches!(age, Ok(Some(age)) if age < LONG_TIMEOUT);
+        assert!(is_fresh || may_have_expired(since), "{age:?}");
+        let level = leader.read(ReadLevel::Lease, |_, at| at.level_served).await;
+        assert!(
+            level == Ok(ReadLevel::Lease) || may_have_expired(since),
+            "{level:?}"
+        );
+    }
 }
 
 /// The follower's promise not to vote counts from this time. With an earlier one, it would end before the leader's lease.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_heartbeat_counts_from_its_arrival_also_if_the_host_stood_still_before() {
-    let cluster = Cluster::start(|_| {});
+    let cluster = Cluster::start(long_leases);
     let members = cluster.group_of(0, Ledger::default);
-    // On a busy machine, an election can come in between.
-    soon("a follower that has heard its leader in time", async {
-        loop {
-            propose(&members, "x").await;
-            cluster.wait_idle().await;
-            let leader = leader(&members).await.id();
-            let follower = members.iter().find(|node| node.id() != leader).unwrap();
-            let (tell, arrived) = oneshot::channel();
-            *cluster.wires[&follower.id()].last_beats.lock().unwrap() = Some(tell);
-            let arrived = arrived.await.unwrap();
-            let leadership = follower.explain().await.unwrap().leadership;
-            if let Leadership::There { heard_ago, .. } = leadership
-                && heard_ago.is_some_and(|ago| ago <= arrived.elapsed())
-            {
-                return;
-            }
-            cluster.cut(follower.id(), false);
-        }
-    })
-    .await;
+    propose(&members, "x").await;
+    let since = cluster.wait_idle(&members).await;
+    let leader = leader(&members).await.id();
+    let follower = members.iter().find(|node| node.id() != leader).unwrap();
+    let (tell, arrived) = oneshot::channel();
+    *cluster.wires[&follower.id()].last_beats.lock().unwrap() = Some(tell);
+    let arrived = soon("a heartbeat", arrived).await.unwrap();
+    let leadership = follower.explain().await.unwrap().leadership;
+    let counts_from_arrival = matches!(
+        leadership,
+        Leadership::There { heard_ago: Some(ago), .. } if ago <= arrived.elapsed()
+    );
+    assert!(
+        counts_from_arrival || may_have_expired(since),
+        "{leadership:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -113,22 +115,22 @@ async fn idle_groups_replace_a_lost_leader_and_rest_without_its_host() {
     let cluster = Cluster::start(|_| {});
     let groups = cluster.groups(30);
     let lost = leader(&groups[0]).await.id();
-    cluster.wait_idle().await;
-    cluster.cut(lost, true);
+    cluster.wait_idle(&groups[0]).await;
+    cluster.cut(lost);
     let mut last = Vec::new();
     for members in &groups {
         let others = members.iter().filter(|node| node.id() != lost);
         // Waits for the election without using the group.
         last.push(propose(&others.cloned().collect::<Vec<_>>(), "without one").await);
     }
-    cluster.cut(lost, false);
+    cluster.mend(lost);
     for (members, last) in groups.iter().zip(&last) {
         for member in members {
             assert_eq!(commands(member, last).await, ["without one"]);
         }
     }
     soon("a shutdown", cluster.host(lost).shutdown()).await;
-    cluster.wait_idle().await;
+    cluster.wait_idle(&groups[0]).await;
 }
 
 /// Waits in the command "slow" until the test lets it go on.
@@ -157,11 +159,11 @@ async fn a_slow_state_machine_delays_its_own_group_only() {
     let cluster = Cluster::start(|options| options.apply_threads = 2);
     let (gate, gated) = channel();
     let gated = Arc::new(Mutex::new(gated));
-    let slow = cluster.group_of(99, || Gated(Arc::clone(&gated)));
+    let slow = cluster.group_of(99, || AnyState::new(Gated(Arc::clone(&gated))));
     let before = propose(&slow, "quick").await.position.index;
     let members = slow.clone();
     let waiting = tokio::spawn(async move { propose(&members, "slow").await });
-    let has_begun = |node: &Node<Gated>| node.status().raft.applied > before;
+    let has_begun = |node: &Node<AnyState>| node.status().raft.applied > before;
     until("the slow command", || slow.iter().all(has_begun)).await;
     for members in cluster.groups(8) {
         let last = propose(&members, "x").await;
@@ -234,12 +236,12 @@ async fn a_shutdown_hands_all_groups_over_without_an_election_timeout() {
 async fn leaders_spread_to_a_host_that_comes_late() {
     let cluster = Cluster::start(|options| options.spread_leaders = true);
     let [.., late] = FOUNDERS;
-    cluster.cut(late, true);
+    cluster.cut(late);
     let groups = cluster.groups(60);
     for members in &groups {
         propose(members, "x").await;
     }
-    cluster.cut(late, false);
+    cluster.mend(late);
     let leaders = || -> Vec<_> {
         groups
             .iter()
@@ -256,14 +258,22 @@ async fn leaders_spread_to_a_host_that_comes_late() {
         FOUNDERS.into_iter().all(|id| led_by(id) >= 15)
     })
     .await;
-    // Handing groups back and forth would never end.
-    soon("leaders that stay", async {
-        let mut before = Vec::new();
-        while std::mem::replace(&mut before, leaders()) != before {
-            tokio::time::sleep(12 * ELECTION_TIMEOUT).await;
-        }
+    // A leader tries to hand over every ten election timeouts. Handing groups around in a circle would never end.
+    eventually("leaders that stay", async || {
+        let before = leaders();
+        cluster.outlast(&groups[0], 11).await;
+        (leaders() == before).then_some(())
     })
     .await;
+    let handed_over = |from: NodeId| cluster.wires[&from].handed_over.lock().unwrap().clone();
+    for from in FOUNDERS {
+        for (group, to) in handed_over(from) {
+            assert!(
+                !handed_over(to).contains(&(group, from)),
+                "{from} and {to} handed {group} back and forth"
+            );
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,12 +1,8 @@
 //! A member with its state on disk, whose process is killed again and again.
-// The tests start processes, and use files and sockets.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod client;
-#[path = "../common/mod.rs"]
-mod common;
 mod files;
-mod ledger;
+pub(crate) mod ledger;
 mod process;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,17 +12,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::Client;
-use common::soon;
 use files::{Files, wait, wait_changes};
 use ledger::Ledger;
-use process::Process;
 use quorate_clocks::SplitMix64;
 use quorate_raft_core::PeerStatus;
 use quorate_raft_node::{
     Config, Durable, Index, Message, Node, NodeId, NodeOptions, ReadLevel, StoreError,
 };
 use quorate_tcp::{TcpOptions, TcpTransport};
+use quorate_test_kit::{soon, until};
 use tokio::task::JoinSet;
+
+use crate::common::AnyTransport;
 
 /// The member that is killed.
 const KILLED: NodeId = NodeId(3);
@@ -68,7 +65,7 @@ async fn start(
     let address = listener.local_addr().unwrap();
     let mut tcp = TcpOptions::new(id, 77, address, addresses.clone());
     tcp.listener = Some(listener.try_clone().unwrap());
-    let transport = TcpTransport::<Message>::bind(tcp).await.unwrap();
+    let transport = AnyTransport::new(TcpTransport::<Message>::bind(tcp).await.unwrap());
     Node::open(place, options, transport, Durable::new(open)).unwrap()
 }
 
@@ -104,12 +101,7 @@ async fn wait_progress(nodes: &[Member], more: u64) {
         let status = node.status().raft;
         status.leader == Some(KILLED) || status.peers.iter().any(has_all)
     };
-    soon("progress", async {
-        while !nodes.iter().any(has_progressed) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    })
-    .await;
+    until("progress", || nodes.iter().any(has_progressed)).await;
 }
 
 /// Waits until a member has applied an entry, and returns its first `count` commands.
@@ -148,7 +140,7 @@ async fn a_killed_member_has_every_command_once_and_in_order() {
             client.leave_behind(&nodes).await;
         }
         let before = Files::of(&place);
-        let process = Process::start(&place, listener, &addresses, installs);
+        let mut process = process::start(&place, listener, &addresses, installs);
         match moment {
             Moment::FirstStart => wait_changes(&place, random.below(5)).await,
             Moment::Transfer => {
@@ -203,7 +195,7 @@ async fn a_member_that_is_killed_in_its_first_start_can_start_again() {
         let directory = tempfile::tempdir().unwrap();
         let place = directory.path().join("member");
         let (listeners, addresses) = listen(&[KILLED]);
-        let process = Process::start(&place, &listeners[0], &addresses, true);
+        let mut process = process::start(&place, &listeners[0], &addresses, true);
         wait(&place, "files", |files| files.count() >= files_when_killed).await;
         process.kill();
         let node = start(KILLED, &place, &listeners[0], &addresses, Ledger::open).await;

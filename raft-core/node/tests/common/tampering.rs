@@ -1,0 +1,96 @@
+//! A transport that delays snapshots, lowers acknowledgements, and drops votes and entries.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::task::{Context, Poll, ready};
+
+use quorate_raft_core::{AppendOutcome, Message};
+use quorate_test_kit::Cable;
+use quorate_transport::bulk::BulkMessage;
+use quorate_transport::{Memory, Received, Refused, Transmit, Transport};
+
+/// How the messages of a cluster are tampered with. The lists have one item for each node.
+pub(crate) struct Tricks {
+    /// The number of snapshot chunks that may still arrive.
+    pub(crate) chunks: Vec<AtomicUsize>,
+    /// The highest index that a follower can acknowledge. A higher one is lowered to this.
+    pub(crate) acknowledged: AtomicU64,
+    pub(crate) loses_votes: Vec<AtomicBool>,
+    pub(crate) loses_entries: Vec<AtomicBool>,
+    /// No node can receive files.
+    pub(crate) all_are_old: AtomicBool,
+}
+
+impl Tricks {
+    pub(super) fn none(size: usize) -> Self {
+        Self {
+            chunks: (0..size).map(|_| usize::MAX.into()).collect(),
+            acknowledged: u64::MAX.into(),
+            loses_votes: (0..size).map(|_| false.into()).collect(),
+            loses_entries: (0..size).map(|_| false.into()).collect(),
+            all_are_old: false.into(),
+        }
+    }
+}
+
+pub(super) struct Tampering {
+    pub(super) inner: Cable<Memory<Message>>,
+    pub(super) tricks: Arc<Tricks>,
+    /// The number of this node.
+    pub(super) at: usize,
+    /// Chunks that may not arrive yet. They are checked again with the next message.
+    pub(super) late: VecDeque<Received<Message>>,
+}
+
+impl Tampering {
+    fn takes_chunk(&self) -> bool {
+        let one_less = |left: usize| left.checked_sub(1);
+        let chunks = &self.tricks.chunks[self.at];
+        chunks.fetch_update(Relaxed, Relaxed, one_less).is_ok()
+    }
+}
+
+impl Transport for Tampering {
+    type Message = Message;
+
+    fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
+        let is_new = matches!(transmit.message, Message::Transfer(_));
+        if is_new && self.tricks.all_are_old.load(Relaxed) {
+            return Err(Refused::Unsupported(transmit));
+        }
+        self.inner.send(transmit)
+    }
+
+    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Message>> {
+        if !self.late.is_empty()
+            && self.takes_chunk()
+            && let Some(chunk) = self.late.pop_front()
+        {
+            return Poll::Ready(chunk);
+        }
+        loop {
+            let mut received = ready!(self.inner.poll_recv(cx));
+            if let Message::AppendReply(reply) = &mut received.message
+                && let AppendOutcome::Matched { index } = &mut reply.outcome
+            {
+                index.0 = index.0.min(self.tricks.acknowledged.load(Relaxed));
+            }
+            let is_chunk = match &received.message {
+                Message::SnapshotChunk(_) => true,
+                Message::Transfer(message) => matches!(**message, BulkMessage::Chunk { .. }),
+                _ => false,
+            };
+            let is_lost = match received.message {
+                Message::VoteReply(_) => self.tricks.loses_votes[self.at].load(Relaxed),
+                Message::Append(_) => self.tricks.loses_entries[self.at].load(Relaxed),
+                _ => false,
+            };
+            if is_chunk && !self.takes_chunk() {
+                self.late.push_back(received);
+            } else if !is_lost {
+                return Poll::Ready(received);
+            }
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! Nodes and hosts with real logs, threads, sockets and processes.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "the tests use files, threads, sockets and processes"
+)]
+
+mod anywhere;
+mod behind;
+mod cluster;
+mod common;
+mod digests;
+mod durable;
+mod ends;
+mod flood;
+mod founders;
+mod founding;
+#[cfg(target_os = "linux")]
+mod full;
+mod hall;
+mod host;
+mod joining;
+mod kills;
+mod large;
+mod late_snapshot;
+mod membership;
+#[cfg(feature = "metrics")]
+mod metrics;
+mod purges;
+mod reads;
+mod recorder;
+mod removed;
+mod shutdown;
+mod status;
+mod tcp;
+// Each run has its own loopback address. Only Linux accepts every address that begins with 127.
+#[cfg(target_os = "linux")]
+mod tcp_example;
+mod warnings;
+mod witness;
