@@ -4,6 +4,7 @@
 //! their files in `quorate-counter-n1` and so on, in the directory for temporary files.
 
 use std::error::Error;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -13,14 +14,20 @@ use quorate_tcp::{TcpOptions, TcpTransport};
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let id = std::env::args().nth(1).ok_or("usage: counter 1|2|3")?;
-    run(NodeId(id.parse()?), "127.0.0.1", &std::env::temp_dir()).await
+    let addresses = [7301, 7302, 7303].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+    run(NodeId(id.parse()?), addresses, &std::env::temp_dir()).await
 }
 
-pub(crate) async fn run(id: NodeId, host: &str, directory: &Path) -> Result<(), Box<dyn Error>> {
-    let address = |id: NodeId| format!("{host}:{}", 7_300 + id.0);
+pub(crate) async fn run(
+    id: NodeId,
+    addresses: [SocketAddr; 3],
+    directory: &Path,
+) -> Result<(), Box<dyn Error>> {
     let members = [1, 2, 3].map(NodeId);
-    let peers = members.map(|id| (id, address(id))).into();
-    let tcp = TcpOptions::new(id, 27, address(id).parse()?, peers);
+    let own = members.iter().position(|member| *member == id);
+    let listen = addresses[own.ok_or("the members are 1, 2 and 3")?];
+    let peers = members.into_iter().zip(addresses.map(|at| at.to_string()));
+    let tcp = TcpOptions::new(id, 27, listen, peers.collect());
     let transport = TcpTransport::<Message>::bind(tcp).await?;
     let directory = directory.join(format!("quorate-counter-{id}"));
     let node = Node::open(&directory, Config::new(id, members), transport)?;

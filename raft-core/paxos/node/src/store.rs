@@ -38,9 +38,9 @@ const MEMBERS: u8 = 2;
 
 /// The records of a node, in a file that this process has locked.
 pub(crate) struct Store {
-    /// Other processes cannot open the directory as long as this file is open.
-    _lock: File,
     database: Database,
+    /// Dropped after the database, so that the next owner of the directory finds the file closed.
+    _lock: Lock,
     clock: SystemClock,
     /// The time when this process opened the file.
     opened: Instant,
@@ -80,8 +80,8 @@ impl Store {
         }
         let (recovered, opened) = recover(&database).map_err(failed)?;
         let store = Self {
-            _lock: lock,
             database,
+            _lock: lock,
             clock: SystemClock::new(),
             opened,
         };
@@ -153,12 +153,22 @@ impl Store {
     }
 }
 
-/// Keeps other processes out of the directory.
-fn lock(directory: &Path) -> io::Result<File> {
+/// Keeps other processes out of the directory, until it is dropped.
+struct Lock(File);
+
+impl Drop for Lock {
+    /// Closing the file is not enough: a child process that another thread is starting has a copy of it, which keeps the lock.
+    fn drop(&mut self) {
+        // After an error, the lock ends when the last copy is closed.
+        let _ = self.0.unlock();
+    }
+}
+
+fn lock(directory: &Path) -> io::Result<Lock> {
     fs::create_dir_all(directory)?;
     let lock = File::create(directory.join("lock"))?;
     match lock.try_lock() {
-        Ok(()) => Ok(lock),
+        Ok(()) => Ok(Lock(lock)),
         Err(TryLockError::WouldBlock) => Err(io::Error::other("another process has it open")),
         Err(TryLockError::Error(error)) => Err(error),
     }
@@ -269,6 +279,7 @@ mod tests {
 
     use quorate_cells::{CellStore as _, Swap, Swapped};
     use quorate_paxos::{Ballot, Change};
+    use quorate_test_kit::eventually;
     use quorate_transport::Memory;
     use tokio::time::sleep;
 
@@ -380,15 +391,16 @@ mod tests {
         let _second = start(mesh.remove(0));
         let renew = Swap::new("lease", Some(version), "new").keep_for(24 * hour);
         assert!(matches!(cells.swap(&renew).await, Ok(Swapped::Done { .. })));
-        loop {
+        // The file can only be read while the node is stopped.
+        let has_learned = async || {
             let third = restart(3);
             // Longer than the pause between two searches.
             sleep(Duration::from_secs(2)).await;
             third.shutdown().await.unwrap();
-            if expired(&open(&path(3), 3).unwrap().0).is_empty() {
-                break;
-            }
-        }
+            let (store, ..) = open(&path(3), 3).unwrap();
+            expired(&store).is_empty().then_some(())
+        };
+        eventually("the renewed cell on the third node", has_learned).await;
         let found = cells.load(b"lease").await.unwrap().entry;
         assert_eq!(found.expect("it is kept").value, "new");
     }
@@ -427,6 +439,16 @@ mod tests {
             "{other}"
         );
         assert!(open(path, 1).is_ok());
+    }
+
+    /// A child process has a copy of each open file from its fork until its exec.
+    #[test]
+    fn a_closed_directory_opens_while_a_copy_of_its_lock_file_is_open() {
+        let directory = tempfile::tempdir().unwrap();
+        let (store, ..) = open(directory.path(), 1).unwrap();
+        let _copy = store._lock.0.try_clone().unwrap();
+        drop(store);
+        open(directory.path(), 1).unwrap();
     }
 
     #[test]

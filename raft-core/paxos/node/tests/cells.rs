@@ -1,77 +1,67 @@
 //! Cells on three members, each in a process of its own.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "starts processes and kills them"
-)]
-#![cfg(target_os = "linux")]
-
-mod common;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 
-use common::{Cluster, Place};
 use quorate_cells::contract;
 use quorate_paxos_node::{Config, Message, Node, NodeId, PaxosCells, Read};
 use quorate_tcp::{TcpOptions, TcpTransport};
+use quorate_test_kit::PATIENCE;
 use tokio::task::spawn_blocking;
 
-/// Runs in processes of their own, which the other tests kill.
+use crate::processes::{Places, says};
+
+/// Runs in processes of their own, which the next test kills.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "waits to be killed"]
 async fn member() {
-    let place = Place::of_this_process();
-    let node = open(&place).await;
-    let reads = node.load("key", Read::Newest, Duration::from_secs(60));
+    let (id, places) = Places::of_this_process();
+    let node = open(id, &places).await;
+    let reads = node.load("key", Read::Newest, PATIENCE);
     reads.await.expect("another member is up");
     println!("takes part");
     panic!("{:?}", node.failed().await);
 }
 
-async fn open(
-    Place {
-        id,
-        host,
-        directory,
-    }: &Place,
-) -> Node {
+async fn open(id: NodeId, places: &Places) -> Node {
     let members = [1, 2, 3].map(NodeId);
-    let address = |id: NodeId| format!("{host}:{}", 7_300 + id.0);
-    let listen = address(*id).parse().unwrap();
-    let peers = members.map(|id| (id, address(id))).into();
-    let transport = TcpTransport::<Message>::bind(TcpOptions::new(*id, 27, listen, peers));
-    let directory = directory.join(id.to_string());
-    Node::open(
-        &directory,
-        Config::new(*id, members),
-        transport.await.unwrap(),
-    )
-    .unwrap()
+    let address = |id: NodeId| places.addresses[id.0 as usize - 1];
+    let peers = members.map(|id| (id, address(id).to_string())).into();
+    let transport = TcpTransport::<Message>::bind(TcpOptions::new(id, 27, address(id), peers));
+    let transport = transport.await.unwrap();
+    let directory = places.directory.join(id.to_string());
+    Node::open(&directory, Config::new(id, members), transport).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cells_keep_the_contract_while_a_member_is_killed_and_restarted() {
-    let cluster = Cluster::new(1);
-    let _second = cluster.spawn(2);
-    let node = open(&cluster.place(1)).await;
-    let cells = PaxosCells::new(node.clone());
-    let largest = cells.max_value_bytes();
+    let directory = tempfile::tempdir().unwrap();
+    let places = Places::new(directory.path());
+    let mut second = places.start("cells::member", 2);
+    let node = open(NodeId(1), &places).await;
+    // The contract fails if a call finds no quorum.
+    says(&mut second, "takes part");
+    let cells = Arc::new(PaxosCells::new(node.clone()));
     let is_over = Arc::new(AtomicBool::new(false));
-    let kills = spawn_blocking({
-        let is_over = is_over.clone();
+    let kills = Arc::new(AtomicUsize::new(0));
+    let killer = spawn_blocking({
+        let (is_over, kills) = (is_over.clone(), kills.clone());
         move || {
-            let kill = || drop(cluster.spawn(3).says("takes part"));
-            (0..)
-                .take_while(|_| !is_over.load(SeqCst))
-                .map(|_| kill())
-                .count()
+            while !is_over.load(SeqCst) {
+                let mut third = places.start("cells::member", 3);
+                says(&mut third, "takes part");
+                third.kill();
+                kills.fetch_add(1, SeqCst);
+            }
         }
     });
-    let checked = contract::check(Arc::new(cells), largest, async || {}).await;
+    // On a busy machine, one check sees too few kills.
+    let mut checked = Ok(());
+    while checked.is_ok() && kills.load(SeqCst) <= 3 && !killer.is_finished() {
+        checked = contract::check(cells.clone(), cells.max_value_bytes(), async || {}).await;
+    }
     is_over.store(true, SeqCst);
+    killer.await.unwrap();
     checked.unwrap_or_else(|violation| panic!("{violation}"));
-    assert!(kills.await.unwrap() > 3);
     node.shutdown().await.unwrap();
 }

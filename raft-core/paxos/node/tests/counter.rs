@@ -1,42 +1,36 @@
 //! Runs `examples/counter.rs` in three processes, and kills them in turn.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "starts processes and kills them"
-)]
-// Each run has its own loopback address. Only Linux accepts every address that begins with 127.
-#![cfg(target_os = "linux")]
 
-mod common;
-#[allow(dead_code)]
+#[allow(dead_code, reason = "the test does not call `main`")]
 #[path = "../examples/counter.rs"]
 mod example;
 
 use std::collections::BTreeSet;
+use std::iter::from_fn;
 
-use common::{Cluster, Member, Place};
+use quorate_test_kit::Process;
+
+use crate::processes::{Places, says};
+
+const COUNTED: &str = "has counted to ";
 
 /// Runs in processes of their own, which the next test kills.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "waits to be killed"]
 async fn member() {
-    let Place {
-        id,
-        host,
-        directory,
-    } = Place::of_this_process();
-    let ended = example::run(id, &host, &directory).await;
+    let (id, places) = Places::of_this_process();
+    let ended = example::run(id, places.addresses, &places.directory).await;
     panic!("{ended:?}");
 }
 
 #[test]
 fn counting_goes_on_with_two_processes_and_after_all_were_killed() {
-    let cluster = Cluster::new(0);
-    let mut members = [1, 2, 3].map(|id| Some(cluster.spawn(id)));
+    let directory = tempfile::tempdir().unwrap();
+    let places = Places::new(directory.path());
+    let start = |at: usize| places.start("counter::member", at as u64 + 1);
+    let mut members = [0, 1, 2].map(start);
     let mut counts = BTreeSet::new();
-    let mut count = |member: &mut Option<Member>| {
-        let said = member.as_mut().unwrap().says("has counted to ");
-        let count: u64 = said.parse().unwrap();
+    let mut count = |member: &mut Process| {
+        let count: u64 = says(member, COUNTED).parse().unwrap();
         assert!(
             counts.insert(count),
             "two processes have counted to {count}"
@@ -44,28 +38,23 @@ fn counting_goes_on_with_two_processes_and_after_all_were_killed() {
         count
     };
     for killed in 0..3 {
-        members[killed] = None;
+        members[killed].kill();
         // Whatever this process counts, it counts after the other one was killed.
         let restarted = (killed + 1) % 3;
-        members[restarted] = None;
-        members[restarted] = Some(cluster.spawn(restarted as u64 + 1));
+        members[restarted].kill();
+        members[restarted] = start(restarted);
         let alone = count(&mut members[restarted]);
-        members[killed] = Some(cluster.spawn(killed as u64 + 1));
+        members[killed] = start(killed);
         assert!(count(&mut members[killed]) > alone);
     }
 
     // All die at once. What they have said before is on their disks.
-    let said = members
-        .each_mut()
-        .map(|member| member.take().unwrap().last_words());
-    let counts = said
-        .iter()
-        .flatten()
-        .filter_map(|line| line.split_once("has counted to "));
-    let newest = counts
-        .map(|(_, count)| count.parse().unwrap())
+    members.iter_mut().for_each(Process::kill);
+    let last_words = members.iter().flat_map(|member| from_fn(|| member.line()));
+    let newest = last_words
+        .filter_map(|line| Some(line.split_once(COUNTED)?.1.parse().unwrap()))
         .max()
         .unwrap_or(0);
-    members = [1, 2, 3].map(|id| Some(cluster.spawn(id)));
+    members = [0, 1, 2].map(start);
     assert!(count(&mut members[0]) > newest);
 }

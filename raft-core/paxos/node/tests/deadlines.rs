@@ -6,9 +6,9 @@ use std::time::Duration;
 use quorate_paxos_node::{
     Changed, Config, Expected, Failed, Memory, Message, Node, NodeId, Read, Version,
 };
+use quorate_test_kit::{PATIENCE, eventually, run_with_small_files};
 
 const SHORT: Duration = Duration::from_millis(50);
-const PATIENCE: Duration = Duration::from_secs(60);
 
 fn start(directory: &Path, transport: Memory<Message>) -> Node {
     let id = transport.id();
@@ -24,9 +24,15 @@ async fn a_failed_write_says_whether_it_can_still_happen() {
     let first = start(directory.path(), mesh.remove(0));
 
     // Nobody has promised anything, so no value was proposed.
-    let alone = first.swap("key", Expected::Any, "alone", SHORT).await;
-    assert!(matches!(alone, Err(Failed::NotDone { .. })), "{alone:?}");
-    let why = alone.unwrap_err().to_string();
+    let mut within = SHORT;
+    let own_promise = async || {
+        let alone = first.swap("key", Expected::Any, "alone", within).await;
+        assert!(matches!(alone, Err(Failed::NotDone { .. })), "{alone:?}");
+        within += SHORT;
+        // The node lists itself, too, until its own promise is on the disk.
+        Some(alone.unwrap_err().to_string()).filter(|why| !why.contains("quorum: n1"))
+    };
+    let why = eventually("the node's own promise", own_promise).await;
     assert!(
         why.contains("waits for a quorum: n2, n3 have not answered"),
         "{why}"
@@ -81,26 +87,14 @@ async fn a_stopped_node_refuses_and_frees_its_directory() {
     start(directory.path(), spare.rejoin(NodeId(1)).unwrap());
 }
 
-/// Runs itself again in a process whose files cannot grow beyond 4 MiB at most.
-#[cfg(unix)]
+#[test]
+fn a_full_disk_ends_the_node_and_the_fault_says_what_to_do() {
+    run_with_small_files("deadlines::fill_the_disk");
+}
+
 #[tokio::test]
-#[allow(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "starts a process"
-)]
-async fn a_full_disk_ends_the_node_and_the_fault_says_what_to_do() {
-    if std::env::var_os("SMALL_FILES").is_none() {
-        let output = std::process::Command::new("sh")
-            .args(["-c", r#"trap "" XFSZ; ulimit -f 4096; exec "$0" "$@""#])
-            .arg(std::env::current_exe().unwrap())
-            .arg("a_full_disk_ends_the_node")
-            .env("SMALL_FILES", "1")
-            .output()
-            .unwrap();
-        let said = String::from_utf8_lossy(&output.stdout);
-        return assert!(said.contains("ok. 1 passed"), "{said}");
-    }
+#[ignore = "needs the limit that the previous test sets"]
+async fn fill_the_disk() {
     let (directory, id) = (tempfile::tempdir().unwrap(), NodeId(1));
     let open = || {
         let mut config = Config::new(id, [id]);

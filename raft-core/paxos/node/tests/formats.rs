@@ -3,11 +3,11 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use miniz_oxide::inflate::decompress_to_vec_zlib;
 use quorate_cells::{CellStore, Swap, Swapped, WriteId};
 use quorate_paxos_node::{Changed, Config, Expected, Memory, Node, NodeId, PaxosCells, Read};
+use quorate_test_kit::{PATIENCE, eventually};
 use redb::{Database, TableDefinition};
 
 /// The record of a key whose value node 1 has accepted in round 7 of epoch 1.
@@ -45,14 +45,14 @@ fn write_format_1(directory: &Path) -> Result<(), redb::Error> {
 async fn a_directory_of_format_1_keeps_everything() {
     let directory = tempfile::tempdir().unwrap();
     write_format_1(directory.path()).unwrap();
-    let (id, within) = (NodeId(1), Duration::from_secs(60));
+    let id = NodeId(1);
     let transport = Memory::mesh([id], 64).remove(0);
     let node = Node::open(directory.path(), Config::new(id, [id]), transport).unwrap();
 
-    let found = node.load("owner", Read::Newest, within).await.unwrap();
+    let found = node.load("owner", Read::Newest, PATIENCE).await.unwrap();
     let found = found.expect("the key is in the file");
     assert_eq!((found.version.0, &found.value[..]), (7, &b"ann"[..]));
-    let created = node.swap("new", Expected::Missing, "", within).await;
+    let created = node.swap("new", Expected::Missing, "", PATIENCE).await;
     assert!(matches!(created, Ok(Changed::Applied(version)) if version.0 > 100));
     let lease = PaxosCells::new(node).load(b"lease").await.unwrap().entry;
     assert_eq!(lease.expect("the cell is in the file").value, "bob");
@@ -65,27 +65,29 @@ async fn a_directory_of_the_release_keeps_everything() {
     let path = directory.path().join("registers.redb");
     let file = decompress_to_vec_zlib(include_bytes!("format-1.redb.zlib"));
     fs::write(&path, file.unwrap()).unwrap();
-    let (id, within) = (NodeId(1), Duration::from_secs(60));
+    let id = NodeId(1);
     let transport = Memory::mesh([id], 64).remove(0);
     // The node has a quorum only with the members of the file.
     let founders = Config::new(id, [id, NodeId(2)]);
     let node = Node::reopen(directory.path(), founders, transport).unwrap();
 
     let load = async |key| {
-        let found = node.load(key, Read::Newest, within).await.unwrap();
+        let found = node.load(key, Read::Newest, PATIENCE).await.unwrap();
         found.map(|cell| (cell.version.0, cell.value))
     };
     assert_eq!(load("owner").await, Some((2, "ann".into())));
     assert_eq!(load("empty").await, Some((4, "".into())));
     assert_eq!(load("deleted").await, None);
-    let created = node.swap("deleted", Expected::Missing, "", within).await;
+    let created = node.swap("deleted", Expected::Missing, "", PATIENCE).await;
     assert!(matches!(created, Ok(Changed::Applied(version)) if version.0 > 15));
 
     // The cell `expired` is kept for a millisecond, and `day` for a day in which the node runs.
     let cells = PaxosCells::new(node.clone());
-    while cells.load(b"expired").await.unwrap().entry.is_some() {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let is_gone = async || {
+        let seen = cells.load(b"expired").await.unwrap();
+        seen.entry.is_none().then_some(())
+    };
+    eventually("the end of the expired cell", is_gone).await;
     for (key, version, value) in [("forever", 12, "bob"), ("day", 13, "eve")] {
         let found = cells.load(key.as_bytes()).await.unwrap().entry.unwrap();
         assert_eq!((found.version.0, found.value), (version, value.into()));

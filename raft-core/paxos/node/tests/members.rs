@@ -7,8 +7,7 @@ use quorate_paxos_node::{
     ChangeFailed, Changed, Config, Expected, Message, Node, NodeId, QuorumSet, Read,
 };
 use quorate_tcp::{TcpOptions, TcpPeers, TcpTransport};
-
-const PATIENCE: Duration = Duration::from_secs(60);
+use quorate_test_kit::PATIENCE;
 
 struct Member {
     node: Node,

@@ -1,0 +1,9 @@
+//! Paxos nodes with real files: in one process, and in processes that are killed.
+
+mod cells;
+mod counter;
+mod deadlines;
+mod formats;
+mod guards;
+mod members;
+mod processes;
