@@ -1,6 +1,4 @@
 //! Runs `quorate check` on histories in files.
-// The tests start programs and write files.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use std::path::Path;
 use std::process::Command;

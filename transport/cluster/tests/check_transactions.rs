@@ -1,6 +1,4 @@
 //! Runs `quorate check` on recorded transactions.
-// The tests start programs and write files.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use std::process::Command;
 

@@ -1,10 +1,9 @@
 //! Runs `quorate demo`: it must keep every promise, report that, and leave no files or processes behind.
-// The tests start programs.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
+use quorate_test_kit::{Process, free_address};
 use serde_json::Value;
 
 fn quorate() -> Command {
@@ -154,144 +153,185 @@ fn a_report_that_cannot_be_written_fails_before_the_run() {
     assert!(said.contains("cannot write /nowhere/at/all.json"), "{said}");
 }
 
+/// Tests that look at the processes of the demo in `/proc`.
 #[cfg(target_os = "linux")]
-#[test]
-fn an_interrupted_run_still_reports_and_leaves_no_process_behind() {
-    use std::io::{BufRead, BufReader};
-    use std::process::Stdio;
+mod children {
+    use std::io::{self, BufRead, BufReader};
+    use std::{fs, iter, thread};
 
-    let directory = tempfile::tempdir().unwrap();
-    let mut demo = quorate()
-        .args(["demo", "--seconds", "600", "--seed", "3"])
-        .env("TMPDIR", directory.path())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    // Without a terminal, stderr has a line per phase. Clients work from the phase "healthy" on.
-    let mut stderr = BufReader::new(demo.stderr.take().unwrap());
-    let mut line = String::new();
-    while !line.contains("healthy") {
-        line.clear();
-        assert!(stderr.read_line(&mut line).unwrap() > 0, "ended too early");
+    use quorate_test_kit::{Signal, block_for, block_until};
+    use rustix::process::{Pid, kill_process};
+
+    use super::*;
+
+    /// The state of a process.
+    #[derive(Clone, Copy, Debug)]
+    struct Stat {
+        id: i32,
+        /// Tells this process from a later one with the same id.
+        started: u64,
+        parent: u32,
+        is_stopped: bool,
     }
-    let id = rustix::process::Pid::from_raw(demo.id().try_into().unwrap()).unwrap();
-    rustix::process::kill_process(id, rustix::process::Signal::INT).unwrap();
-    // This ends only if no process, such as a node left behind, still has the pipe open.
-    let drained = std::thread::spawn(move || std::io::copy(&mut stderr, &mut std::io::sink()));
-    let ended = demo.wait_with_output().unwrap();
-    drained.join().unwrap().unwrap();
-    let shown = text(&ended.stdout);
-    assert!(
-        shown.contains("interrupted, so this report is incomplete"),
-        "{shown}"
-    );
-    assert!(shown.contains("linearizability"), "{shown}");
-    assert_eq!(ended.status.code(), Some(130), "{shown}");
 
-    let left = processes_of(directory.path());
-    assert!(left.is_empty(), "{left:?}");
-}
-
-/// A process that the demo has started.
-#[cfg(target_os = "linux")]
-#[derive(Debug)]
-struct Process {
-    id: rustix::process::Pid,
-    is_holder: bool,
-    is_stopped: bool,
-}
-
-/// All processes of a demo that was given this directory for its temporary files.
-#[cfg(target_os = "linux")]
-fn processes_of(directory: &Path) -> Vec<Process> {
-    let directory = format!("TMPDIR={}", directory.display());
-    let process = |place: std::path::PathBuf| {
-        // Skips entries that are not processes, that belong to other users, or that have ended.
-        let environment = std::fs::read(place.join("environ")).ok()?;
-        let mut variables = environment.split(|byte| *byte == 0);
-        variables.find(|variable| *variable == directory.as_bytes())?;
-        let line = std::fs::read(place.join("cmdline")).ok()?;
-        let state = std::fs::read_to_string(place.join("stat")).ok()?;
-        let state = state.rsplit_once(") ")?.1.chars().next()?;
-        Some(Process {
-            id: rustix::process::Pid::from_raw(place.file_name()?.to_str()?.parse().ok()?)?,
-            is_holder: line.split(|byte| *byte == 0).nth(1) == Some(b"holder"),
-            is_stopped: state == 'T',
-        })
-    };
-    let places = std::fs::read_dir("/proc").unwrap();
-    places
-        .filter_map(|place| process(place.unwrap().path()))
-        .collect()
-}
-
-/// Waits until a lease holder of the demo is stopped. Panics if the demo ends first.
-#[cfg(target_os = "linux")]
-fn wait_for_a_stopped_holder(demo: &mut std::process::Child, directory: &Path) -> Process {
-    loop {
-        let mut processes = processes_of(directory).into_iter();
-        if let Some(found) = processes.find(|process| process.is_holder && process.is_stopped) {
-            return found;
+    impl Stat {
+        /// `None` if the process has ended.
+        fn of(id: i32) -> Option<Self> {
+            let text = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
+            // The fields after the name: see proc_pid_stat(5).
+            let fields: Vec<_> = text.rsplit_once(") ")?.1.split(' ').collect();
+            (!["Z", "X"].contains(&fields[0])).then(|| Self {
+                id,
+                started: fields[19].parse().unwrap(),
+                parent: fields[1].parse().unwrap(),
+                is_stopped: fields[0] == "T",
+            })
         }
-        assert!(demo.try_wait().unwrap().is_none(), "ended too early");
-        std::thread::sleep(std::time::Duration::from_millis(5));
-    }
-}
 
-#[cfg(target_os = "linux")]
-#[test]
-fn lease_holders_are_stopped_and_end_even_if_the_demo_is_killed() {
-    use std::process::Stdio;
+        fn refreshed(&self) -> Option<Self> {
+            Self::of(self.id).filter(|now| now.started == self.started)
+        }
 
-    let directory = tempfile::tempdir().unwrap();
-    let mut demo = quorate()
-        .args(["demo", "--seconds", "600", "--seed", "4"])
-        .env("TMPDIR", directory.path())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
-    let first = wait_for_a_stopped_holder(&mut demo, directory.path());
-    // It continues, is refused, and ends. Other holders follow.
-    while processes_of(directory.path())
-        .iter()
-        .any(|process| process.id == first.id)
-    {
-        std::thread::sleep(std::time::Duration::from_millis(5));
+        fn is_holder(&self) -> bool {
+            let line = fs::read(format!("/proc/{}/cmdline", self.id)).unwrap_or_default();
+            line.split(|byte| *byte == 0).nth(1) == Some(b"holder")
+        }
     }
-    wait_for_a_stopped_holder(&mut demo, directory.path());
-    demo.kill().unwrap();
-    demo.wait().unwrap();
-    while processes_of(directory.path())
-        .iter()
-        .any(|process| process.is_holder)
-    {
-        std::thread::sleep(std::time::Duration::from_millis(5));
+
+    /// A demo that runs until the test ends it. Dropping it kills the demo and its children.
+    struct Demo {
+        process: Process,
+        /// The children that were alive at the last look.
+        children: Vec<Stat>,
+        _directory: tempfile::TempDir,
     }
-    // The nodes outlive a demo that is killed.
-    for node in processes_of(directory.path()) {
-        let _ = rustix::process::kill_process(node.id, rustix::process::Signal::KILL);
+
+    impl Demo {
+        fn start(seed: &str, stderr: Stdio) -> Self {
+            let directory = tempfile::tempdir().unwrap();
+            let mut command = quorate();
+            command
+                .args(["demo", "--seconds", "600", "--seed", seed])
+                .env("TMPDIR", directory.path())
+                .stdout(Stdio::piped())
+                .stderr(stderr);
+            Self {
+                process: Process::start(&mut command),
+                children: Vec::new(),
+                _directory: directory,
+            }
+        }
+
+        /// The children that are alive. After the end of the demo, these are the ones that an earlier call has seen.
+        fn children(&mut self) -> &[Stat] {
+            let known = self.children.iter();
+            self.children = known.filter_map(Stat::refreshed).collect();
+            if self.process.status().is_none() {
+                let demo = self.process.child().id();
+                let entries = fs::read_dir("/proc").unwrap().flatten();
+                let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+                for child in ids.filter_map(Stat::of).filter(|stat| stat.parent == demo) {
+                    if self.children.iter().all(|known| known.id != child.id) {
+                        self.children.push(child);
+                    }
+                }
+            }
+            &self.children
+        }
+
+        fn stopped_holder(&mut self) -> Stat {
+            block_for("a stopped holder", || {
+                assert_eq!(self.process.status(), None, "the demo ended too early");
+                let mut children = self.children().iter().copied();
+                children.find(|child| child.is_stopped && child.is_holder())
+            })
+        }
+
+        /// Kills only the demo. It is stopped first, so that it starts no child after the last look.
+        fn kill(&mut self) {
+            self.process.signal(Signal::STOP);
+            let id = self.process.child().id().cast_signed();
+            block_until("the demo stop", || {
+                Stat::of(id).is_none_or(|demo| demo.is_stopped)
+            });
+            self.children();
+            self.process.kill();
+        }
+    }
+
+    impl Drop for Demo {
+        fn drop(&mut self) {
+            if self.process.status().is_none() {
+                self.kill();
+            }
+            // The nodes outlive a demo that is killed.
+            for child in self.children() {
+                let _ = kill_process(Pid::from_raw(child.id).unwrap(), Signal::KILL);
+            }
+        }
+    }
+
+    #[test]
+    fn an_interrupted_run_still_reports_and_leaves_no_process_behind() {
+        let mut demo = Demo::start("3", Stdio::piped());
+        // Without a terminal, stderr has a line per phase. Clients work from the phase "healthy" on.
+        let mut stderr = BufReader::new(demo.process.child().stderr.take().unwrap());
+        let mut line = String::new();
+        while !line.contains("healthy") {
+            line.clear();
+            assert!(stderr.read_line(&mut line).unwrap() > 0, "ended too early");
+        }
+        assert!(demo.children().len() >= 3, "{:?}", demo.children);
+        demo.process.signal(Signal::INT);
+        // This ends only if no process, such as a node left behind, still has the pipe open.
+        let drained = thread::spawn(move || io::copy(&mut stderr, &mut io::sink()));
+        let ended = block_for("the end of the demo", || {
+            demo.children();
+            demo.process.status()
+        });
+        block_until("the end of stderr", || drained.is_finished());
+        let lines: Vec<_> = iter::from_fn(|| demo.process.line()).collect();
+        let shown = lines.join("\n");
+        assert!(
+            shown.contains("interrupted, so this report is incomplete"),
+            "{shown}"
+        );
+        assert!(shown.contains("linearizability"), "{shown}");
+        assert_eq!(ended.code(), Some(130), "{shown}");
+
+        let left = demo.children();
+        assert!(left.is_empty(), "{left:?}");
+    }
+
+    #[test]
+    fn lease_holders_are_stopped_and_end_even_if_the_demo_is_killed() {
+        let mut demo = Demo::start("4", Stdio::null());
+        let first = demo.stopped_holder();
+        // It continues, is refused, and ends. Other holders follow.
+        block_until("the end of the first holder", || {
+            first.refreshed().is_none()
+        });
+        demo.stopped_holder();
+        demo.kill();
+        block_until("the end of all holders", || {
+            !demo.children().iter().any(Stat::is_holder)
+        });
     }
 }
 
 #[test]
 fn a_holder_ends_when_its_standard_input_ends() {
-    use std::process::Stdio;
-
     // No service has this address, so the holder would retry for ever.
-    let mut holder = quorate()
-        .args(["holder", "--http", "127.0.0.1:1", "--lease", "l"])
+    let nowhere = free_address().to_string();
+    let mut command = quorate();
+    command
+        .args(["holder", "--http", &nowhere, "--lease", "l"])
         .args(["--key", "k", "--number", "1"])
         .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut said = std::io::BufReader::new(holder.stdout.take().unwrap());
-    let mut line = String::new();
-    std::io::BufRead::read_line(&mut said, &mut line).unwrap();
-    let line: Value = serde_json::from_str(&line).unwrap();
+        .stdout(Stdio::piped());
+    let mut holder = Process::start(&mut command);
+    let line: Value = serde_json::from_str(&holder.line().unwrap()).unwrap();
     assert_eq!(line["attempt"]["answered"], false, "{line}");
-    drop(holder.stdin.take());
-    assert_eq!(holder.wait().unwrap().code(), Some(0));
+    drop(holder.child().stdin.take());
+    assert_eq!(holder.wait().code(), Some(0));
 }

@@ -1,5 +1,4 @@
 //! The pages of the repository: their links lead somewhere, and their code is that of programs that compile.
-#![allow(clippy::disallowed_methods, reason = "reads files")]
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,4 @@
 //! Runs `quorate replay` on a recording.
-// The test starts programs and writes files.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use std::process::{Command, Output};
 

@@ -1,6 +1,4 @@
 //! Runs `quorate sim` with different options.
-// The tests start programs.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use std::process::Command;
 

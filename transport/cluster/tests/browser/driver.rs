@@ -1,23 +1,22 @@
 //! A headless Chromium, controlled by ChromeDriver over HTTP (W3C WebDriver).
 
-use std::env;
-use std::io::{BufRead, BufReader, Write};
+use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
+use std::{env, iter};
 
 use axum::http::Request;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
+use quorate_test_kit::{PATIENCE, Process, free_address, soon};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 
-/// The time after which a test fails.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// The Enter key, as WebDriver writes it.
 pub(crate) const ENTER: &str = "\u{e007}";
 /// The name under which WebDriver gives the id of an element.
@@ -25,7 +24,7 @@ const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
 /// The browser and its driver. Both end when this is dropped.
 pub(crate) struct Browser {
-    driver: Child,
+    _driver: Driver,
     session: String,
     _profile: tempfile::TempDir,
 }
@@ -35,9 +34,8 @@ impl Browser {
     pub(crate) async fn start() -> Option<Self> {
         let (chromium, driver) = (find("chromium")?, find("chromedriver")?);
         let profile = tempfile::tempdir().unwrap();
-        // The free port that it picks may be taken before it listens. Then it ends.
-        let started = (0..10).find_map(|_| start_driver(&driver));
-        let (driver, port) = started.expect("ChromeDriver says its port");
+        let port = free_address().port();
+        let driver = Driver::start(&driver, port);
         let mut arguments = vec![
             "--headless".to_owned(),
             format!("--user-data-dir={}", profile.path().display()),
@@ -65,7 +63,7 @@ impl Browser {
         let id = session["value"]["sessionId"].as_str();
         let id = id.unwrap_or_else(|| panic!("{session}"));
         Some(Self {
-            driver,
+            _driver: driver,
             session: format!("{sessions}/{id}"),
             _profile: profile,
         })
@@ -113,7 +111,7 @@ impl Browser {
                 tokio::time::Instant::now() < deadline,
                 "waits for {text:?}:\n{shown}"
             );
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
@@ -161,18 +159,33 @@ impl Browser {
     }
 }
 
-impl Drop for Browser {
+/// ChromeDriver, which leads a group of processes.
+struct Driver(Process);
+
+impl Driver {
+    fn start(program: &Path, port: u16) -> Self {
+        let mut command = Command::new(program);
+        command.arg(format!("--port={port}")).process_group(0);
+        let driver = Self(Process::start(command.stdout(Stdio::piped())));
+        let mut lines = iter::from_fn(|| driver.0.line());
+        let listens = lines.any(|line| line.contains("successfully on port"));
+        assert!(
+            listens,
+            "ChromeDriver ended before it listened on port {port}"
+        );
+        driver
+    }
+}
+
+impl Drop for Driver {
     fn drop(&mut self) {
-        // ChromeDriver leads a group of processes. If a test has failed, its browser still runs.
-        if let Some(group) = i32::try_from(self.driver.id()).ok().and_then(Pid::from_raw) {
-            let _ = kill_process_group(group, Signal::KILL);
-        }
-        let _ = self.driver.wait();
+        // If a test has failed, its browser still runs.
+        let _ = kill_process_group(Pid::from_child(self.0.child()), Signal::KILL);
     }
 }
 
 /// Sends a request, and returns the JSON of the answer.
-pub(crate) async fn send(method: &str, url: &str, body: Option<&Value>) -> Value {
+async fn send(method: &str, url: &str, body: Option<&Value>) -> Value {
     let body = body.map(Value::to_string).unwrap_or_default();
     let request = Request::builder()
         .method(method)
@@ -184,27 +197,7 @@ pub(crate) async fn send(method: &str, url: &str, body: Option<&Value>) -> Value
         let answer = client.request(request).await.unwrap();
         answer.into_body().collect().await.unwrap().to_bytes()
     };
-    let answer = tokio::time::timeout(PATIENCE, exchange).await;
-    serde_json::from_slice(&answer.expect("no answer")).unwrap()
-}
-
-/// Returns the process and its port. `None` if it ended at once.
-fn start_driver(program: &Path) -> Option<(Child, String)> {
-    let mut driver = Command::new(program)
-        .arg("--port=0")
-        .process_group(0)
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let said = BufReader::new(driver.stdout.take().unwrap());
-    let port = said.lines().map(Result::unwrap).find_map(|line| {
-        let (_, port) = line.rsplit_once("successfully on port ")?;
-        Some(port.trim_end_matches('.').to_owned())
-    });
-    if port.is_none() {
-        driver.wait().unwrap();
-    }
-    Some((driver, port?))
+    serde_json::from_slice(&soon("an answer of ChromeDriver", exchange).await).unwrap()
 }
 
 fn find(name: &str) -> Option<PathBuf> {

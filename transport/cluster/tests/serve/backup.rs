@@ -5,14 +5,15 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
 
 use axum::http::Method;
 use quorate::api::{KeyEntry, LeaseGranted, List, ProblemKind};
+use quorate_test_kit::{eventually, soon};
 use tokio::sync::watch;
 
-use super::process::quorate;
-use super::processes::{Processes, current};
-use super::support::{Http, directory, within};
+use super::processes::{self, Cluster, put, quorate};
+use super::support::{Http, directory, nowhere};
 use super::watch::write;
 
 /// The error output is empty if the command succeeds.
@@ -53,22 +54,21 @@ async fn keys(http: &Http) -> BTreeMap<String, (u64, Vec<u8>)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_begins_with_the_backup_of_a_busy_one() {
     let dir = directory();
-    let old = Processes::start(&dir.path().join("old"), 3, &[]).await;
-    let leader = old.leader().await;
+    let old = Arc::new(Cluster::steady());
+    let nodes = old.grow_to_three(&[]).await;
+    let leader = processes::leader(&nodes).await;
     let acquire = async |http: &Http| -> LeaseGranted {
         let body = "{\"owner\":\"ann\",\"ttl_ms\":600000}";
         http.post("/v1/leases/disk", body).await.json()
     };
-    let lease = acquire(&leader).await;
+    let lease = acquire(leader).await;
     let (stop, stopping) = watch::channel(false);
-    let writer = tokio::spawn(write(old.addresses(), stopping));
-    within("the first keys", async {
-        while keys(&leader).await.len() < 3 {}
-    })
-    .await;
+    let writer = tokio::spawn(write(old.clone(), stopping));
+    let has_keys = async || (keys(leader).await.len() >= 3).then_some(());
+    eventually("the first keys", has_keys).await;
     let file = dir.path().join("backup.jsonl");
     // A follower redirects the command.
-    for server in current(&old.addresses()) {
+    for server in old.servers() {
         let (said, _) = backup(&server, &file);
         assert!(
             said.contains("has the cluster \"quorate\" at revision"),
@@ -80,8 +80,8 @@ async fn a_new_cluster_begins_with_the_backup_of_a_busy_one() {
         0o600
     );
     stop.send_replace(true);
-    let written = within("the last write", writer).await.unwrap();
-    drop(old);
+    let written = soon("the last write", writer).await.unwrap();
+    drop(nodes);
 
     let text = fs::read_to_string(&file).unwrap();
     let header: serde_json::Value = serde_json::from_str(text.lines().next().unwrap()).unwrap();
@@ -97,21 +97,18 @@ async fn a_new_cluster_begins_with_the_backup_of_a_busy_one() {
         };
     }
 
-    let new = dir.path().join("new");
-    let (said, _) = restore(&file, "1", &new.join("1"));
+    let new = Cluster::steady();
+    let (said, _) = restore(&file, "1", &new.data(1));
     assert!(said.contains("quorate serve --id 1 --data"), "{said}");
-    let new = Processes::start(&new, 3, &["--cluster", cluster_in(&said)]).await;
-    for address in current(&new.addresses()) {
-        let node = Http::new(address);
-        within("a ready node", async {
-            while !node.get("/readyz").await.status.is_success() {}
-        })
-        .await;
+    let nodes = new.grow_to_three(&["--cluster", cluster_in(&said)]).await;
+    for node in &nodes {
+        let node = &node.http;
+        node.ready().await;
         let list: List<KeyEntry> = node.get("/v1/kv?consistency=eventual").await.json();
         assert_eq!(list.entries.len(), expected.len());
     }
-    let leader = new.leader().await;
-    assert_eq!(keys(&leader).await, expected);
+    let leader = processes::leader(&nodes).await;
+    assert_eq!(keys(leader).await, expected);
 
     // Nothing that the old cluster has granted or counted after the backup is used again.
     let far = 1_000_000_000;
@@ -119,7 +116,7 @@ async fn a_new_cluster_begins_with_the_backup_of_a_busy_one() {
     let late = [("fencing-token", &token[..])];
     let refused = leader.send(Method::PUT, "/v1/kv/a", &late, "late").await;
     refused.problem(ProblemKind::UnknownToken);
-    assert!(acquire(&leader).await.token > lease.token + far);
+    assert!(acquire(leader).await.token > lease.token + far);
     assert!(leader.put("/v1/kv/a", "1").await.ok().revision() > revision + far);
     leader
         .get(&format!("/v1/watch/kv?since={revision}"))
@@ -130,11 +127,11 @@ async fn a_new_cluster_begins_with_the_backup_of_a_busy_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bad_backup_or_directory_is_refused() {
     let dir = directory();
-    let cluster = Processes::start(&dir.path().join("old"), 1, &[]).await;
-    let http = cluster.leader().await;
-    http.put("/v1/kv/a", "1").await.ok();
+    let server = nowhere();
+    let node = processes::start(&dir.path().join("old/1"), &["--http", &server]);
+    put(&[&node], "1").await;
     let file = dir.path().join("backup.jsonl");
-    backup(http.address(), &file);
+    backup(&server, &file);
     let good = fs::read(&file).unwrap();
     let data = dir.path().join("new");
 
@@ -149,7 +146,8 @@ async fn a_bad_backup_or_directory_is_refused() {
 
     // Both would take the same backup for their own, so they are two clusters.
     let (said, _) = restore(&file, "1", &data);
-    let mut command = quorate(&["serve", "--id", "1", "--peer", "2=127.0.0.1:9,127.0.0.1:9"]);
+    let peer = format!("2={},{}", nowhere(), nowhere());
+    let mut command = quorate(&["serve", "--id", "1", "--peer", &peer]);
     command.args(["--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"]);
     command.args(["--cluster", cluster_in(&said), "--data"]);
     command.arg(&data);
@@ -159,8 +157,8 @@ async fn a_bad_backup_or_directory_is_refused() {
         "{error}"
     );
 
-    drop(cluster);
-    let (_, error) = backup(http.address(), &file);
+    drop(node);
+    let (_, error) = backup(&server, &file);
     assert!(error.contains("does not answer"), "{error}");
     assert_eq!(fs::read(&file).unwrap(), good);
     let left = fs::read_dir(dir.path()).unwrap();

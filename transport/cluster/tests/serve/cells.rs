@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use quorate::client::{Client, QuorateCells};
 use quorate_cells::{CellStore, Swap, Swapped, contract, settle};
+use quorate_test_kit::PATIENCE;
 
-use super::support::{PATIENCE, Running, directory, single, three};
+use super::support::{Running, directory, single, three};
 
 fn cells(nodes: &[Running]) -> QuorateCells {
     let addresses = nodes.iter().map(|node| node.http.address());

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
 use quorate::api::{CounterValue, ProblemKind};
+use quorate_test_kit::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::support::{
-    Answer, Http, PATIENCE, Running, directory, founders, fresh_key, settled, three,
-};
+use super::support::{Answer, Http, Running, directory, founders, fresh_key, settled, three};
 
 fn faults_for_all_but(node: &Running, nodes: &[Running]) -> String {
     let others: Vec<String> = nodes
@@ -36,16 +35,14 @@ async fn reconnect(node: &Running) {
 async fn caught_up(node: &Running, index: u64) {
     node.wait_for("what was written", |status| status.applied >= index)
         .await;
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    while node
-        .http
-        .get("/v1/counters/none?consistency=eventual")
-        .await
-        .header("staleness-ms")
-        == "unknown"
-    {
-        assert!(tokio::time::Instant::now() < deadline, "nothing is proved");
-    }
+    eventually("a known staleness", async || {
+        let answer = node
+            .http
+            .get("/v1/counters/none?consistency=eventual")
+            .await;
+        (answer.header("staleness-ms") != "unknown").then_some(())
+    })
+    .await;
 }
 
 async fn keyed_add(http: &Http, key: &str) -> Answer {
@@ -157,7 +154,7 @@ async fn a_disconnected_follower_answers_only_eventual_reads() {
     caught_up(follower, put.revision()).await;
     disconnect(follower, &nodes).await;
     follower
-        .wait_for("no leader", |status| status.leader.is_none())
+        .wait_for("the loss of the leader", |status| status.leader.is_none())
         .await;
     for level in ["linearizable", "lease", "bounded-1"] {
         let path = format!("/v1/kv/a?consistency={level}");
@@ -217,21 +214,22 @@ async fn a_write_that_times_out_has_an_unknown_outcome_and_its_retry_runs_once()
     assert!(problem.detail.contains("Idempotency-Key"), "{problem:?}");
 
     reconnect(leader).await;
-    settled(&mut nodes).await;
-    let retried = loop {
-        let answer = keyed_add(&nodes[0].http, &key).await;
-        if answer.status.is_success() {
-            break answer;
-        }
-        assert!(
-            [503, 504, 307].contains(&answer.status.as_u16()),
-            "{answer:?}"
-        );
+    let retried = eventually("a successful retry", async || {
         settled(&mut nodes).await;
-    };
+        let answer = keyed_add(&nodes[0].http, &key).await;
+        let status = answer.status.as_u16();
+        assert!([200, 503, 504, 307].contains(&status), "{answer:?}");
+        answer.status.is_success().then_some(answer)
+    })
+    .await;
     let sum: CounterValue = retried.json();
     assert_eq!(sum.value, 1);
-    let read: CounterValue = nodes[0].http.get("/v1/counters/n").await.json();
+    // The short request timeout also applies to this read.
+    let read: CounterValue = eventually("the counter", async || {
+        let answer = nodes[0].http.get("/v1/counters/n").await;
+        answer.status.is_success().then(|| answer.json())
+    })
+    .await;
     assert_eq!(read, sum);
 }
 
@@ -250,7 +248,7 @@ async fn a_disconnected_leader_steps_down_and_the_others_elect_a_new_one() {
         })
         .await;
     leader
-        .wait_for("having stepped down", |status| !status.is_leader())
+        .wait_for("the old leader step down", |status| !status.is_leader())
         .await;
     let answer = leader.http.get("/v1/kv/a").await;
     assert!(!answer.status.is_success(), "{answer:?}");
@@ -261,7 +259,7 @@ async fn a_disconnected_leader_steps_down_and_the_others_elect_a_new_one() {
     reconnect(leader).await;
     let after = rest[0].http.status().await.applied;
     leader
-        .wait_for("catching up", |status| status.applied >= after)
+        .wait_for("the old leader catch up", |status| status.applied >= after)
         .await;
     let got = leader.http.get("/v1/kv/a?consistency=eventual").await.ok();
     assert_eq!(got.text(), "2");
@@ -294,10 +292,13 @@ async fn a_follower_that_is_far_behind_gets_a_snapshot() {
             .revision();
     }
     reconnect(follower).await;
-    let status = follower
-        .wait_for("the whole state", |status| status.applied >= last)
-        .await;
-    let of_leader = leader.http.status().await;
+    // The leader goes on to append ticks. So compare the two at the same entry.
+    let (status, of_leader) = eventually("the whole state", async || {
+        let (status, of_leader) = (follower.http.status().await, leader.http.status().await);
+        let is_level = status.applied >= last && status.applied == of_leader.applied;
+        is_level.then_some((status, of_leader))
+    })
+    .await;
     assert_eq!((status.keys, status.counters, status.leases), (10, 1, 1));
     assert_eq!(status.idempotency_keys, of_leader.idempotency_keys);
     assert_eq!(status.log_time_ms, of_leader.log_time_ms);
@@ -351,18 +352,16 @@ async fn a_node_is_ready_while_a_leader_confirms_its_state() {
         unreachable!()
     };
     for node in [leader, follower] {
+        node.http.ready().await;
         assert_eq!(node.http.get("/readyz").await.ok().text(), "ok\n");
     }
     disconnect(follower, &nodes).await;
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    let detail = loop {
-        let answer = follower.http.get("/readyz").await;
-        assert!(tokio::time::Instant::now() < deadline, "it stays ready");
-        // The follower notices only after a while that the leader is gone.
-        if follower.http.status().await.leader.is_none() {
-            break answer.problem(ProblemKind::NotReady).detail;
-        }
-    };
+    // The follower notices only after a while that the leader is gone.
+    follower
+        .wait_for("the loss of the leader", |status| status.leader.is_none())
+        .await;
+    let answer = follower.http.get("/readyz").await;
+    let detail = answer.problem(ProblemKind::NotReady).detail;
     assert!(
         detail.contains("leader") || detail.contains("leads"),
         "{detail}"
@@ -371,9 +370,7 @@ async fn a_node_is_ready_while_a_leader_confirms_its_state() {
 
     let put = leader.http.put("/v1/kv/a", "1").await.ok();
     reconnect(follower).await;
-    while !follower.http.get("/readyz").await.status.is_success() {
-        assert!(tokio::time::Instant::now() < deadline, "it is never ready");
-    }
+    follower.http.ready().await;
     assert!(follower.http.status().await.applied >= put.revision());
 }
 

@@ -3,15 +3,19 @@
 use std::process::{Output, Stdio};
 
 use quorate::api::{KeyChange, KeyEntry, LeaseState};
+use quorate::serve::ServeOptions;
+use quorate_test_kit::{PATIENCE, free_address};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 
-use super::support::{Running, directory, settled, single, three};
+use super::support::{Running, directory, options, settled, single, single_with, three};
 
 fn quorate(servers: &str, arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
     command
-        .args(arguments)
+        .arg(arguments[0])
+        .args(["--timeout", &PATIENCE.as_secs().to_string()])
+        .args(&arguments[1..])
         .env("QUORATE_SERVER", servers)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -155,7 +159,8 @@ async fn a_command_runs_while_its_lease_is_held() {
     fails(&node, &["lease", "run", "job", "/does/not/exist"], 126).await;
 
     // Somebody takes the lease away. Neither the command nor what it has started may go on: the output ends when both have.
-    let arguments = ["lease", "run", "job", "--ttl", "1", "--"];
+    // Each request gets a sixth of the TTL, and the renewal after a third notices the loss.
+    let arguments = ["lease", "run", "job", "--ttl", "15", "--"];
     let print = ["sh", "-c", "echo $QUORATE_LEASE; sleep 1000; true"];
     let mut running = quorate(node.http.address(), &[&arguments[..], &print].concat())
         .stdin(Stdio::null())
@@ -220,7 +225,11 @@ async fn a_watcher_goes_on_at_another_node() {
 #[tokio::test]
 async fn a_cluster_that_does_not_answer_is_no_refusal() {
     let dir = directory();
-    let node = single(dir.path()).await;
+    let node = single_with(ServeOptions {
+        http: free_address(),
+        ..options(1, dir.path())
+    })
+    .await;
     let address = node.http.address().to_owned();
     node.server.shutdown().await.unwrap();
     let get = quorate(&address, &["kv", "get", "a"])

@@ -5,10 +5,11 @@ use std::net::SocketAddr;
 use axum::http::Method;
 use quorate::api::{MAX_VALUE_BYTES, ProblemKind};
 use quorate::serve::ServeOptions;
+use quorate_test_kit::{eventually, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::support::{PATIENCE, directory, options, single, single_with};
+use super::support::{directory, options, single, single_with};
 
 /// Sends a whole body or a part of it.
 async fn send(address: SocketAddr, head: &str, length: usize, body: &[u8]) -> TcpStream {
@@ -25,7 +26,7 @@ async fn answer(stream: &mut TcpStream) -> String {
     let read = async {
         while !answer.ends_with(b"}") && stream.read_buf(&mut answer).await.unwrap() > 0 {}
     };
-    tokio::time::timeout(PATIENCE, read).await.unwrap();
+    soon("an answer", read).await;
     String::from_utf8(answer).unwrap()
 }
 
@@ -90,7 +91,7 @@ async fn a_client_that_asks_first_does_not_send_a_body_for_nothing() {
         let mut stream = send(node.server.http_address(), &head, 1, b"").await;
         let mut start = [0; 12];
         let read = stream.read_exact(&mut start);
-        tokio::time::timeout(PATIENCE, read).await.unwrap().unwrap();
+        soon("an answer", read).await.unwrap();
         assert_eq!(start, format!("HTTP/1.1 {status}").as_bytes());
     }
 }
@@ -112,29 +113,28 @@ async fn unfinished_bodies_take_only_room_for_what_has_arrived() {
 
     // Two of these fit without the others.
     let most = vec![b'x'; MAX_VALUE_BYTES - 60];
-    for _ in 0..2 {
-        slow.push(send(address, "PUT /v1/kv/slow", MAX_VALUE_BYTES, &most).await);
-    }
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    loop {
-        let refused = http.put("/v1/kv/a", "x".repeat(100)).await;
-        if !refused.status.is_success() {
-            refused.problem(ProblemKind::Overloaded);
-            assert_eq!(refused.header("retry-after"), "1");
-            break;
+    let send_large = async || send(address, "PUT /v1/kv/slow", MAX_VALUE_BYTES, &most).await;
+    let mut large = [send_large().await, send_large().await];
+    let refused = eventually("a refused body", async || {
+        // A large body is refused if its last bytes arrive while the small one below has the room.
+        for stream in &mut large {
+            if stream.try_read(&mut [0]).is_ok() {
+                *stream = send_large().await;
+            }
         }
-        assert!(tokio::time::Instant::now() < deadline, "never full");
-    }
+        let answer = http.put("/v1/kv/a", "x".repeat(100)).await;
+        (!answer.status.is_success()).then_some(answer)
+    })
+    .await;
+    refused.problem(ProblemKind::Overloaded);
+    assert_eq!(refused.header("retry-after"), "1");
     http.get("/v1/kv/a").await.ok();
     http.send(Method::DELETE, "/v1/kv/a", &[], "").await.ok();
 
-    drop(slow);
-    while !http
-        .put("/v1/kv/a", "x".repeat(100))
-        .await
-        .status
-        .is_success()
-    {
-        assert!(tokio::time::Instant::now() < deadline, "still full");
-    }
+    drop((slow, large));
+    eventually("room for a body", async || {
+        let answer = http.put("/v1/kv/a", "x".repeat(100)).await;
+        answer.status.is_success().then_some(())
+    })
+    .await;
 }

@@ -5,10 +5,11 @@ use bytes::Bytes;
 use quorate::api::{MAX_LEASE_TTL_MS, ProblemKind};
 use quorate::serve::{MemberOptions, ServeOptions, Server};
 use quorate_consistency::session::Session;
+use quorate_test_kit::{PATIENCE, eventually, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::support::{PATIENCE, directory, options, single, single_with};
+use super::support::{directory, options, single, single_with};
 
 #[tokio::test]
 async fn unknown_paths_and_methods_are_refused() {
@@ -114,8 +115,7 @@ async fn bytes_that_are_not_http_do_not_disturb_other_clients() {
         let _ = stream.write_all(bytes).await;
         let _ = stream.shutdown().await;
         let mut answer = Vec::new();
-        let ended = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut answer)).await;
-        assert!(ended.is_ok(), "the connection is not closed");
+        let _ = soon("the end of the connection", stream.read_to_end(&mut answer)).await;
         assert!(!answer.starts_with(b"HTTP/1.1 2"), "{answer:?}");
     }
     node.http.put("/v1/kv/a", "1").await.ok();
@@ -132,8 +132,7 @@ async fn operators_get_answers_from_an_overloaded_node() {
     })
     .await;
     let mut waiting = Vec::new();
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    loop {
+    let refused = eventually("an overloaded node", async || {
         let http = node.http.clone();
         waiting.push(tokio::spawn(async move {
             let mut session = Session::default();
@@ -143,12 +142,10 @@ async fn operators_get_answers_from_an_overloaded_node() {
             http.send(Method::GET, path, &headers, "").await
         }));
         let answer = node.http.get("/v1/kv/b?consistency=eventual").await;
-        if answer.status == StatusCode::SERVICE_UNAVAILABLE {
-            answer.problem(ProblemKind::Overloaded);
-            break;
-        }
-        assert!(tokio::time::Instant::now() < deadline, "never full");
-    }
+        (answer.status == StatusCode::SERVICE_UNAVAILABLE).then_some(answer)
+    })
+    .await;
+    refused.problem(ProblemKind::Overloaded);
     for path in ["/healthz", "/metrics", "/v1/status"] {
         node.http.get(path).await.ok();
     }

@@ -7,7 +7,7 @@ use axum::http::Method;
 use quorate::api::{CounterEntry, KeyEntry, LeaseGranted, List};
 
 use super::backup::{backup, cluster_in, restore};
-use super::process::start;
+use super::processes::start;
 use super::support::directory;
 
 const SEGMENT: &str = "segment-00000000000000000001.log";
@@ -35,7 +35,7 @@ async fn a_directory_of_format_1_keeps_everything() {
     for life in 2..4 {
         let node = start(&data, &[]);
         let http = &node.http;
-        while !http.get("/readyz").await.status.is_success() {}
+        http.ready().await;
         assert_eq!(http.status().await.incarnation, life);
 
         let list: List<KeyEntry> = http.get("/v1/kv").await.ok().json();
@@ -83,7 +83,7 @@ async fn a_backup_of_format_1_keeps_everything() {
     let (said, _) = restore(&written, "1", &data);
     let node = start(&data, &["--cluster", cluster_in(&said)]);
     let http = &node.http;
-    while !http.get("/readyz").await.status.is_success() {}
+    http.ready().await;
 
     let list: List<KeyEntry> = http.get("/v1/kv").await.ok().json();
     let keys: Vec<_> = list

@@ -2,8 +2,9 @@
 
 use axum::http::Method;
 use quorate::api::{CounterValue, LeaseGranted, ProblemKind};
+use quorate_test_kit::soon;
 
-use super::support::{Answer, Http, PATIENCE, directory, fresh_key, single, three};
+use super::support::{Answer, Http, directory, fresh_key, single, three};
 
 async fn add(http: &Http, key: &str, amount: i64) -> Answer {
     http.send(
@@ -100,7 +101,7 @@ async fn a_retry_gets_the_lease_once_all_founders_have_met() {
     let nodes = three(dir.path(), |_| {}).await;
     let mut status = nodes[0].server.node().subscribe();
     let met = status.wait_for(|status| !status.raft.membership.contacts().is_empty());
-    tokio::time::timeout(PATIENCE, met).await.unwrap().unwrap();
+    soon("the addresses of the founders", met).await.unwrap();
     retry_for_a_held_lease(&nodes[0].http).await;
 }
 

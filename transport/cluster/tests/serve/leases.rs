@@ -2,8 +2,9 @@
 
 use axum::http::Method;
 use quorate::api::{LeaseGranted, LeaseReleased, LeaseState, ProblemKind, Written};
+use quorate_test_kit::eventually;
 
-use super::support::{Answer, Http, PATIENCE, directory, single};
+use super::support::{Answer, Http, directory, single};
 
 async fn acquire(http: &Http, owner: &str, ttl_ms: u64) -> Answer {
     let body = format!("{{\"owner\":\"{owner}\",\"ttl_ms\":{ttl_ms}}}");
@@ -69,13 +70,15 @@ async fn when_a_lease_expires_the_next_client_gets_it_and_the_old_holder_cannot_
     let ann = format!("disk:{}", ann.token);
     let _: Written = put_under(http, &ann, "ann").await.json();
     // Ann does not renew her lease.
-    let bob: LeaseGranted = loop {
+    let bob: LeaseGranted = eventually("the end of Ann's lease", async || {
         let answer = acquire(http, "bob", 60_000).await;
         if answer.status.is_success() {
-            break answer.json();
+            return Some(answer.json());
         }
         answer.problem(ProblemKind::LeaseHeld);
-    };
+        None
+    })
+    .await;
     // Ann is refused although Bob has not written yet.
     let problem = put_under(http, &ann, "late")
         .await
@@ -152,15 +155,15 @@ async fn a_lease_can_be_read() {
         .problem(ProblemKind::MalformedRequest);
     // The time also passes while nobody writes.
     let mut last = u64::MAX;
-    let deadline = tokio::time::Instant::now() + PATIENCE;
     let mut falls = 0;
-    while falls < 3 {
+    eventually("the remaining time fall", async || {
         let held: LeaseState = http.get("/v1/leases/disk").await.json();
         assert!(held.remaining_ms <= last);
         falls += u32::from(held.remaining_ms < last);
         last = held.remaining_ms;
-        assert!(tokio::time::Instant::now() < deadline, "time stands still");
-    }
+        (falls == 3).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -201,6 +204,6 @@ async fn a_lease_expires_without_other_writes() {
     let dir = directory();
     let node = single(dir.path()).await;
     acquire(&node.http, "ann", 1_000).await.ok();
-    let ended = node.wait_for("a tick", |status| status.log_time_ms >= 1_000);
-    assert_eq!(ended.await.leases, 0);
+    let ended = node.wait_for("the end of the lease", |status| status.leases == 0);
+    assert!(ended.await.log_time_ms >= 1_000);
 }

@@ -7,8 +7,9 @@ use quorate::api::ProblemKind;
 use quorate::serve::MemberOptions;
 use quorate::service::Limits;
 use quorate_raft_node::ReadLevel;
+use quorate_test_kit::eventually;
 
-use super::support::{Answer, Http, Running, directory, fresh_key, options, single_with, within};
+use super::support::{Answer, Http, Running, directory, fresh_key, options, single_with};
 
 /// Waits until the node has these limits.
 async fn wait_for(node: &Running, limits: Limits) {
@@ -17,14 +18,9 @@ async fn wait_for(node: &Running, limits: Limits) {
             .server
             .node()
             .read(ReadLevel::Local, |replica, _| replica.service().limits());
-        read.await.unwrap() == limits
+        (read.await.unwrap() == limits).then_some(())
     };
-    within("the limits", async {
-        while !has_them().await {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    eventually("the limits", has_them).await;
 }
 
 fn limited(dir: &Path) -> MemberOptions {

@@ -1,83 +1,21 @@
 //! The `quorate` command as a process.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write as _};
+use std::io::Write as _;
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::Command;
 
 use axum::http::Method;
 use quorate::api::LeaseGranted;
+use quorate_test_kit::Signal;
 
-use super::support::{Http, directory};
+use super::processes::{Node, get, put, quorate, serve, start};
+use super::support::{Http, directory, nowhere};
 
-/// Kills the process when dropped.
-pub(crate) struct Process {
-    child: Child,
-    pub(crate) http: Http,
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-pub(crate) fn quorate(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command
-        .args(arguments)
-        .env("RUST_LOG", "warn")
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    command
-}
-
-fn serve(data: &Path, more: &[&str]) -> Command {
-    let mut command = quorate(&["serve", "--election-timeout-ms", "300"]);
-    command.arg("--data").arg(data);
-    for (flag, default) in [
-        ("--id", "1"),
-        ("--listen", "127.0.0.1:0"),
-        ("--http", "127.0.0.1:0"),
-    ] {
-        if !more.contains(&flag) {
-            command.args([flag, default]);
-        }
-    }
-    command.args(more);
-    command
-}
-
-/// Starts a node, and waits until it is ready.
-pub(crate) fn start(data: &Path, more: &[&str]) -> Process {
-    ready(serve(data, more))
-}
-
-fn ready(mut command: Command) -> Process {
-    let mut child = command.spawn().unwrap();
-    let mut line = String::new();
-    BufReader::new(child.stdout.take().unwrap())
-        .read_line(&mut line)
-        .unwrap();
-    let http = line
-        .trim()
-        .rsplit_once(" http=")
-        .filter(|(start, _)| start.starts_with("ready id="))
-        .unwrap_or_else(|| panic!("{line:?}"))
-        .1;
-    Process {
-        http: Http::new(http),
-        child,
-    }
-}
-
-fn signal(process: &mut Process, name: &str) -> ExitStatus {
-    let id = process.child.id().to_string();
-    let sent = Command::new("kill").args(["-s", name, &id]).status();
-    assert!(sent.unwrap().success());
-    process.child.wait().unwrap()
+/// The value of `--peer` for a node that does not run.
+fn absent_peer(id: u64) -> String {
+    format!("{id}={},{}", nowhere(), nowhere())
 }
 
 /// Runs a command that must fail. Returns its exit code and error output.
@@ -90,28 +28,22 @@ fn failure(mut command: Command) -> (Option<i32>, String) {
     )
 }
 
-async fn put_until_it_leads(http: &Http, value: &'static str) {
-    while !http.put("/v1/kv/a", value).await.status.is_success() {}
-}
-
 #[tokio::test]
 async fn it_prints_when_it_is_ready_and_stops_on_a_signal() {
     let dir = directory();
-    for (life, name) in (1..).zip(["TERM", "INT", "KILL"]) {
-        let mut process = start(dir.path(), &[]);
-        put_until_it_leads(&process.http, "1").await;
-        assert_eq!(process.http.status().await.incarnation, life);
-        let ended = signal(&mut process, name);
-        assert_eq!(ended.success(), name != "KILL", "{name}: {ended}");
+    for (life, signal) in (1..).zip([Signal::TERM, Signal::INT, Signal::KILL]) {
+        let mut node = start(dir.path(), &[]);
+        put(&[&node], "1").await;
+        assert_eq!(node.http.status().await.incarnation, life);
+        let ended = node.end(signal);
+        assert_eq!(
+            ended.success(),
+            signal != Signal::KILL,
+            "{signal:?}: {ended}"
+        );
     }
-    let process = start(dir.path(), &[]);
-    let value = loop {
-        let answer = process.http.get("/v1/kv/a").await;
-        if answer.status.is_success() {
-            break answer;
-        }
-    };
-    assert_eq!(value.text(), "1");
+    let node = start(dir.path(), &[]);
+    assert_eq!(get(&[&node], "/v1/kv/a").await.text(), "1");
 }
 
 #[test]
@@ -122,15 +54,15 @@ fn options_can_be_environment_variables() {
         .env("QUORATE_ID", "1")
         .env("QUORATE_DATA", dir.path())
         .env("QUORATE_LISTEN", "127.0.0.1:0")
-        .env("QUORATE_PEER", "2=127.0.0.1:1 3=127.0.0.1:2,127.0.0.1:3")
+        .env(
+            "QUORATE_PEER",
+            format!("2={} {}", nowhere(), absent_peer(3)),
+        )
         .env("QUORATE_ALLOW_FAULTS", "true")
         .env("QUORATE_LOG_FORMAT", "json")
         .env("RUST_LOG", "info");
-    let mut process = ready(command);
-    let mut log = BufReader::new(process.child.stderr.take().unwrap());
-    let mut line = String::new();
-    log.read_line(&mut line).unwrap();
-    let line: serde_json::Value = serde_json::from_str(&line).unwrap();
+    let log = Node::start(command).log();
+    let line: serde_json::Value = serde_json::from_str(log.lines().next().unwrap()).unwrap();
     assert_eq!((&line["level"], &line["peer"]), (&"WARN".into(), &2.into()));
 
     let mut command = quorate(&["serve"]);
@@ -139,8 +71,8 @@ fn options_can_be_environment_variables() {
     assert_eq!(code, Some(2));
     assert!(said.contains("QUORATE_ID sets --id"), "{said}");
 
-    let mut command = quorate(&["serve", "--join", "127.0.0.1:1"]);
-    command.env("QUORATE_PEER", "2=127.0.0.1:1");
+    let mut command = quorate(&["serve", "--join", &nowhere()]);
+    command.env("QUORATE_PEER", absent_peer(2));
     let (code, said) = failure(command);
     assert_eq!(code, Some(2));
     assert!(said.contains("QUORATE_PEER sets --peer"), "{said}");
@@ -149,21 +81,18 @@ fn options_can_be_environment_variables() {
 #[tokio::test]
 async fn an_older_fencing_token_is_refused() {
     let dir = directory();
-    let process = start(dir.path(), &[]);
-    put_until_it_leads(&process.http, "0").await;
+    let node = start(dir.path(), &[]);
+    put(&[&node], "0").await;
     let acquire = async |name: &str| -> LeaseGranted {
         let body = "{\"owner\":\"ann\",\"ttl_ms\":60000}";
         let path = format!("/v1/leases/{name}");
-        process.http.post(&path, body).await.json()
+        node.http.post(&path, body).await.json()
     };
     let (old, new) = (acquire("old").await, acquire("new").await);
     let write = async |granted: &LeaseGranted| {
         let token = format!("{}:{}", granted.name, granted.token);
         let headers = [("fencing-token", &token[..])];
-        process
-            .http
-            .send(Method::PUT, "/v1/kv/a", &headers, "1")
-            .await
+        node.http.send(Method::PUT, "/v1/kv/a", &headers, "1").await
     };
     write(&new).await.ok();
     let stale = write(&old).await;
@@ -199,18 +128,15 @@ fn an_unusable_data_directory_is_named() {
 #[tokio::test]
 async fn a_data_directory_belongs_to_one_process_one_node_and_one_cluster() {
     let dir = directory();
-    let mut process = start(dir.path(), &[]);
-    put_until_it_leads(&process.http, "1").await;
+    let mut node = start(dir.path(), &[]);
+    put(&[&node], "1").await;
     let (code, said) = failure(serve(dir.path(), &[]));
     assert_eq!(code, Some(3), "{said}");
-    assert!(signal(&mut process, "TERM").success());
+    node.stop();
 
     let before = files(dir.path());
     for (other, says) in [
-        (
-            ["--peer", "2=127.0.0.1:1,127.0.0.1:2"],
-            "original list of --peer",
-        ),
+        (["--peer", &absent_peer(2)], "original list of --peer"),
         (["--id", "2"], "belongs to node 1"),
     ] {
         let (code, said) = failure(serve(dir.path(), &other));
@@ -225,9 +151,9 @@ async fn a_data_directory_belongs_to_one_process_one_node_and_one_cluster() {
 #[tokio::test]
 async fn a_node_does_not_start_without_its_log() {
     let dir = directory();
-    let mut process = start(dir.path(), &[]);
-    put_until_it_leads(&process.http, "1").await;
-    assert!(signal(&mut process, "TERM").success());
+    let mut node = start(dir.path(), &[]);
+    put(&[&node], "1").await;
+    node.stop();
     let log = dir.path().join("log");
     let kept = dir.path().join("kept");
     fs::rename(&log, &kept).unwrap();
@@ -246,9 +172,9 @@ async fn a_node_does_not_start_without_its_log() {
     refused();
     fs::remove_dir(&log).unwrap();
     fs::rename(&kept, &log).unwrap();
-    let mut process = start(dir.path(), &[]);
-    put_until_it_leads(&process.http, "2").await;
-    assert!(signal(&mut process, "TERM").success());
+    let mut node = start(dir.path(), &[]);
+    put(&[&node], "2").await;
+    node.stop();
 
     fs::remove_file(dir.path().join("identity")).unwrap();
     let (code, said) = failure(serve(dir.path(), &[]));
@@ -259,28 +185,29 @@ async fn a_node_does_not_start_without_its_log() {
 /// A first start can be interrupted between any two steps.
 #[tokio::test]
 async fn an_interrupted_first_start_can_be_repeated() {
+    let peer = absent_peer(2);
     let dir = directory();
-    let mut process = start(dir.path(), &["--peer", "2=127.0.0.1:1,127.0.0.1:2"]);
-    assert!(!signal(&mut process, "KILL").success());
+    let mut node = start(dir.path(), &["--peer", &peer]);
+    node.process.kill();
     // The first start was complete, although the node never voted.
-    let mut process = start(dir.path(), &["--peer", "2=127.0.0.1:1,127.0.0.1:2"]);
-    assert_eq!(process.http.status().await.incarnation, 2);
-    assert!(signal(&mut process, "TERM").success());
+    let mut node = start(dir.path(), &["--peer", &peer]);
+    assert_eq!(node.http.status().await.incarnation, 2);
+    node.stop();
 
     // The log was created, but the identity file was not.
     fs::remove_file(dir.path().join("identity")).unwrap();
-    let mut process = start(dir.path(), &["--peer", "2=127.0.0.1:1,127.0.0.1:2"]);
-    assert!(signal(&mut process, "TERM").success());
+    let mut node = start(dir.path(), &["--peer", &peer]);
+    node.stop();
 }
 
 #[tokio::test]
 async fn a_damaged_log_is_reported_and_unchanged() {
     let dir = directory();
-    let mut process = start(dir.path(), &[]);
+    let mut node = start(dir.path(), &[]);
     for value in ["1", "2", "3", "4", "5", "6", "7", "8"] {
-        put_until_it_leads(&process.http, value).await;
+        put(&[&node], value).await;
     }
-    assert!(signal(&mut process, "TERM").success());
+    node.stop();
     // Flips a bit in the middle of the largest file, with valid records before and after it.
     let log = dir.path().join("log");
     let (path, mut bytes) = files(&log)
@@ -300,12 +227,12 @@ async fn a_damaged_log_is_reported_and_unchanged() {
 #[tokio::test]
 async fn an_unfinished_write_at_the_logs_end_is_dropped_and_reported() {
     let dir = directory();
-    let mut process = start(dir.path(), &[]);
+    let mut node = start(dir.path(), &[]);
     for value in ["1", "2", "3"] {
-        put_until_it_leads(&process.http, value).await;
+        put(&[&node], value).await;
     }
-    let last = process.http.status().await.last;
-    assert!(!signal(&mut process, "KILL").success());
+    let last = node.http.status().await.last;
+    node.process.kill();
     let (path, mut bytes) = files(&dir.path().join("log"))
         .into_iter()
         .max_by_key(|(_, bytes)| bytes.iter().filter(|byte| **byte != 0).count())
@@ -314,11 +241,9 @@ async fn an_unfinished_write_at_the_logs_end_is_dropped_and_reported() {
     bytes[end] ^= 0x10;
     fs::write(&path, &bytes).unwrap();
 
-    let mut process = start(dir.path(), &[]);
-    assert!(signal(&mut process, "TERM").success());
-    let mut said = String::new();
-    let mut stderr = process.child.stderr.take().unwrap();
-    stderr.read_to_string(&mut said).unwrap();
+    let mut node = start(dir.path(), &[]);
+    node.stop();
+    let said = node.log();
     let line = said
         .lines()
         .find(|line| line.contains("removed an unfinished write"))
@@ -332,30 +257,30 @@ async fn an_unfinished_write_at_the_logs_end_is_dropped_and_reported() {
 #[tokio::test]
 async fn a_missing_http_address_of_a_peer_is_logged() {
     let dir = directory();
-    let peers = ["--peer", "2=127.0.0.1:1", "--peer", "3=127.0.0.1:2,a:3"];
-    let mut process = start(dir.path(), &peers);
-    assert!(signal(&mut process, "TERM").success());
-    let mut said = String::new();
-    let mut stderr = process.child.stderr.take().unwrap();
-    stderr.read_to_string(&mut said).unwrap();
-    assert!(said.contains("--peer 2=127.0.0.1:1,HTTP_ADDR"), "{said}");
+    let without_http = format!("2={}", nowhere());
+    let peers = ["--peer", &without_http, "--peer", &absent_peer(3)];
+    let mut node = start(dir.path(), &peers);
+    node.stop();
+    let said = node.log();
+    let advice = format!("--peer {without_http},HTTP_ADDR");
+    assert!(said.contains(&advice), "{said}");
     assert!(!said.contains("--peer 3"), "{said}");
 }
 
 #[test]
 fn errors_explain_an_invalid_command_line() {
     let dir = directory();
-    let peer = "2=127.0.0.1:1,127.0.0.1:2";
+    let (peer, server) = (&*absent_peer(2), &*nowhere());
     for (more, expected) in [
         (&["--peer", peer, "--peer", peer][..], "given twice"),
-        (&["--peer", "1=127.0.0.1:1"], "id of this node"),
+        (&["--peer", &absent_peer(1)], "id of this node"),
         (&["--peer", "x"], "has no `=`"),
         (&["--cluster", ""], "--cluster"),
         (&["--advertise", "0.0.0.0:7101"], "--advertise"),
         (&["--advertise-http", "ftp://a"], "--advertise-http"),
-        (&["--peer", peer, "--join", "127.0.0.1:1"], "--join"),
+        (&["--peer", peer, "--join", server], "--join"),
         (
-            &["--listen", "0.0.0.0:7101", "--join", "127.0.0.1:1"],
+            &["--listen", "0.0.0.0:0", "--join", server],
             "Set --advertise HOST:PORT",
         ),
         (&["--bogus"], "--bogus"),
@@ -429,12 +354,11 @@ async fn idle_clients_make_room_for_others() {
     let script = "ulimit -n 300 && exec \"$0\" \"$@\"";
     limited.args(["-c", script, program]);
     limited.args(serve(dir.path(), &[]).get_args());
-    limited.stdout(Stdio::piped()).stderr(Stdio::null());
-    let process = ready(limited);
-    put_until_it_leads(&process.http, "0").await;
+    let node = Node::start(limited);
+    put(&[&node], "0").await;
     let mut idle = Vec::new();
     for at in 0..400 {
-        let mut client = TcpStream::connect(process.http.address()).unwrap();
+        let mut client = TcpStream::connect(node.http.address()).unwrap();
         let sent: &[u8] = match at % 3 {
             0 => b"",
             1 => b"GET /v1/kv/a HTTP/1.1\r\nho",
@@ -444,7 +368,7 @@ async fn idle_clients_make_room_for_others() {
         idle.push(client);
         if at % 40 == 0 {
             // A client that asked earlier may be one of those that make room.
-            let new = Http::new(process.http.address());
+            let new = Http::new(node.http.address());
             new.put("/v1/kv/a", "1").await.ok();
             new.get("/v1/kv/a").await.ok();
         }
@@ -456,13 +380,11 @@ async fn a_node_survives_when_nobody_reads_its_log_and_its_terminal_closes() {
     let dir = directory();
     let mut command = serve(dir.path(), &[]);
     command.env("RUST_LOG", "trace");
-    let mut process = ready(command);
-    drop(process.child.stderr.take());
-    let id = process.child.id().to_string();
+    let mut node = Node::start_piped(command);
+    drop(node.process.child().stderr.take());
     for value in ["1", "2", "3"] {
-        let sent = Command::new("kill").args(["-s", "HUP", &id]).status();
-        assert!(sent.unwrap().success());
-        put_until_it_leads(&process.http, value).await;
+        node.process.signal(Signal::HUP);
+        put(&[&node], value).await;
     }
-    assert!(signal(&mut process, "TERM").success());
+    node.stop();
 }

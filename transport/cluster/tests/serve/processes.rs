@@ -1,127 +1,272 @@
-//! A cluster of real processes.
+//! Nodes as `quorate serve` processes.
 
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use quorate::api::{MemberRole, Members};
-use quorate::client::{Client, Outcome, Route};
+use quorate_test_kit::{Process, Signal, eventually, until};
+use tempfile::{NamedTempFile, TempDir};
 
-use super::process::{Process, start};
-use super::support::{Http, within};
+use super::support::{Answer, Http, REQUEST_TIMEOUT, STEADY, directory, nowhere};
 
-/// The HTTP addresses of the nodes. A node gets a new one when it is restarted.
-pub(crate) type Addresses = Arc<Mutex<Vec<String>>>;
-
-pub(crate) fn current(nodes: &Addresses) -> Vec<String> {
-    nodes.lock().unwrap().clone()
+/// The command, with its output piped.
+pub(crate) fn quorate(arguments: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    command
+        .args(arguments)
+        .env("RUST_LOG", "warn")
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    command
 }
 
-/// A client that finds the leader.
-pub(crate) fn client(nodes: &Addresses) -> Client {
-    Client::new(current(nodes), Duration::from_secs(10)).discovering_nodes()
-}
-
-pub(crate) struct Processes {
-    nodes: Vec<Option<Process>>,
-    addresses: Addresses,
-    dir: PathBuf,
-    options: Vec<String>,
-}
-
-impl Processes {
-    /// Starts a node, lets others join, and waits until all vote.
-    pub(crate) async fn start(dir: &Path, count: usize, options: &[&str]) -> Self {
-        let mut cluster = Self {
-            nodes: Vec::new(),
-            addresses: Addresses::default(),
-            dir: dir.to_owned(),
-            options: options.iter().map(|&option| option.to_owned()).collect(),
-        };
-        for position in 0..count {
-            cluster.nodes.push(None);
-            cluster.addresses.lock().unwrap().push(String::new());
-            cluster.restart(position).await;
-            cluster.wait_for_voters(position + 1).await;
+/// `quorate serve`. Unless `more` says otherwise, it is node 1 on any free ports.
+pub(crate) fn serve(data: &Path, more: &[&str]) -> Command {
+    let mut command = quorate(&["serve", "--data"]);
+    command.arg(data);
+    let request_timeout = REQUEST_TIMEOUT.as_millis().to_string();
+    for (flag, default) in [
+        ("--id", "1"),
+        ("--listen", "127.0.0.1:0"),
+        ("--http", "127.0.0.1:0"),
+        ("--election-timeout-ms", "100"),
+        ("--request-timeout-ms", &request_timeout),
+    ] {
+        if !more.contains(&flag) {
+            command.args([flag, default]);
         }
-        cluster
+    }
+    command.args(more);
+    command
+}
+
+/// Starts a node that needs no others.
+pub(crate) fn start(data: &Path, more: &[&str]) -> Node {
+    Node::start(serve(data, more))
+}
+
+/// A `quorate serve` process. Dropping it kills the process.
+pub(crate) struct Node {
+    pub(crate) process: Process,
+    pub(crate) http: Http,
+    log: NamedTempFile,
+}
+
+impl Node {
+    /// Starts a node, and waits until it is ready.
+    pub(crate) fn start(mut command: Command) -> Self {
+        let log = NamedTempFile::new().unwrap();
+        command.stderr(log.reopen().unwrap());
+        Self::ready(command, log)
     }
 
-    async fn wait_for_voters(&self, count: usize) {
-        let mut client = client(&self.addresses);
-        within("all voters", async {
-            while voters(client.members(Route::Leader).await) != count {
-                tokio::task::yield_now().await;
-            }
+    /// Like [`start`](Self::start), but the node logs to a pipe.
+    pub(crate) fn start_piped(mut command: Command) -> Self {
+        command.stderr(Stdio::piped());
+        Self::ready(command, NamedTempFile::new().unwrap())
+    }
+
+    fn ready(mut command: Command, log: NamedTempFile) -> Self {
+        let process = Process::start(command.stdout(Stdio::piped()));
+        let line = process.line().unwrap_or_default();
+        let (start, http) = line.rsplit_once(" http=").unwrap_or_default();
+        let said = || fs::read_to_string(&log).unwrap();
+        assert!(start.starts_with("ready id="), "{line:?}\n{}", said());
+        let http = Http::new(http);
+        Self { process, http, log }
+    }
+
+    pub(crate) fn log(&self) -> String {
+        fs::read_to_string(&self.log).unwrap()
+    }
+
+    /// Waits until the node, which must go on, has logged this text.
+    pub(crate) async fn logs(&mut self, text: &str) {
+        until(&format!("{text:?} in the log"), || {
+            assert_eq!(self.process.status(), None, "{}", self.log());
+            self.log().contains(text)
         })
         .await;
     }
 
-    pub(crate) fn addresses(&self) -> Addresses {
-        self.addresses.clone()
-    }
-
-    pub(crate) fn kill(&mut self, position: usize) {
-        self.nodes[position] = None;
-    }
-
-    pub(crate) async fn restart(&mut self, position: usize) {
-        let id = (position + 1).to_string();
-        let first = self.addresses.lock().unwrap()[0].clone();
-        let mut options = vec!["--id", &id];
-        if position > 0 {
-            options.extend(["--join", &first]);
-        }
-        options.extend(self.options.iter().map(|option| &option[..]));
-        let process = start(&self.dir.join(&id), &options);
-        let address = process.http.address().to_owned();
-        self.addresses.lock().unwrap()[position].clone_from(&address);
-        self.nodes[position] = Some(process);
-        self.wait_for_address(position, &address).await;
-    }
-
-    /// Waits until the leader knows where a node is. If it died before, the others could not find each other.
-    async fn wait_for_address(&self, position: usize, address: &str) {
-        let mut client = client(&self.addresses);
-        let is_known = |members: Members| {
-            members.members.iter().any(|member| {
-                let http = member.http.as_ref();
-                member.id == position as u64 + 1 && http.is_some_and(|http| http.ends_with(address))
-            })
-        };
-        within("the leader to learn an address", async {
-            while !client
-                .members(Route::Leader)
-                .await
-                .ok()
-                .is_some_and(is_known)
-            {
-                tokio::task::yield_now().await;
-            }
+    /// Waits until the node names these voters.
+    pub(crate) async fn sees_voters(&self, expected: &[u64]) {
+        eventually(&format!("the voters {expected:?}"), async || {
+            let members = self.http.get("/v1/members").await.json();
+            (voters(&members) == expected).then_some(())
         })
         .await;
     }
 
-    /// The node that leads.
-    pub(crate) async fn leader(&self) -> Http {
-        within("a leader", async {
-            loop {
-                for node in self.nodes.iter().flatten() {
-                    if node.http.status().await.is_leader() {
-                        return node.http.clone();
-                    }
-                }
-                tokio::task::yield_now().await;
-            }
-        })
-        .await
+    /// Sends a signal, and waits for the end of the process.
+    pub(crate) fn end(&mut self, signal: Signal) -> ExitStatus {
+        self.process.signal(signal);
+        self.process.wait()
+    }
+
+    /// Stops the node in order.
+    pub(crate) fn stop(&mut self) {
+        assert!(self.end(Signal::TERM).success(), "{}", self.log());
+    }
+
+    /// Waits until the process ends by itself. Returns its exit code and its error.
+    pub(crate) fn fails(mut self) -> (Option<i32>, String) {
+        let status = self.process.wait();
+        let error = self.log().lines().last().unwrap_or_default().to_owned();
+        (status.code(), error)
     }
 }
 
-fn voters(members: Outcome<Members>) -> usize {
-    let Outcome::Ok(members) = members else {
-        return 0;
-    };
-    let roles = members.members.iter().map(|member| member.role);
-    roles.filter(|role| *role == MemberRole::Voter).count()
+/// The addresses and the data directories of some nodes.
+pub(crate) struct Cluster {
+    pub(crate) dir: TempDir,
+    election_timeout: Duration,
+    /// The addresses of each node: for other nodes, and for clients.
+    addresses: Mutex<BTreeMap<u64, [String; 2]>>,
+}
+
+impl Cluster {
+    /// Has fast elections. On a busy machine, its leader can change at any time.
+    pub(crate) fn new() -> Self {
+        Self {
+            dir: directory(),
+            election_timeout: Duration::from_millis(300),
+            addresses: Mutex::default(),
+        }
+    }
+
+    /// For tests that rely on one leader: see [`STEADY`].
+    pub(crate) fn steady() -> Self {
+        Self {
+            election_timeout: STEADY,
+            ..Self::new()
+        }
+    }
+
+    fn addresses(&self, id: u64) -> [String; 2] {
+        let mut all = self.addresses.lock().unwrap();
+        let of_node = all.entry(id).or_insert_with(|| [nowhere(), nowhere()]);
+        of_node.clone()
+    }
+
+    pub(crate) fn http(&self, id: u64) -> String {
+        let [_, http] = self.addresses(id);
+        http
+    }
+
+    /// The HTTP addresses of all nodes.
+    pub(crate) fn servers(&self) -> Vec<String> {
+        let all = self.addresses.lock().unwrap();
+        all.values().map(|[_, http]| http.clone()).collect()
+    }
+
+    /// Gives a node new addresses for its next start.
+    pub(crate) fn relocate(&self, id: u64) {
+        let new = [nowhere(), nowhere()];
+        self.addresses.lock().unwrap().insert(id, new);
+    }
+
+    pub(crate) fn data(&self, id: u64) -> PathBuf {
+        self.dir.path().join(id.to_string())
+    }
+
+    pub(crate) fn command(&self, id: u64, more: &[&str]) -> Command {
+        let [raft, http] = self.addresses(id);
+        let (name, timeout) = (
+            id.to_string(),
+            self.election_timeout.as_millis().to_string(),
+        );
+        let mut options = vec!["--id", &name, "--listen", &raft, "--http", &http];
+        options.extend(["--election-timeout-ms", &timeout]);
+        options.extend(more);
+        let mut command = serve(&self.data(id), &options);
+        command.env("RUST_LOG", "info");
+        command
+    }
+
+    /// The command of a node in a new cluster with these ids.
+    pub(crate) fn founder(&self, id: u64, ids: &[u64], more: &[&str]) -> Command {
+        let mut command = self.command(id, more);
+        for other in ids.iter().filter(|other| **other != id) {
+            let addresses = self.addresses(*other).join(",");
+            command.args(["--peer", &format!("{other}={addresses}")]);
+        }
+        command
+    }
+
+    pub(crate) fn start(&self, id: u64, more: &[&str]) -> Node {
+        Node::start(self.command(id, more))
+    }
+
+    pub(crate) fn start_founder(&self, id: u64, ids: &[u64], more: &[&str]) -> Node {
+        Node::start(self.founder(id, ids, more))
+    }
+
+    pub(crate) fn join(&self, id: u64, through: u64) -> Node {
+        self.start(id, &["--join", &self.http(through)])
+    }
+
+    /// Starts node 1, lets nodes 2 and 3 join, and waits until all vote.
+    pub(crate) async fn grow_to_three(&self, more: &[&str]) -> Vec<Node> {
+        let mut nodes = vec![self.start(1, more)];
+        let (first, mut ids) = (self.http(1), vec![1]);
+        for id in [2, 3] {
+            nodes.push(self.start(id, &[&["--join", &first], more].concat()));
+            ids.push(id);
+            for node in &nodes {
+                node.sees_voters(&ids).await;
+            }
+        }
+        nodes
+    }
+}
+
+pub(crate) fn voters(members: &Members) -> Vec<u64> {
+    let voters = members.members.iter();
+    let voters = voters.filter(|member| member.role == MemberRole::Voter);
+    voters.map(|member| member.id).collect()
+}
+
+/// Waits until one of the nodes leads.
+pub(crate) async fn leader(nodes: &[Node]) -> &Http {
+    eventually("a leader", async || {
+        for node in nodes {
+            if node.http.status().await.is_leader() {
+                return Some(&node.http);
+            }
+        }
+        None
+    })
+    .await
+}
+
+/// Writes the key `a` at whichever node leads.
+pub(crate) async fn put(nodes: &[&Node], value: &'static str) {
+    eventually("a node that takes a write", async || {
+        for node in nodes {
+            if node.http.put("/v1/kv/a", value).await.status.is_success() {
+                return Some(());
+            }
+        }
+        None
+    })
+    .await;
+}
+
+/// Reads at whichever node leads.
+pub(crate) async fn get(nodes: &[&Node], path: &str) -> Answer {
+    eventually("a node that answers a read", async || {
+        for node in nodes {
+            let answer = node.http.get(path).await;
+            if answer.status.is_success() {
+                return Some(answer);
+            }
+        }
+        None
+    })
+    .await
 }

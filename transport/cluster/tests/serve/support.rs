@@ -15,15 +15,20 @@ use hyper_util::rt::TokioExecutor;
 use quorate::api::{Problem, ProblemKind, Status};
 use quorate::cli::Peer;
 use quorate::serve::{MemberOptions, ServeOptions, Server};
+use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use serde::de::DeserializeOwned;
 
-/// The time after which a test fails.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+/// The election timeout for tests that rely on one leader. A busy machine does not stall a node for this long.
+///
+/// It cannot be as long as [`PATIENCE`], because a node that starts must not vote for one election timeout.
+pub(crate) const STEADY: Duration = Duration::from_secs(2);
 
-/// Fails if `waiting` takes longer than [`PATIENCE`].
-pub(crate) async fn within<T>(what: &str, waiting: impl Future<Output = T>) -> T {
-    let waited = tokio::time::timeout(PATIENCE, waiting).await;
-    waited.unwrap_or_else(|_| panic!("waited for {what}"))
+/// Long enough for a write on an overloaded disk.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A `host:port` that refuses connections until the test listens there.
+pub(crate) fn nowhere() -> String {
+    free_address().to_string()
 }
 
 #[derive(Clone, Debug)]
@@ -114,9 +119,7 @@ impl Http {
                 body: body.collect().await.unwrap().to_bytes(),
             }
         };
-        tokio::time::timeout(PATIENCE, exchange)
-            .await
-            .expect("no answer")
+        soon(&format!("an answer for {path}"), exchange).await
     }
 
     pub(crate) async fn get(&self, path: &str) -> Answer {
@@ -138,6 +141,17 @@ impl Http {
 
     pub(crate) async fn status(&self) -> Status {
         self.get("/v1/status").await.json()
+    }
+
+    /// Waits until the status of the node fulfils `holds`.
+    pub(crate) async fn wait_for(&self, awaited: &str, holds: &dyn Fn(&Status) -> bool) -> Status {
+        eventually(awaited, async || Some(self.status().await).filter(holds)).await
+    }
+
+    /// Waits until a leader has confirmed that the node is up to date.
+    pub(crate) async fn ready(&self) {
+        let is_ready = async || self.get("/readyz").await.status.is_success().then_some(());
+        eventually("a ready node", is_ready).await;
     }
 }
 
@@ -188,8 +202,7 @@ impl Events {
                 self.text = rest.to_owned();
                 return Some(found);
             }
-            let frame = tokio::time::timeout(PATIENCE, self.body.frame());
-            let frame = frame.await.expect("no event")?.ok()?;
+            let frame = soon("an event", self.body.frame()).await?.ok()?;
             let bytes = frame.into_data().unwrap();
             self.text.push_str(std::str::from_utf8(&bytes).unwrap());
         }
@@ -208,20 +221,8 @@ impl Running {
     }
 
     /// Waits until the status of the node fulfils `holds`.
-    pub(crate) async fn wait_for(&self, what: &str, holds: impl Fn(&Status) -> bool) -> Status {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
-        let mut changes = self.server.node().subscribe();
-        loop {
-            changes.mark_unchanged();
-            let status = self.http.status().await;
-            if holds(&status) {
-                return status;
-            }
-            tokio::time::timeout_at(deadline, changes.changed())
-                .await
-                .unwrap_or_else(|_| panic!("waited for {what}, and it is {status:?}"))
-                .unwrap();
-        }
+    pub(crate) async fn wait_for(&self, awaited: &str, holds: impl Fn(&Status) -> bool) -> Status {
+        self.http.wait_for(awaited, &holds).await
     }
 }
 
@@ -229,10 +230,11 @@ pub(crate) fn directory() -> tempfile::TempDir {
     tempfile::tempdir().unwrap()
 }
 
-/// Loopback addresses, and fast elections.
+/// Loopback addresses, and an election timeout that lets a single node lead soon.
 pub(crate) fn options(id: u64, data: impl Into<PathBuf>) -> ServeOptions {
     ServeOptions {
-        election_timeout: Duration::from_millis(300),
+        election_timeout: Duration::from_millis(100),
+        request_timeout: REQUEST_TIMEOUT,
         ..ServeOptions::new(id, data)
     }
 }
@@ -248,7 +250,7 @@ pub(crate) async fn single_with(options: impl Into<MemberOptions>) -> Running {
         http: Http::new(server.http_address()),
         server,
     };
-    node.wait_for("leading itself", |status| {
+    node.wait_for("the node lead", |status| {
         status.is_leader() && status.applied > 0
     })
     .await;
@@ -266,7 +268,7 @@ pub(crate) async fn founders(
     count: usize,
     change: impl Fn(&mut ServeOptions),
 ) -> Vec<Running> {
-    let listen = || TcpListener::bind("127.0.0.1:0").unwrap();
+    let listen = || TcpListener::bind(free_address()).unwrap();
     let sockets: Vec<_> = (1..=3).map(|id| (id, listen(), listen())).collect();
     let peers: Vec<Peer> = sockets
         .iter()
@@ -279,6 +281,8 @@ pub(crate) async fn founders(
     let mut nodes = Vec::new();
     for (id, raft, http) in sockets.into_iter().take(count) {
         let mut options = options(id, dir.join(id.to_string()));
+        options.election_timeout = STEADY;
+        options.session_wait = PATIENCE;
         for peer in peers.iter().filter(|peer| peer.id != id) {
             options.add_peer(peer.clone()).unwrap();
         }
@@ -289,35 +293,27 @@ pub(crate) async fn founders(
             server,
         });
     }
+    // This saves the random part of the election timeout.
+    let _ = nodes[0].server.node().campaign().await;
     settled(&mut nodes).await;
     nodes
 }
 
 /// Waits until all nodes agree on a leader, and moves it to the front.
 pub(crate) async fn settled(nodes: &mut [Running]) {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    loop {
+    let leader = eventually("a leader that all nodes follow", async || {
         let mut seen = Vec::new();
         for node in nodes.iter() {
             let status = node.http.status().await;
             seen.push((status.term, status.leader, status.applied > 0));
         }
-        if let [(term, Some(leader), true), rest @ ..] = &seen[..]
-            && rest
-                .iter()
-                .all(|seen| *seen == (*term, Some(*leader), true))
-        {
-            nodes.sort_by_key(|node| node.id() != *leader);
-            return;
-        }
-        assert!(
-            tokio::time::Instant::now() < deadline,
-            "no leader: {seen:?}"
-        );
-        let mut changes = nodes[0].server.node().subscribe();
-        // Another node may change, too, so do not wait for long.
-        let _ = tokio::time::timeout(Duration::from_millis(20), changes.changed()).await;
-    }
+        let (term, leader, _) = seen[0];
+        let is_agreed = seen.iter().all(|seen| *seen == (term, leader, true));
+        // The nodes may still name a leader that has stopped.
+        leader.filter(|leader| is_agreed && nodes.iter().any(|node| node.id() == *leader))
+    })
+    .await;
+    nodes.sort_by_key(|node| node.id() != leader);
 }
 
 /// An unused idempotency key.

@@ -2,21 +2,26 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::http::Method;
 use bytes::Bytes;
 use quorate::api::{KeyChange, KeyEntry, List, Problem, ProblemKind};
-use quorate::client::{Client, Failure, Outcome, WriteOptions};
+use quorate::client::{Client, Failure, Outcome, Route, WriteOptions};
 use quorate::serve::{ServeOptions, Server};
+use quorate_test_kit::{PATIENCE, eventually, soon};
 use tokio::sync::watch;
+use tokio::time::sleep;
 
-use super::processes::{Addresses, Processes, client};
+use super::processes::{Cluster, get};
 use super::support::{
-    Event, Events, Http, PATIENCE, directory, founders, fresh_key, options, single, single_with,
-    within,
+    Event, Events, Http, directory, founders, fresh_key, options, single, single_with,
 };
+
+/// The time between two attempts of a client.
+const PAUSE: Duration = Duration::from_millis(10);
 
 async fn next_change(events: &mut Events) -> KeyChange {
     loop {
@@ -90,6 +95,7 @@ async fn a_watcher_of_a_node_that_has_just_started_gets_no_old_changes() {
 
     let options = ServeOptions {
         session_wait: PATIENCE,
+        election_timeout: Duration::from_millis(300),
         ..options(1, dir.path())
     };
     // It has its log, but does not know yet what is committed.
@@ -110,7 +116,6 @@ async fn a_new_leader_does_not_call_an_acknowledged_write_lost() {
     let nodes = founders(dir.path(), 2, |options| {
         options.allow_faults = true;
         options.session_wait = Duration::from_millis(1);
-        options.election_timeout = Duration::from_millis(500);
         started.borrow_mut().push(options.clone());
     });
     let nodes = nodes.await;
@@ -126,7 +131,12 @@ async fn a_new_leader_does_not_call_an_acknowledged_write_lost() {
 
     let mut servers = Vec::new();
     for options in again {
-        servers.push(Server::start(options).await.unwrap());
+        // A process that another test starts has copies of the old sockets for a moment.
+        let listen = async |address| {
+            eventually("a free port", async || TcpListener::bind(address).ok()).await
+        };
+        let (raft, http) = (listen(options.listen).await, listen(options.http).await);
+        servers.push(Server::start_on(options, raft, http).await.unwrap());
     }
     // The next leader needs a round trip before it knows that the write is committed.
     let slow = "{\"delay_ms\":{\"2\":100}}";
@@ -139,12 +149,12 @@ async fn a_new_leader_does_not_call_an_acknowledged_write_lost() {
             match client.watch("", Some(revision)).await {
                 Outcome::Ok(_) => return,
                 // The client should retry.
-                Outcome::Failed(Failure::Unavailable(_)) => {}
+                Outcome::Failed(Failure::Unavailable(_)) => sleep(PAUSE).await,
                 other => panic!("{other:?}"),
             }
         }
     };
-    within("both nodes", async {
+    soon("both nodes accept the revision", async {
         tokio::join!(watch(&servers[0]), watch(&servers[1]))
     })
     .await;
@@ -233,8 +243,24 @@ async fn the_events_end_when_the_node_stops() {
     stopped.await.unwrap().unwrap();
 }
 
+/// A client that finds the leader.
+fn client(cluster: &Cluster) -> Client {
+    Client::new(cluster.servers(), Duration::from_secs(10)).discovering_nodes()
+}
+
+/// Waits until the leader knows where a node is. If it died before, the others could not find each other.
+async fn wait_for_address(cluster: &Cluster, id: u64) {
+    let (mut client, address) = (client(cluster), cluster.http(id));
+    eventually("the new address at the leader", async || {
+        let members = client.members(Route::Leader).await.ok()?.members;
+        let member = members.into_iter().find(|member| member.id == id)?;
+        member.http.filter(|http| http.ends_with(&address))
+    })
+    .await;
+}
+
 /// Writes and deletes a few keys until `stop`. Returns each change.
-pub(crate) async fn write(nodes: Addresses, stop: watch::Receiver<bool>) -> Vec<KeyChange> {
+pub(crate) async fn write(cluster: Arc<Cluster>, stop: watch::Receiver<bool>) -> Vec<KeyChange> {
     let mut written = Vec::new();
     for number in 0.. {
         if *stop.borrow() {
@@ -244,7 +270,7 @@ pub(crate) async fn write(nodes: Addresses, stop: watch::Receiver<bool>) -> Vec<
         let once = WriteOptions::default().idempotency_key(fresh_key());
         let is_deletion = number % 7 == 6;
         let value = (!is_deletion).then(|| Bytes::from(number.to_string()));
-        let mut client = client(&nodes);
+        let mut client = client(&cluster);
         let revision = loop {
             let revision = match &value {
                 Some(value) => {
@@ -261,7 +287,7 @@ pub(crate) async fn write(nodes: Addresses, stop: watch::Receiver<bool>) -> Vec<
             if let Some(revision) = revision {
                 break revision;
             }
-            tokio::task::yield_now().await;
+            sleep(PAUSE).await;
         };
         if let Some(revision) = revision {
             written.push(KeyChange {
@@ -270,26 +296,24 @@ pub(crate) async fn write(nodes: Addresses, stop: watch::Receiver<bool>) -> Vec<
                 value,
             });
         }
+        sleep(PAUSE).await;
     }
     written
 }
 
 /// Watches one node after the other, from the last event on.
 async fn follow(
-    nodes: Addresses,
+    cluster: Arc<Cluster>,
     seen: Arc<Mutex<Vec<KeyChange>>>,
     progress: watch::Sender<usize>,
 ) {
     let mut last = "0".to_owned();
     for turn in 0.. {
-        let address = {
-            let nodes = nodes.lock().unwrap();
-            nodes[turn % nodes.len()].clone()
-        };
+        let address = cluster.http(turn % 3 + 1);
         let headers = [("last-event-id", &last[..])];
         let Some(mut events) = Events::open(&address, "/v1/watch/kv?prefix=k/", &headers).await
         else {
-            tokio::task::yield_now().await;
+            sleep(PAUSE).await;
             continue;
         };
         while let Some(event) = events.next().await {
@@ -306,29 +330,35 @@ async fn follow(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watcher_sees_each_change_once_while_nodes_are_killed() {
-    let dir = directory();
-    let mut nodes = Processes::start(dir.path(), 3, &[]).await;
+    let cluster = Arc::new(Cluster::new());
+    let mut nodes = cluster.grow_to_three(&[]).await;
     let (stop, stopping) = watch::channel(false);
-    let writer = tokio::spawn(write(nodes.addresses(), stopping));
+    let writer = tokio::spawn(write(cluster.clone(), stopping));
     let seen = Arc::new(Mutex::new(Vec::new()));
     let (progress, mut watched) = watch::channel(0);
-    let follower = tokio::spawn(follow(nodes.addresses(), seen.clone(), progress));
-    for victim in [0, 1, 2, 0] {
+    let follower = tokio::spawn(follow(cluster.clone(), seen.clone(), progress));
+    for (victim, through) in [(1, None), (2, Some(1)), (3, Some(1)), (1, None)] {
+        let node = &mut nodes[victim as usize - 1];
         for is_down in [true, false] {
             let before = *watched.borrow();
             let more = watched.wait_for(|seen| *seen >= before + 10);
-            within("more changes", more).await.unwrap();
+            soon("more changes", more).await.unwrap();
             if is_down {
-                nodes.kill(victim);
+                node.process.kill();
             } else {
-                nodes.restart(victim).await;
+                cluster.relocate(victim);
+                *node = match through {
+                    Some(through) => cluster.join(victim, through),
+                    None => cluster.start(victim, &[]),
+                };
+                wait_for_address(&cluster, victim).await;
             }
         }
     }
     stop.send_replace(true);
-    let written = within("the last write", writer).await.unwrap();
+    let written = soon("the last write", writer).await.unwrap();
     let all = watched.wait_for(|seen| *seen >= written.len());
-    within("all changes", all).await.unwrap();
+    soon("all changes", all).await.unwrap();
     follower.abort();
     let seen = seen.lock().unwrap().clone();
     assert_eq!(seen, written);
@@ -340,7 +370,8 @@ async fn a_watcher_sees_each_change_once_while_nodes_are_killed() {
             None => state.remove(&change.key),
         };
     }
-    let list: List<KeyEntry> = nodes.leader().await.get("/v1/kv?prefix=k/").await.json();
+    let nodes: Vec<_> = nodes.iter().collect();
+    let list: List<KeyEntry> = get(&nodes, "/v1/kv?prefix=k/").await.json();
     let listed = list.entries.into_iter();
     let listed = listed.map(|entry| (entry.key, (entry.revision, entry.value.unwrap())));
     assert_eq!(listed.collect::<BTreeMap<_, _>>(), state);

@@ -3,29 +3,52 @@
 //! They need the programs `chromium` and `chromedriver`. Without them, the tests say on stderr that they did not run, or fail if the
 //! environment variable `CI` is set.
 
-// why: these tests start programs and open sockets.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-
-mod cluster;
 mod driver;
 
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use cluster::Node;
+use crate::serve::processes::{Cluster, Node};
+use crate::serve::support::nowhere;
 use driver::Browser;
 
 /// A name that would be a script, end an attribute, and reverse the text after it.
 const HOSTILE: &str = "<script>alert(1)</script>\"'&\u{202e}";
+
+impl Node {
+    fn url(&self, path: &str) -> String {
+        format!("http://{}{path}", self.http.address())
+    }
+
+    async fn acquire(&self, lease: &str, owner: &str) {
+        let name: String = lease.bytes().map(|byte| format!("%{byte:02X}")).collect();
+        let lease = json!({ "owner": owner, "ttl_ms": 600_000 }).to_string();
+        let granted: Value = self
+            .http
+            .post(&format!("/v1/leases/{name}"), lease)
+            .await
+            .json();
+        assert!(granted["token"].is_u64(), "{granted}");
+    }
+
+    async fn faults(&self) -> Value {
+        self.http.get("/v1/faults").await.json()
+    }
+
+    async fn member_count(&self) -> usize {
+        let members: Value = self.http.get("/v1/members").await.json();
+        members["members"].as_array().unwrap().len()
+    }
+}
 
 #[tokio::test]
 async fn a_cluster_is_watched_and_attacked_from_its_page() {
     let Some(browser) = Browser::start().await else {
         return;
     };
-    let directory = tempfile::tempdir().unwrap();
-    let mut nodes = cluster::three(directory.path()).await;
+    let cluster = Cluster::steady();
+    let mut nodes = cluster.grow_to_three(&["--allow-faults"]).await;
     let long = "x".repeat(512);
     nodes[0].acquire(HOSTILE, HOSTILE).await;
     nodes[0].acquire(&long, &"y".repeat(256)).await;
@@ -68,7 +91,7 @@ async fn a_cluster_is_watched_and_attacked_from_its_page() {
     browser.wait_for("Node 1 has not answered since").await;
     browser.wait_for_not("Node 1 has not answered since").await;
 
-    nodes.remove(0).kill();
+    nodes[0].process.kill();
     browser.wait_for("Node 1 has not answered since").await;
     browser.click("#alarm a").await;
     browser.wait_for("Node 2 of quorate").await;
@@ -80,7 +103,7 @@ async fn other_sites_cannot_change_anything(browser: &Browser, nodes: &[Node]) {
     // Text, which has no policy against it.
     browser.open(&nodes[1].url("/healthz")).await;
     let cut = json!({ "cut": [2] });
-    let new = json!({ "id": 9, "address": "127.0.0.1:1" });
+    let new = json!({ "id": 9, "address": nowhere() });
     // Browsers ask the node before they send PUT. They send POST, and do not show the answer.
     for (method, mode, path, body, expected) in [
         ("PUT", "cors", "/v1/faults", &cut, "refused"),
@@ -100,7 +123,7 @@ async fn other_sites_cannot_change_anything(browser: &Browser, nodes: &[Node]) {
         );
         assert_eq!(browser.run(&script).await, expected, "{method} {path}");
     }
-    assert_eq!(nodes[0].members().await, 3);
+    assert_eq!(nodes[0].member_count().await, 3);
     assert_eq!(nodes[0].faults().await["cut"], json!([]));
     // This also clears the log.
     let errors = browser.errors().await.join("\n");

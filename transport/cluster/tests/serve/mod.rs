@@ -1,8 +1,5 @@
 //! `quorate serve` with real sockets and disks.
 
-// why: these tests open sockets.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-
 mod admin;
 mod backup;
 mod cells;
@@ -20,7 +17,7 @@ mod list;
 mod members;
 mod metrics;
 mod process;
-mod processes;
-mod support;
+pub(crate) mod processes;
+pub(crate) mod support;
 mod tls;
 mod watch;

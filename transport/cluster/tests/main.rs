@@ -1,0 +1,15 @@
+//! The `quorate` command and its service.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "starts programs, and opens sockets and files"
+)]
+
+mod browser;
+mod check;
+mod check_transactions;
+mod demo;
+mod pages;
+mod replay;
+mod serve;
+mod sim;
