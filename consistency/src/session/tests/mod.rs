@@ -1,6 +1,5 @@
 mod cases;
 mod laws;
-mod random;
 mod runs;
 mod simulation;
 mod sizes;

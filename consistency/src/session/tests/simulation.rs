@@ -6,7 +6,8 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::random::Random;
+use quorate_clocks::SplitMix64;
+
 use super::world::{Id, Log, Replica, World};
 use crate::session::{Admit, Guarantees, Op, Session, Token, WriteOrder};
 
@@ -68,7 +69,7 @@ struct Client {
 }
 
 struct Run {
-    random: Random,
+    random: SplitMix64,
     setting: Setting,
     worlds: Vec<World>,
     clients: Vec<Client>,
@@ -79,7 +80,7 @@ struct Run {
 
 /// Runs the simulation. Fails with a description of the first wrong decision.
 pub(super) fn run(seed: u64, setting: Setting) -> Result<Tally, String> {
-    let mut random = Random::new(seed);
+    let mut random = SplitMix64::new(seed);
     let client = || Client {
         session: Session::new(setting.guarantees, setting.order).unwrap(),
         reads: Ids::new(),
@@ -90,7 +91,7 @@ pub(super) fn run(seed: u64, setting: Setting) -> Result<Tally, String> {
     };
     let mut run = Run {
         worlds: (0..setting.services)
-            .map(|_| World::new(1 + random.below(3) as u64))
+            .map(|_| World::new(1 + random.below(3)))
             .collect(),
         random,
         setting,
@@ -107,10 +108,10 @@ pub(super) fn run(seed: u64, setting: Setting) -> Result<Tally, String> {
 
 impl Run {
     fn step(&mut self) -> Result<(), String> {
-        let service = self.random.below(self.worlds.len());
+        let service = self.random.index(self.worlds.len());
         let world = &mut self.worlds[service];
         let random = &mut self.random;
-        match random.below(60) {
+        match random.index(60) {
             0..=23 => world.replicate(random),
             24 | 25 => world.fail_over(random),
             26 if self.setting.by_lineage => world.split(random),
@@ -129,13 +130,13 @@ impl Run {
         let world = &self.worlds[service];
         let service = service as u64;
         let group = &world.groups[world.any_group(&mut self.random)];
-        let replica = &group.replicas[self.random.below(group.replicas.len())];
+        let replica = &group.replicas[self.random.index(group.replicas.len())];
         let op = if replica.leads && self.random.one_in(2) {
             Op::Write
         } else {
             Op::Read
         };
-        let who = self.random.below(self.clients.len());
+        let who = self.random.index(self.clients.len());
         let client = &mut self.clients[who];
         let session = client.session.clone().with_service(service);
         client.session = session.with_token(travelled(client.session.token())?);
@@ -287,7 +288,7 @@ impl Run {
     fn drop_stable(&mut self, service: usize) {
         for group in &self.worlds[service].groups {
             if let Some(stable) = self.worlds[service].stable(group.shard) {
-                let client = self.random.below(self.clients.len());
+                let client = self.random.index(self.clients.len());
                 let client = &mut self.clients[client];
                 let mut token = client.session.token().clone();
                 token.drop_stable(service as u64, group.shard, stable);
@@ -297,8 +298,8 @@ impl Run {
     }
 
     fn merge_clients(&mut self) {
-        let other = self.clients[self.random.below(self.clients.len())].clone();
-        let client = self.random.below(self.clients.len());
+        let other = self.clients[self.random.index(self.clients.len())].clone();
+        let client = self.random.index(self.clients.len());
         let client = &mut self.clients[client];
         client.session.merge(other.session.token()).unwrap();
         extend(&mut client.reads, &other.reads);
@@ -310,10 +311,10 @@ impl Run {
     }
 
     fn fit(&mut self) {
-        let client = self.random.below(self.clients.len());
+        let client = self.random.index(self.clients.len());
         let client = &mut self.clients[client];
         let mut token = client.session.token().clone();
-        let budget = Token::MIN_BYTES + self.random.below(token.to_bytes().len());
+        let budget = Token::MIN_BYTES + self.random.index(token.to_bytes().len());
         let _ = token.fit(budget);
         assert!(token.to_bytes().len() <= budget);
         client.session = client.session.clone().with_token(token);
@@ -322,7 +323,7 @@ impl Run {
     fn follow(&mut self, service: usize) {
         let world = &self.worlds[service];
         let group = &world.groups[world.any_group(&mut self.random)];
-        let client = self.random.below(self.clients.len());
+        let client = self.random.index(self.clients.len());
         let client = &mut self.clients[client];
         client.session = client.session.clone().with_service(service as u64);
         client.session.follow(&group.leader().lineage);

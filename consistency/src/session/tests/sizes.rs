@@ -2,18 +2,20 @@
 
 use alloc::string::ToString;
 
-use super::random::Random;
+use quorate_clocks::SplitMix64;
+
 use crate::session::{Position, Session, Token};
 
 /// The token of a session that has read from all shards, and written to one in four.
 fn session(shards: u64, epoch: u64, indexes: u64, base: u64) -> Token {
-    let mut random = Random::new(shards);
+    // The sizes in the docs were measured with these seeds, and with remainders instead of `below`.
+    let mut random = SplitMix64::new(shards.wrapping_mul(0x9E37_79B9_7F4A_7C15));
     let mut session = Session::default();
     for shard in 0..shards {
-        let index = base + random.next() % indexes;
+        let index = base + random.next_u64() % indexes;
         session.observe_read(shard, Position::new(epoch, index));
         if shard % 4 == 0 {
-            session.observe_write(shard, Position::new(epoch, index - random.next() % 100));
+            session.observe_write(shard, Position::new(epoch, index - random.next_u64() % 100));
         }
     }
     session.into_token()

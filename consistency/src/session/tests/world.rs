@@ -4,7 +4,8 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use super::random::Random;
+use quorate_clocks::SplitMix64;
+
 use crate::session::{Indexes, Lineage, Position};
 
 /// Identifies a write.
@@ -155,9 +156,9 @@ impl World {
     }
 
     /// A random group, mostly a live one.
-    pub(super) fn any_group(&self, random: &mut Random) -> usize {
+    pub(super) fn any_group(&self, random: &mut SplitMix64) -> usize {
         if random.one_in(6) {
-            return random.below(self.groups.len());
+            return random.index(self.groups.len());
         }
         self.live(random)
     }
@@ -186,19 +187,19 @@ impl World {
         is_settled.then_some(Position::new(epoch, least))
     }
 
-    fn live(&self, random: &mut Random) -> usize {
+    fn live(&self, random: &mut SplitMix64) -> usize {
         let live: Vec<usize> = (0..self.groups.len())
             .filter(|&at| self.groups[at].is_live)
             .collect();
-        live[random.below(live.len())]
+        live[random.index(live.len())]
     }
 
     /// A follower receives some entries, or hears of a new leader.
-    pub(super) fn replicate(&mut self, random: &mut Random) {
+    pub(super) fn replicate(&mut self, random: &mut SplitMix64) {
         let at = self.any_group(random);
         let group = &mut self.groups[at];
         let leader = group.leader().clone();
-        let follower = &mut group.replicas[random.below(REPLICAS)];
+        let follower = &mut group.replicas[random.index(REPLICAS)];
         if follower.in_log() == leader.in_log() && follower.leads {
             return;
         }
@@ -208,7 +209,10 @@ impl World {
                 let common = both.take_while(|(ours, theirs)| ours == theirs).count();
                 follower.log.truncate(common);
             } else {
-                follower.log.clear();
+                // The indexes differ, but the follower keeps the beginning of the new log if it has those writes. `Token::drop_stable`
+                // relies on this: no replica loses a write that all replicas had.
+                let kept = leader.log.iter().take_while(|&&id| follower.has(id));
+                follower.log = kept.copied().collect();
             }
             let bytes = leader.lineage.to_bytes();
             *follower = Replica {
@@ -219,16 +223,16 @@ impl World {
             };
         }
         let from = follower.log.len();
-        let to = (from + random.below(4)).min(leader.log.len());
+        let to = (from + random.index(4)).min(leader.log.len());
         follower.log.extend(&leader.log[from..to]);
     }
 
     /// A random replica becomes the leader, with the log that it has.
-    pub(super) fn fail_over(&mut self, random: &mut Random) {
+    pub(super) fn fail_over(&mut self, random: &mut SplitMix64) {
         let at = self.live(random);
         let epoch = self.groups[at].epoch() + 1;
         let start = self.fresh();
-        let replica = &mut self.groups[at].replicas[random.below(REPLICAS)];
+        let replica = &mut self.groups[at].replicas[random.index(REPLICAS)];
         let indexes = if random.one_in(3) {
             Indexes::StartOver
         } else {
@@ -248,7 +252,7 @@ impl World {
         self.keys.insert(replica.in_log(), keys);
     }
 
-    fn number(&mut self, parent: u64, random: &mut Random) -> u64 {
+    fn number(&mut self, parent: u64, random: &mut SplitMix64) -> u64 {
         if random.one_in(2) {
             return parent;
         }
@@ -256,7 +260,7 @@ impl World {
         self.numbers - 1
     }
 
-    pub(super) fn split(&mut self, random: &mut Random) {
+    pub(super) fn split(&mut self, random: &mut SplitMix64) {
         let at = self.live(random);
         let parent = self.groups[at].leader().clone();
         let keys = self.keys[&parent.in_log()];
@@ -276,7 +280,7 @@ impl World {
         }
     }
 
-    pub(super) fn merge(&mut self, random: &mut Random) {
+    pub(super) fn merge(&mut self, random: &mut SplitMix64) {
         let (a, b) = (self.live(random), self.live(random));
         if a == b {
             return;
@@ -303,11 +307,11 @@ impl World {
     }
 
     /// The lineages of a shard forget an epoch.
-    pub(super) fn forget(&mut self, random: &mut Random) {
+    pub(super) fn forget(&mut self, random: &mut SplitMix64) {
         let at = self.live(random);
         let group = &mut self.groups[at];
         let past = group.leader().past.clone();
-        let (shard, epoch) = past[random.below(past.len())];
+        let (shard, epoch) = past[random.index(past.len())];
         group.has_forgotten = true;
         for replica in &mut group.replicas {
             replica.lineage.forget(shard, epoch);

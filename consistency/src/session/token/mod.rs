@@ -126,6 +126,8 @@ impl Token {
     /// Count all replicas that a session may ever ask: also those that are disconnected and have not heard of the
     /// epoch, and those of the shard's heirs if it was split or merged. Entries of other epochs stay.
     ///
+    /// A replica that rebuilds its state later must not serve sessions until it has applied this position again.
+    ///
     /// ```
     /// use quorate_consistency::session::Session;
     ///
