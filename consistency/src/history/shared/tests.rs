@@ -1,8 +1,8 @@
 #![allow(clippy::disallowed_methods)] // These tests use threads.
 
+use std::collections::VecDeque;
 use std::sync::Mutex as StdMutex;
 use std::vec;
-use std::vec::Vec;
 
 use super::{SharedRecorder, cut_at};
 use crate::{
@@ -63,27 +63,30 @@ fn a_broken_register_is_not_linearizable() {
     let recorder = Recorder::new(10_000);
     run(&recorder, 1, 10, true);
     assert!(!holds(&recorder.history().history));
-    // Also if the recorder is full.
+    // Also if the recorder is full. One thread begins alone: of several, one could find the recorder full before any read has ended.
     let recorder = Recorder::new(64);
+    run(&recorder, 1, 10, true);
     run(&recorder, 3, 200, true);
-    assert!(!holds(&recorder.history().history));
+    let recorded = recorder.history();
+    assert!(recorded.missed > 0);
+    assert!(!holds(&recorded.history));
 }
 
 #[test]
 fn the_history_can_be_read_while_threads_record() {
     let recorder = Recorder::new(100_000);
     let watcher = recorder.clone();
-    let taken: Vec<_> = std::thread::scope(|scope| {
+    let mut latest = VecDeque::new();
+    std::thread::scope(|scope| {
         let making = scope.spawn(|| run(&recorder, 2, 2_000, false));
-        let mut taken = Vec::new();
-        while !making.is_finished() {
-            taken.push(watcher.history());
+        while latest.is_empty() || !making.is_finished() {
+            let recorded = watcher.history();
+            assert_eq!(recorded.missed, 0);
+            latest.push_front(recorded.history);
+            latest.truncate(20);
         }
-        taken
     });
-    assert!(taken.iter().all(|recorded| recorded.missed == 0));
-    let some = taken.iter().rev().take(20);
-    assert!(some.into_iter().all(|recorded| holds(&recorded.history)));
+    assert!(latest.iter().all(holds));
 }
 
 #[test]
