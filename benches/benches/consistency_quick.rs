@@ -3,6 +3,7 @@
 use std::hint::black_box;
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
+use quorate_clocks::SplitMix64;
 use quorate_consistency::Quick;
 use quorate_consistency::quick::{
     ContainerAction, RegisterAction, SetAction, Timed, priority_queue, queue, register, set, stack,
@@ -10,22 +11,9 @@ use quorate_consistency::quick::{
 
 const CLIENTS: u64 = 8;
 
-/// `SplitMix64` (Steele, Lea and Flood 2014).
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ mixed >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
-        (mixed ^ mixed >> 31) % bound
-    }
-}
-
 /// A linearizable history. Each operation takes effect at a random moment between its call and its return.
-fn history<A>(operations: u64, mut next: impl FnMut(&mut Random, u64) -> A) -> Vec<Timed<A>> {
-    let mut random = Random(1);
+fn history<A>(operations: u64, mut next: impl FnMut(&mut SplitMix64, u64) -> A) -> Vec<Timed<A>> {
+    let mut random = SplitMix64::new(1);
     let mut last_return = vec![0; CLIENTS as usize];
     let mut pending = Vec::new();
     for at in 0..operations {

@@ -12,6 +12,7 @@ use std::fmt::Write;
 use std::time::Instant;
 
 use bytes::Bytes;
+use quorate_clocks::SplitMix64;
 use quorate_consistency::formats::read_elle;
 use quorate_consistency::isolation::{Options, diagnose};
 use quorate_consistency::{Action, Operation, Outcome, ReadLimits, Seen, Transactions};
@@ -20,18 +21,6 @@ const PROCESSES: usize = 16;
 /// The number of keys in use. After this many writes, a key is replaced.
 const KEYS: usize = 16;
 const WRITES: usize = 32;
-
-/// Random numbers that are the same in every run (SplitMix64).
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let word = (self.0 ^ self.0 >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let word = (word ^ word >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
-        ((word ^ word >> 31) % end as u64) as usize
-    }
-}
 
 /// A store of lists. Versions are counted by commits.
 #[derive(Default)]
@@ -61,7 +50,7 @@ struct Client {
 
 /// Runs transactions of 1 to 4 actions. Clients call and commit in a random order.
 fn record(transactions: usize, has_snapshots: bool) -> Transactions {
-    let mut random = Random(1);
+    let mut random = SplitMix64::new(1);
     let mut store = Store::default();
     let mut history = Transactions::new();
     let mut clients: Vec<Option<Client>> = (0..PROCESSES).map(|_| None).collect();
@@ -70,10 +59,10 @@ fn record(transactions: usize, has_snapshots: bool) -> Transactions {
     let name = |key: usize| Bytes::from(key.to_string());
     while history.len() < transactions {
         time += 1;
-        let process = random.below(PROCESSES);
+        let process = random.index(PROCESSES);
         let Some(client) = clients[process].take() else {
-            let actions = (0..1 + random.below(4)).map(|_| {
-                let (place, writes) = (random.below(KEYS), random.below(2) == 0);
+            let actions = (0..1 + random.index(4)).map(|_| {
+                let (place, writes) = (random.index(KEYS), random.one_in(2));
                 let (key, count) = &mut keys[place];
                 let chosen = *key;
                 *count += usize::from(writes);

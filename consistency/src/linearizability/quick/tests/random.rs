@@ -3,6 +3,8 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use quorate_clocks::SplitMix64;
+
 use super::super::{ContainerAction, Timed};
 use super::oracle::{Kind, Plain, judge, linearizable};
 use super::subjects::{CasRegisters, PriorityQueues, Queues, Registers, Sets, Stacks, Subject};
@@ -14,19 +16,6 @@ use crate::Quick;
 pub(super) fn scale() -> usize {
     let scale = std::env::var("QUORATE_SCALE").ok();
     scale.and_then(|scale| scale.parse().ok()).unwrap_or(1)
-}
-
-/// Random numbers that are the same in every run: `SplitMix64` (Steele, Lea and Flood 2014).
-pub(super) struct Rng(pub(super) u64);
-
-impl Rng {
-    pub(super) fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ mixed >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
-        (mixed ^ mixed >> 31) % bound
-    }
 }
 
 pub(super) type Action<S> = <<S as Subject>::Plain as Plain>::Action;
@@ -142,7 +131,7 @@ where
 }
 
 /// Creates a random history. Most are of a correct object, some with one wrong answer.
-pub(super) fn random<S: Subject>(rng: &mut Rng, most: u64) -> Vec<Timed<Action<S>>> {
+pub(super) fn random<S: Subject>(rng: &mut SplitMix64, most: u64) -> Vec<Timed<Action<S>>> {
     let operations = 1 + rng.below(most);
     let values = 1 + rng.below(4) as u32;
     let actions = S::actions(values);
@@ -157,7 +146,7 @@ pub(super) fn random<S: Subject>(rng: &mut Rng, most: u64) -> Vec<Timed<Action<S
         let effect = at * times / operations;
         let call = effect.saturating_sub(rng.below(4));
         let ret = (rng.below(20) >= unknown).then(|| effect + rng.below(4));
-        let mut action = actions[rng.below(actions.len() as u64) as usize].clone();
+        let mut action = actions[rng.index(actions.len())].clone();
         if honest && at != slip {
             // Choose an operation that the object answers like this now, preferably with a new value.
             for _ in 0..20 {
@@ -168,7 +157,7 @@ pub(super) fn random<S: Subject>(rng: &mut Rng, most: u64) -> Vec<Timed<Action<S
                 if next.act(&action, true) && (fresh || rng.below(8) == 0) {
                     break;
                 }
-                action = actions[rng.below(actions.len() as u64) as usize].clone();
+                action = actions[rng.index(actions.len())].clone();
             }
             let mut next = object.clone();
             if next.act(&action, true) {
@@ -184,13 +173,13 @@ pub(super) fn random<S: Subject>(rng: &mut Rng, most: u64) -> Vec<Timed<Action<S
     }
     // The order in the history does not matter.
     for at in (1..history.len()).rev() {
-        history.swap(at, rng.below(at as u64 + 1) as usize);
+        history.swap(at, rng.index(at + 1));
     }
     history
 }
 
 fn many<S: Subject>(seed: u64, histories: usize, most: u64) -> Tally {
-    let mut rng = Rng(seed);
+    let mut rng = SplitMix64::new(seed);
     let mut tally = Tally::default();
     for _ in 0..histories {
         let history = random::<S>(&mut rng, most);

@@ -2,10 +2,12 @@
 
 use alloc::vec::Vec;
 
+use quorate_clocks::SplitMix64;
+
 use super::super::steps::steps_of;
 use super::super::{ContainerAction, RegisterAction, SetAction, Timed};
 use super::oracle::{First, Last, Least, Next, Plain, PlainContainer, replay};
-use super::random::{Action, Rng, scale};
+use super::random::{Action, scale};
 use super::subjects::{CasRegisters, PriorityQueues, Queues, Registers, Sets, Stacks, Subject};
 use crate::Quick;
 
@@ -14,9 +16,9 @@ use crate::Quick;
 fn long<S: Subject>(
     operations: u64,
     width: u64,
-    mut next: impl FnMut(&mut Rng, u64) -> (Action<S>, bool),
+    mut next: impl FnMut(&mut SplitMix64, u64) -> (Action<S>, bool),
 ) -> Vec<Timed<Action<S>>> {
-    let mut rng = Rng(operations);
+    let mut rng = SplitMix64::new(operations);
     let mut history = Vec::new();
     for at in 0..operations {
         let effect = (at + width) * 10;
@@ -33,7 +35,10 @@ fn long<S: Subject>(
 
 /// Checks that the answer is a valid order and takes at most `most` steps per operation, with few and with very many
 /// concurrent operations.
-fn takes<S: Subject>(most: u64, next: impl FnMut(&mut Rng, u64) -> (Action<S>, bool) + Clone) {
+fn takes<S: Subject>(
+    most: u64,
+    next: impl FnMut(&mut SplitMix64, u64) -> (Action<S>, bool) + Clone,
+) {
     let operations = if scale() > 1 { 1_000_000 } else { 100_000 };
     for width in [8, operations / 10] {
         let history = long::<S>(operations, width, next.clone());
@@ -110,7 +115,7 @@ fn a_long_history_of_a_set() {
 
 /// Puts values in and takes them at random. In the first half, `lean` percent more are put in than taken, and in the second
 /// half fewer.
-fn container<N: Next>(lean: u64) -> impl FnMut(&mut Rng, u64) -> Put + Clone {
+fn container<N: Next>(lean: u64) -> impl FnMut(&mut SplitMix64, u64) -> Put + Clone {
     let mut inside = PlainContainer::<N>::default();
     move |rng, at| {
         let puts = if at < 50_000 { 50 + lean } else { 50 - lean };
@@ -150,7 +155,7 @@ where
 {
     let mut held = 0;
     for seed in 0..histories {
-        let mut rng = Rng(seed);
+        let mut rng = SplitMix64::new(seed);
         let mut inside = PlainContainer::<N>::default();
         let mut history = Vec::new();
         for at in 0..length {
