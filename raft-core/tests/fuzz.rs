@@ -2,11 +2,8 @@
 // The targets are shared with a program that is not part of the workspace.
 #![allow(clippy::allow_attributes_without_reason, missing_docs, unreachable_pub)]
 
-extern crate self as quorate_raft_core_fuzz;
-
 #[path = "../fuzz/src/lib.rs"]
-mod shared;
-pub use shared::*;
+pub(crate) mod shared;
 
 #[path = "../fuzz/targets/mod.rs"]
 mod targets;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_clocks::{HybridClock, HybridReceiveError, HybridStamp, LyingClocks, NodeId, WallTime};
 
-use crate::network::{Letter, Network, up_to};
+use super::network::{Letter, Network, up_to};
 
 /// A stamped event of a node.
 pub(crate) struct Event {

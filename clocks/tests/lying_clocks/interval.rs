@@ -9,7 +9,7 @@ use quorate_clocks::{
     WallTime,
 };
 
-use crate::network::up_to;
+use super::network::up_to;
 
 const NOON: WallTime = WallTime::from_millis(1_700_000_000_000);
 const MILLI: Duration = Duration::from_millis(1);

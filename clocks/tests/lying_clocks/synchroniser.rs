@@ -10,7 +10,7 @@ use quorate_clocks::{
     WallTime,
 };
 
-use crate::network::{Letter, Network, up_to};
+use super::network::{Letter, Network, up_to};
 
 const NOON: WallTime = WallTime::from_millis(1_700_000_000_000);
 const MILLI: Duration = Duration::from_millis(1);

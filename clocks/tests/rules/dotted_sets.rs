@@ -1,10 +1,7 @@
 //! Compares dotted version vector sets with a simple model, and limits their cost for very large inputs.
 
-// The cost tests measure time.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use proptest::prelude::*;
 use quorate_clocks::{Actor, Dot, DottedSet, Incarnation, NodeId, Relation, VersionVector};
@@ -145,6 +142,19 @@ proptest! {
 /// Generous for one pass over the inputs, and far too short for quadratic time.
 const LINEAR: Duration = Duration::from_secs(10);
 
+/// The processor time that this thread has used. Unlike wall time, it does not grow while other programs have the processor.
+#[cfg(any(target_os = "linux", target_os = "macos"))]
+fn processor_time() -> Duration {
+    let used = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    Duration::new(used.tv_sec as u64, used.tv_nsec as u32)
+}
+
+/// Wall time stands in for processor time on other systems.
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
+fn processor_time() -> Duration {
+    Duration::from_millis(quorate_clocks::SystemClock::wall().as_millis())
+}
+
 #[test]
 fn a_hundred_thousand_actors_take_no_quadratic_time() {
     let many = |from: u64| -> VersionVector {
@@ -153,7 +163,7 @@ fn a_hundred_thousand_actors_take_no_quadratic_time() {
             .collect()
     };
     let (low, high) = (many(1), many(1_000_000));
-    let start = Instant::now();
+    let start = processor_time();
     let mut set = DottedSet::new();
     set.put(&high, actor(0), 1_u64).unwrap();
     let high = set.clone();
@@ -165,12 +175,13 @@ fn a_hundred_thousand_actors_take_no_quadratic_time() {
     let mut both = high;
     both.sync(&other).unwrap();
     assert_eq!(both.context().len(), 200_002);
-    assert!(start.elapsed() < LINEAR, "{:?}", start.elapsed());
+    let used = processor_time().saturating_sub(start);
+    assert!(used < LINEAR, "{used:?}");
 }
 
 #[test]
 fn a_vector_of_dots_in_any_order_takes_no_quadratic_time() {
-    let start = Instant::now();
+    let start = processor_time();
     let dots = || {
         (0..200_000_u64)
             .rev()
@@ -186,5 +197,6 @@ fn a_vector_of_dots_in_any_order_takes_no_quadratic_time() {
             .chain(dots()),
     );
     assert!(dots().all(|dot| more.get(dot.actor) == dot.counter + 1));
-    assert!(start.elapsed() < LINEAR, "{:?}", start.elapsed());
+    let used = processor_time().saturating_sub(start);
+    assert!(used < LINEAR, "{used:?}");
 }

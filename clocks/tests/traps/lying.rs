@@ -6,8 +6,8 @@ use quorate_clocks::{
     ClockFault, ClockMischief, DriftRate, HybridStamp, LyingClock, LyingClocks, NodeId, WallTime,
 };
 
-use crate::hybrid_world::{Event, HybridWorld};
-use crate::network::Network;
+use crate::lying_clocks::hybrid::{Event, HybridWorld};
+use crate::lying_clocks::network::Network;
 
 const NOON: WallTime = WallTime::from_millis(1_700_000_000_000);
 const MILLI: Duration = Duration::from_millis(1);

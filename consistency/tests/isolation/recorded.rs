@@ -1,13 +1,12 @@
 //! Judges histories that others recorded, and compares the answers with what is known of them.
 //!
-//! The histories are not part of this repository. Set `QUORATE_HISTORIES` to a folder with the files and a `MANIFEST.md`, which has a
-//! table of file, format, model and verdict. Without it, this test does nothing and says so.
+//! The histories are not part of this repository: see [`folder_and_manifest`].
 // The test prints the time of each check, and does not depend on it.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use std::fs::File;
 use std::io::BufReader;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Instant;
 
 use quorate_consistency::formats::{read_awdit, read_elle};
@@ -15,6 +14,8 @@ use quorate_consistency::isolation::{
     Isolation, Monitor, Options, Order, Promise, diagnose, verify_anomaly,
 };
 use quorate_consistency::{Inconclusive, ReadLimits, Transactions, Verdict};
+
+use crate::common::published::folder_and_manifest;
 
 /// Returns the promises of a verdict such as `read committed: holds; serializable: violated`, and whether they hold.
 fn published(verdict: &str) -> Vec<(Promise, bool)> {
@@ -45,14 +46,9 @@ fn promise(name: &str) -> Promise {
 }
 
 #[test]
-fn every_recorded_history_keeps_what_is_known_of_it() {
-    let Some(folder) = std::env::var_os("QUORATE_HISTORIES").map(PathBuf::from) else {
-        eprintln!(
-            "\n*** SKIPPED: set QUORATE_HISTORIES to a folder of recorded histories to check them ***\n"
-        );
-        return;
-    };
-    let manifest = std::fs::read_to_string(folder.join("MANIFEST.md")).unwrap();
+#[ignore = "needs the histories of others: set QUORATE_HISTORIES"]
+fn published_transactions_keep_what_is_known_of_them() {
+    let (folder, manifest) = folder_and_manifest();
     let mut count = 0;
     for row in manifest.lines() {
         let cells: Vec<_> = row.split('|').map(str::trim).collect();
@@ -69,7 +65,10 @@ fn every_recorded_history_keeps_what_is_known_of_it() {
             count += 1;
         }
     }
-    assert!(count >= 20, "the manifest is incomplete");
+    assert!(
+        count >= 20,
+        "MANIFEST.md lists {count} histories of transactions, and at least 20 are expected"
+    );
 }
 
 fn examine(path: &Path, format: &str, verdict: &str) {

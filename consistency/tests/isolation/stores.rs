@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use quorate_clocks::SplitMix64;
 use quorate_consistency::isolation::{Options, Promise, diagnose, verify_anomaly};
 use quorate_consistency::{Action, Budget, Operation, Outcome, Seen, Transactions, Verdict};
-
-use super::random::Random;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Kind {
@@ -56,7 +55,7 @@ fn answer(kind: Kind, mut values: Vec<i64>) -> Seen {
 
 /// Runs transactions of 1 to 3 actions in 8 processes. With snapshots, concurrent transactions may only write different keys.
 fn record(kind: Kind, transactions: usize, has_snapshots: bool) -> Transactions {
-    let mut random = Random(7);
+    let mut random = SplitMix64::new(7);
     let mut store = Store::default();
     let mut history = Transactions::new();
     let mut open: [Option<(u64, usize)>; 8] = [None; 8];
@@ -64,7 +63,7 @@ fn record(kind: Kind, transactions: usize, has_snapshots: bool) -> Transactions 
     let mut time = 0;
     while history.len() < transactions {
         time += 1;
-        let process = random.below(open.len());
+        let process = random.index(open.len());
         let Some((call, snapshot)) = open[process].take() else {
             open[process] = Some((time, store.commits));
             continue;
@@ -75,10 +74,10 @@ fn record(kind: Kind, transactions: usize, has_snapshots: bool) -> Transactions 
             store.commits
         };
         let (mut input, mut seen, mut own) = (Vec::new(), Vec::new(), Vec::new());
-        for _ in 0..=random.below(3) {
+        for _ in 0..=random.index(3) {
             // A key is replaced after some time.
-            let key = history.len() / 60 * 6 + random.below(6);
-            if random.below(2) == 0 {
+            let key = history.len() / 60 * 6 + random.index(6);
+            if random.one_in(2) {
                 let mut values = store.read(key, snapshot);
                 values.extend(
                     own.iter()
@@ -112,7 +111,7 @@ fn record(kind: Kind, transactions: usize, has_snapshots: bool) -> Transactions 
             }
         }
         // Some answers are lost.
-        let output = match random.below(50) {
+        let output = match random.index(50) {
             0 => Outcome::Unknown,
             _ if has_failed => Outcome::Failed,
             _ => Outcome::Ok(seen),

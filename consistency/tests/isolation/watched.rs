@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use quorate_clocks::SplitMix64;
 use quorate_consistency::isolation::{Isolation, Monitor, Options};
 use quorate_consistency::{Action, Operation, OperationId, Outcome, Seen, Transactions};
-
-use super::random::Random;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Data {
@@ -39,7 +38,7 @@ pub(crate) struct Client {
 
 /// A store, its clients, and the monitor that watches them.
 pub(crate) struct Run {
-    random: Random,
+    random: SplitMix64,
     pub(crate) data: Data,
     reads: Reads,
     /// Whether a transaction ends when it commits.
@@ -86,8 +85,8 @@ impl Run {
             Reads::Newest | Reads::Committed => self.commits,
             Reads::Snapshot | Reads::UncheckedSnapshot => client.snapshot,
         };
-        if self.random.below(self.faults) == 0 {
-            snapshot = snapshot.saturating_sub(1 + self.random.below(6));
+        if self.random.index(self.faults) == 0 {
+            snapshot = snapshot.saturating_sub(1 + self.random.index(6));
         }
         let (mut input, mut seen, mut own) = (Vec::new(), Vec::new(), Vec::new());
         for &(writes, place) in &client.actions {
@@ -96,7 +95,7 @@ impl Run {
             if !writes {
                 let snapshot = if self.reads == Reads::Committed {
                     snapshot.min(
-                        client.snapshot + self.random.below(self.commits - client.snapshot + 1),
+                        client.snapshot + self.random.index(self.commits - client.snapshot + 1),
                     )
                 } else {
                     snapshot
@@ -120,11 +119,11 @@ impl Run {
         };
         let must_fail =
             self.reads == Reads::Snapshot && own.iter().any(|(key, _)| has_changed(key));
-        if must_fail || self.random.below(40) == 0 {
+        if must_fail || self.random.one_in(40) {
             return (input, Outcome::Failed);
         }
-        let is_lost = self.random.below(40) == 0;
-        if !is_lost || self.random.below(2) == 0 {
+        let is_lost = self.random.one_in(40);
+        if !is_lost || self.random.one_in(2) {
             self.commits += 1;
             for (key, value) in own {
                 self.versions
@@ -159,7 +158,7 @@ impl Run {
 
     /// Lets a random client begin, commit or end.
     pub(crate) fn step(&mut self, is_over: bool) {
-        let process = self.random.below(self.clients.len());
+        let process = self.random.index(self.clients.len());
         match self.clients[process].take() {
             None if is_over => {}
             None => self.begin(process),
@@ -186,10 +185,10 @@ impl Run {
                 self.next_key += 1;
             }
         }
-        let count = 1 + self.random.below(3);
+        let count = 1 + self.random.index(3);
         let actions = (0..count).map(|_| {
-            let writes = self.random.below(2) == 0;
-            (writes, self.random.below(self.keys.len()))
+            let writes = self.random.one_in(2);
+            (writes, self.random.index(self.keys.len()))
         });
         let actions = actions.collect();
         self.now += 1;
@@ -222,13 +221,13 @@ impl Run {
 }
 
 pub(crate) fn run(seed: u64, isolation: Isolation) -> (Run, Options) {
-    let mut random = Random(seed);
-    let data = [Data::Registers, Data::Lists, Data::Sets, Data::Counters][random.below(4)];
+    let mut random = SplitMix64::new(seed);
+    let data = [Data::Registers, Data::Lists, Data::Sets, Data::Counters][random.index(4)];
     let options = Options {
         sets: matches!(data, Data::Sets | Data::Counters),
         ..Options::default()
     };
-    let keys = 1 + random.below(4);
+    let keys = 1 + random.index(4);
     let run = Run {
         data,
         reads: [
@@ -236,14 +235,14 @@ pub(crate) fn run(seed: u64, isolation: Isolation) -> (Run, Options) {
             Reads::Snapshot,
             Reads::UncheckedSnapshot,
             Reads::Committed,
-        ][random.below(4)],
-        ends_at_once: random.below(4) == 0,
-        faults: [60, 200, 1_000_000][random.below(3)],
+        ][random.index(4)],
+        ends_at_once: random.one_in(4),
+        faults: [60, 200, 1_000_000][random.index(3)],
         versions: BTreeMap::new(),
         commits: 0,
         keys: (0..keys).map(|key| (key, 0)).collect(),
         next_key: keys,
-        clients: (0..2 + random.below(4)).map(|_| None).collect(),
+        clients: (0..2 + random.index(4)).map(|_| None).collect(),
         monitor: Monitor::new(isolation, options.clone()),
         now: 0,
         ended: 0,

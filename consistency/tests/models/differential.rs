@@ -11,7 +11,7 @@ use quorate_consistency::{
     Stack, StackInput, StackOutput, Strings, StringsInput, StringsOutput, Together,
 };
 
-use crate::oracle::{Asked, agrees};
+use super::oracle::{Asked, agrees};
 
 const CASES: u32 = 600;
 

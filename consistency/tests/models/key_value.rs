@@ -12,7 +12,7 @@ use quorate_consistency::{
     key_value_accesses,
 };
 
-use crate::nondeterministic::has_order;
+use super::nondeterministic::has_order;
 
 /// The choices that a store has.
 #[derive(Clone, Copy, Debug)]

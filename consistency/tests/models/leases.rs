@@ -7,8 +7,8 @@ use quorate_consistency::{
     Nondeterministic, Operation, Outcome, Verdict, check,
 };
 
-use crate::nondeterministic::{config, has_order, histories};
-use crate::oracle::agrees;
+use super::nondeterministic::{config, has_order, histories};
+use super::oracle::agrees;
 
 /// A lease that chooses its tokens, up to a greatest one, and expires at any time.
 struct Choosing {

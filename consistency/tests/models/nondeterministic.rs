@@ -7,8 +7,8 @@ use quorate_consistency::{
     Queue, QueueInput, QueueOutput, Register, RegisterInput, RegisterOutput, Verdict, check,
 };
 
-use crate::differential as draw;
-use crate::oracle::{Asked, agrees};
+use super::differential as draw;
+use super::oracle::{Asked, agrees};
 
 /// Returns whether there is an order, and a choice for each operation in it, by trying all.
 pub(crate) fn has_order<N: Nondeterministic<Key = ()>>(

@@ -12,7 +12,7 @@ use quorate_consistency::{
     check, verify, verify_violation,
 };
 
-use crate::made::made_linearizable;
+use crate::common::made::made_linearizable;
 
 /// Returns whether there is a valid order, by trying all.
 fn has_order<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> bool {

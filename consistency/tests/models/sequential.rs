@@ -12,8 +12,8 @@ use quorate_consistency::{
     Stack, StackInput, StackOutput, Strings, StringsInput, StringsOutput, Together,
 };
 
-use crate::differential as draw;
-use crate::oracle::Asked;
+use super::differential as draw;
+use super::oracle::Asked;
 
 /// Sends the same requests to a model and an object. The model must give and accept the answer of the object, and refuse
 /// every other one, except incomplete answers, for which `is_vague` returns `true`.

@@ -10,7 +10,7 @@ use quorate_consistency::{
     verify_violation,
 };
 
-use crate::made::made_linearizable;
+use crate::common::made::made_linearizable;
 
 /// Returns the most answered operations that a valid order can begin with, by trying all. The history is linearizable if
 /// this is all of them.

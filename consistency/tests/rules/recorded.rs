@@ -1,7 +1,6 @@
 //! Checks histories that others recorded from real systems, and compares the verdicts with those that they published.
 //!
-//! The histories are not part of this repository. Set `QUORATE_HISTORIES` to a folder with the files and a `MANIFEST.md`,
-//! which has a table of file, format, model and verdict. Without it, this test does nothing and says so.
+//! The histories are not part of this repository: see [`folder_and_manifest`].
 #![cfg(feature = "std")]
 // The test prints the time of each check, and does not depend on it.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
@@ -9,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufReader, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use quorate_consistency::formats::{EventModel, Format, Notation, read_awdit, read_events};
@@ -18,15 +17,12 @@ use quorate_consistency::{
     Verdict, verify, verify_violation,
 };
 
+use crate::common::published::folder_and_manifest;
+
 #[test]
-fn every_recorded_history_gets_its_published_verdict() {
-    let Some(folder) = std::env::var_os("QUORATE_HISTORIES").map(PathBuf::from) else {
-        eprintln!(
-            "\n*** SKIPPED: set QUORATE_HISTORIES to a folder of recorded histories to check them ***\n"
-        );
-        return;
-    };
-    let manifest = std::fs::read_to_string(folder.join("MANIFEST.md")).unwrap();
+#[ignore = "needs the histories of others: set QUORATE_HISTORIES"]
+fn published_histories_get_their_verdicts() {
+    let (folder, manifest) = folder_and_manifest();
     let mut took = BTreeMap::new();
     for row in manifest.lines() {
         let cells: Vec<_> = row.split('|').map(str::trim).collect();
@@ -76,7 +72,13 @@ fn every_recorded_history_gets_its_published_verdict() {
             .or_insert_with(Vec::new)
             .push((time, file.to_owned()));
     }
-    for (format, mut times) in took {
+    for format in ["jepsen-log", "kv-edn-lines"] {
+        let mut times = took.remove(format).unwrap_or_default();
+        let count = times.len();
+        assert!(
+            count >= 4,
+            "MANIFEST.md lists {count} histories in the format {format}, and at least 4 are expected"
+        );
         times.sort();
         let sum: Duration = times.iter().map(|(time, _)| *time).sum();
         let (slowest, file) = times.last().unwrap();
@@ -85,7 +87,6 @@ fn every_recorded_history_gets_its_published_verdict() {
             times.len(),
             times[times.len() / 2].0,
         );
-        assert!(times.len() >= 4, "the manifest is incomplete");
     }
 }
 

@@ -105,7 +105,7 @@
 //! This command runs more seeds:
 //!
 //! ```console
-//! $ QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test simulation
+//! $ QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test raft_sim simulation::
 //! ```
 //!
 //! # What to use

@@ -1,6 +1,6 @@
 //! Runs the Raft core with many seeds: all faults, all invariants, then recovery.
 //!
-//! `QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test simulation` runs more seeds.
+//! `QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test raft_sim simulation::` runs more seeds.
 //! `QUORATE_SIM_FROM=17` begins with another seed.
 // Reads the number of seeds from the environment.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -1,5 +1,4 @@
 //! Clusters in one thread. The test controls messages, disks and time.
-#![allow(dead_code)]
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -59,12 +58,6 @@ impl Disk {
             self.entries.retain(|entry| entry.position.index < from);
         }
         self.entries.extend(persist.entries);
-    }
-
-    pub(crate) fn start(&self) -> Position {
-        self.snapshot
-            .as_ref()
-            .map_or(Position::ZERO, |snapshot| snapshot.position)
     }
 
     /// The recovered state. `tail` says whether all entries or none are in memory.

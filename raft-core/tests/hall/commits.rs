@@ -3,8 +3,8 @@
 use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_raft_core::{Config, Event, Index, Membership, Message, Position, Raft, Role};
 
+use super::kit::{answer, append, at, matched, sync_all, sync_one, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
-use crate::kit::{answer, append, at, matched, sync_all, sync_one, until_leading};
 
 /// B-21: a follower commits only the entries that the append has verified, not everything in its log.
 ///

@@ -8,11 +8,11 @@ use quorate_raft_core::{
     StartError, Term,
 };
 
-use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
-use crate::kit::{
+use super::kit::{
     answer, append, at, granted, matched, matched_by, request, run_without, snapshot, sync_all,
     sync_one, three, told, word_to_stand,
 };
+use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
 
 /// B-03: a term becomes durable before or with its entries. A node refuses to start if its log has a newer term than
 /// its hard state.

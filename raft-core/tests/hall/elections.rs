@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{HardState, Membership, Message, Role, Term};
 
+use super::kit::{answer, granted, join, three, word_to_stand};
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk};
-use crate::kit::{answer, granted, join, three, word_to_stand};
 
 /// B-08: a granted pre-vote contains the requested term, whatever the voter's term is.
 ///

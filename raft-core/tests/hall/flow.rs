@@ -5,8 +5,8 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Message, PeerState, ProposeError, Role};
 
+use super::kit::settle_without;
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
-use crate::kit::settle_without;
 
 /// B-26: a follower catches up after every message of a full window was lost.
 ///

@@ -6,8 +6,8 @@ use quorate_raft_core::{
     Position, ReadReply, ReadRequest, Role, SnapshotReply, Term, TimeoutNow, VoteRequest,
 };
 
+use super::kit::{answer, append, at, granted, matched, refused, request, snapshot, three};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
-use crate::kit::{answer, append, at, granted, matched, refused, request, snapshot, three};
 
 /// B-30: a follower that lost synced entries neither panics nor commits them, and receives them again.
 ///

@@ -3,8 +3,8 @@
 use quorate_clocks::NodeId;
 use quorate_raft_core::{ChangeError, Message, Payload, Transition};
 
+use super::kit::{join, run_without, set, settle_without, three, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
-use crate::kit::{join, run_without, set, settle_without, three, until_leading};
 
 /// B-63: the member with the longest log can win, even if only other members know that a joint membership is
 /// committed.

@@ -3,8 +3,8 @@
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Event, Message, ReadError, Role, Term};
 
+use super::kit::{answer, at, request, run_without, settle_without, three};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
-use crate::kit::{answer, at, request, run_without, settle_without, three};
 
 /// A cluster whose leader 1 has just received answers to a heartbeat.
 fn leased() -> Cluster {
@@ -170,7 +170,7 @@ fn b_81_no_lease_reads_while_the_leadership_changes_hands() {
         matches!(message, Message::TimeoutNow(_))
     });
     let failed = |event: &Event| matches!(event, Event::TransferFailed { .. });
-    assert_eq!(crate::kit::told(&mut cluster, 1, failed), 1);
+    assert_eq!(super::kit::told(&mut cluster, 1, failed), 1);
     assert_eq!(
         (cluster.leaders(), cluster.raft(1).term()),
         (vec![1], Term(1))

@@ -5,8 +5,8 @@ use quorate_raft_core::{
     ChangeError, Event, Index, MembershipError, Message, ProposeError, Role, Transition,
 };
 
+use super::kit::{answer, granted, join, matched_by, settle_without, three, told, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
-use crate::kit::{answer, granted, join, matched_by, settle_without, three, told, until_leading};
 
 /// B-61: two leaders that do not know each other's changes could commit with quorums that do not overlap. So a leader
 /// changes nothing before it has committed an entry of its own term.

@@ -3,8 +3,8 @@
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Index, Message, ReadError, ReadReply, Role, Term};
 
+use super::kit::{Sent, answer, end_of_read, join, settle_without, sync_all, three, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
-use crate::kit::{Sent, answer, end_of_read, join, settle_without, sync_all, three, until_leading};
 
 /// B-67: only current members confirm reads. A removed member does not count, and a single remaining member is
 /// enough.

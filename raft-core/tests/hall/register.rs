@@ -82,7 +82,7 @@ fn tests_of(room: &str, text: &str) -> Vec<u32> {
     numbers
 }
 
-/// Whether a row of the table in `main.rs` contains this number, alone or in a range.
+/// Whether a row of the table in `mod.rs` contains this number, alone or in a range.
 fn is_named_in(row: &str, number: u32) -> bool {
     let bugs = row.split('|').nth(2).unwrap_or_default();
     bugs.split_whitespace().any(|word| {
@@ -94,7 +94,7 @@ fn is_named_in(row: &str, number: u32) -> bool {
 
 #[test]
 fn every_bug_has_one_test_in_the_listed_file() {
-    let contents = include_str!("main.rs");
+    let contents = include_str!("mod.rs");
     let mut places: BTreeMap<u32, Vec<&str>> = BTreeMap::new();
     for (room, text) in ROOMS {
         for number in tests_of(room, text) {
@@ -125,9 +125,9 @@ fn every_bug_has_one_test_in_the_listed_file() {
 /// Every file with tests must be registered.
 #[test]
 fn every_room_is_in_the_register() {
-    let rooms = include_str!("main.rs").lines().filter_map(|line| {
+    let rooms = include_str!("mod.rs").lines().filter_map(|line| {
         let room = line.strip_prefix("mod ")?.strip_suffix(';')?;
-        (!["common", "kit", "register"].contains(&room)).then_some(room)
+        (!["kit", "register"].contains(&room)).then_some(room)
     });
     let rooms: Vec<_> = rooms.collect();
     assert_eq!(rooms.len(), ROOMS.len() - 2);

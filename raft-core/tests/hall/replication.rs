@@ -2,11 +2,11 @@
 
 use quorate_raft_core::{AppendOutcome, AppendReply, Index, Message, PeerState, Position, Term};
 
-use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk};
-use crate::kit::{
+use super::kit::{
     answer, append, at, in_disorder, join, matched, matched_by, run_without, seen_by,
     settle_without, three,
 };
+use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk};
 
 /// B-20: a late, short append does not remove later entries. Entries that conflict are replaced in one write.
 ///

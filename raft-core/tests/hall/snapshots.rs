@@ -7,8 +7,8 @@ use quorate_raft_core::{
     SnapshotReply, Term, Transition,
 };
 
+use super::kit::{answer, append, at, join, matched, run_without, seen_by, snapshot, three, told};
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk};
-use crate::kit::{answer, append, at, join, matched, run_without, seen_by, snapshot, three, told};
 
 fn is_wanted(event: &Event) -> bool {
     matches!(event, Event::SnapshotWanted { .. })

@@ -5,8 +5,8 @@ use quorate_raft_core::{
     Event, Message, ProposeError, ReadError, Role, TimeoutNow, TransferError, Transition,
 };
 
+use super::kit::{answer, join, run_without, settle_without, three, told, word_to_stand};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
-use crate::kit::{answer, join, run_without, settle_without, three, told, word_to_stand};
 
 const TWO: NodeId = NodeId(2);
 

@@ -3,8 +3,8 @@
 use quorate_clocks::NodeId;
 use quorate_raft_core::{HardState, Index, Membership, Message, Role, Term};
 
+use super::kit::{answer, at, granted, refused, request, run_without, sync_all};
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk};
-use crate::kit::{answer, at, granted, refused, request, run_without, sync_all};
 
 /// B-01: an entry of an earlier term is not committed by counting its copies.
 ///

@@ -7,7 +7,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::multi::{GroupId, MultiConfig, Parcel};
 use quorate_raft_core::{Config, Membership, ReadError, Role, Term};
 
-use crate::mesh::Mesh;
+use super::mesh::Mesh;
 
 const GROUPS: u64 = 30;
 

@@ -11,7 +11,7 @@ use quorate_raft_core::{
 };
 use quorate_transport::contract::{self, Cue, Plan};
 
-use crate::mesh::Mesh;
+use super::mesh::Mesh;
 
 fn awake(nodes: u64, groups: u64) -> Mesh {
     let mut config = MultiConfig::new(Config::joining(NodeId(0)));

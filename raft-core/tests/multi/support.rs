@@ -7,7 +7,7 @@ use quorate_raft_core::Role;
 use quorate_raft_core::multi::{GroupId, MultiConfig, Parcel};
 use quorate_raft_core::{Config, Membership, Term};
 
-use crate::mesh::Mesh;
+use super::mesh::Mesh;
 
 const GROUPS: u64 = 30;
 

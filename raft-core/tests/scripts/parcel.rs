@@ -2,7 +2,7 @@
 
 use quorate_raft_core::{Message, Transition};
 
-use crate::script::Command;
+use super::script::Command;
 
 /// Something in transit: a message, or a proposal that a follower forwards.
 pub(crate) enum Parcel {

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::ChangeError;
 
-use crate::parcel::Parcel;
-use crate::world::{Printed, World, ok};
+use super::parcel::Parcel;
+use super::world::{Printed, World, ok};
 
 impl World {
     pub(crate) fn propose(&mut self, id: u64, what: Parcel) -> Printed {

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use crate::world::World;
+use super::world::World;
 
 /// A command with its arguments, its input and its expected output.
 #[derive(Debug)]

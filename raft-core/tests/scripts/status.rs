@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use quorate_clocks::NodeId;
 use quorate_raft_core::PeerState;
 
-use crate::world::{Printed, World, or_ok};
+use super::world::{Printed, World, or_ok};
 
 impl World {
     pub(crate) fn status(&mut self, id: u64) -> Printed {

@@ -9,9 +9,9 @@ use quorate_raft_core::{
     Config, Index, Membership, Message, Position, Raft, Recovered, SnapshotChunk, Term,
 };
 
-use crate::node::{Node, TICK};
-use crate::parcel::{Parcel, parse_change};
-use crate::script::Command;
+use super::node::{Node, TICK};
+use super::parcel::{Parcel, parse_change};
+use super::script::Command;
 
 #[derive(Default)]
 pub(crate) struct World {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{format, vec};
 
 use bytes::Bytes;
-use quorate_clocks::Instant;
+use quorate_clocks::{Instant, SplitMix64};
 use quorate_idempotency::{
     ClientSessions, Fingerprint, SessionBegin, SessionId, SessionLimits, SessionRequest,
 };
@@ -25,49 +25,36 @@ enum Command {
     SetLimits(SessionLimits),
 }
 
-/// xorshift (Marsaglia, 2003).
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 11) % end
-    }
-
-    /// A command about one of the latest sessions and requests.
-    fn command(&mut self, opened: u64, step: u64) -> Command {
-        let session = SessionId((opened + 1).saturating_sub(self.below(4)));
-        let base = step / 40;
-        let sequence = base + self.below(6);
-        match self.below(100) {
-            0..6 => Command::Open,
-            6..8 => Command::Reopen(session),
-            8..60 => Command::Begin(SessionRequest {
-                session,
-                sequence,
-                first_unacknowledged: base.saturating_sub(self.below(3)),
-                fingerprint: [None, Some(Fingerprint(1)), Some(Fingerprint(2))]
-                    [self.below(3) as usize],
-            }),
-            60..86 => {
-                let len = self.below(9) as usize;
-                let response = format!("{:09}", self.below(1_000_000_000));
-                Command::Complete(session, sequence, Bytes::from(response).slice(..len))
-            }
-            86..90 => Command::KeepAlive(session, base),
-            90..91 => Command::Close(session),
-            91..98 => Command::Expire(self.below(4) as usize),
-            _ => Command::SetLimits(SessionLimits {
-                sessions: 2 + self.below(4),
-                window: 2 + self.below(8),
-                responses_per_session: self.below(4),
-                response_bytes: self.below(40),
-                idle: Duration::from_secs(20 + self.below(90)),
-                ..limits()
-            }),
+/// A command about one of the latest sessions and requests.
+fn random_command(random: &mut SplitMix64, opened: u64, step: u64) -> Command {
+    let session = SessionId((opened + 1).saturating_sub(random.below(4)));
+    let base = step / 40;
+    let sequence = base + random.below(6);
+    match random.below(100) {
+        0..6 => Command::Open,
+        6..8 => Command::Reopen(session),
+        8..60 => Command::Begin(SessionRequest {
+            session,
+            sequence,
+            first_unacknowledged: base.saturating_sub(random.below(3)),
+            fingerprint: [None, Some(Fingerprint(1)), Some(Fingerprint(2))][random.index(3)],
+        }),
+        60..86 => {
+            let len = random.index(9);
+            let response = format!("{:09}", random.below(1_000_000_000));
+            Command::Complete(session, sequence, Bytes::from(response).slice(..len))
         }
+        86..90 => Command::KeepAlive(session, base),
+        90..91 => Command::Close(session),
+        91..98 => Command::Expire(random.index(4)),
+        _ => Command::SetLimits(SessionLimits {
+            sessions: 2 + random.below(4),
+            window: 2 + random.below(8),
+            responses_per_session: random.below(4),
+            response_bytes: random.below(40),
+            idle: Duration::from_secs(20 + random.below(90)),
+            ..limits()
+        }),
     }
 }
 
@@ -182,7 +169,7 @@ impl History {
 #[test]
 fn restore_at_every_prefix() {
     for seed in 1..=12_u64 {
-        let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let mut random = SplitMix64::new(seed);
         let mut sessions = ClientSessions::new(limits());
         let mut history = History::default();
         let mut followers = vec![ClientSessions::new(limits())];
@@ -190,8 +177,8 @@ fn restore_at_every_prefix() {
         for step in 0..400 {
             seconds += random.below(6);
             // Sometimes the time goes back.
-            let now = super::at(seconds - [0, 0, 0, 90][random.below(4) as usize]);
-            let command = random.command(history.opened, step as u64);
+            let now = super::at(seconds - [0, 0, 0, 90][random.index(4)]);
+            let command = random_command(&mut random, history.opened, step as u64);
             let context = format!("seed {seed}, step {step}: {command:?}");
             let answer = history.check(&mut sessions, now, &command);
             let bytes = sessions.snapshot();

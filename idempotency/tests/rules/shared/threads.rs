@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_clocks::Instant;
+use quorate_clocks::{Instant, SplitMix64};
 use quorate_idempotency::{
     Attempt, AttemptToken, Claim, Class, CompleteError, Completion, ExtendError, FailError,
     Fingerprint, Joined, Key, KeyStore, Limits, OnDrop, Policy, Remember, Request, Running,
@@ -108,7 +108,9 @@ type Told = (AttemptToken, Joined, bool);
 struct Thread<'a> {
     store: SharedStore,
     ticks: &'a AtomicU64,
-    random: u64,
+    random: SplitMix64,
+    /// If set, the next call waits here after its start is recorded.
+    meeting: Option<&'a Barrier>,
     phase: u64,
     running: Vec<(u64, Running)>,
     waiters: Vec<Waiter>,
@@ -117,23 +119,18 @@ struct Thread<'a> {
 }
 
 impl Thread<'_> {
-    /// xorshift64 (Marsaglia 2003).
-    fn random(&mut self, below: u64) -> u64 {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        (self.random >> 11) % below
-    }
-
     fn record(&mut self, key: u64, call: impl FnOnce(&mut Self, Instant) -> (Call, Answer)) {
         let phase = self.phase;
         let start = self.ticks.fetch_add(1, Ordering::SeqCst);
+        if let Some(meeting) = self.meeting.take() {
+            meeting.wait();
+        }
         // So that calls overlap on one processor too.
-        if self.random(4) == 0 {
+        if self.random.one_in(4) {
             std::thread::yield_now();
         }
         let (call, answer) = call(self, now(phase));
-        if self.random(4) == 0 {
+        if self.random.one_in(4) {
             std::thread::yield_now();
         }
         let end = self.ticks.fetch_add(1, Ordering::SeqCst);
@@ -148,7 +145,7 @@ impl Thread<'_> {
     }
 
     fn call(&mut self) {
-        match self.random(20) {
+        match self.random.below(20) {
             0..10 => self.claim(),
             10..17 => self.settle(),
             17..19 => self.poll(),
@@ -159,9 +156,13 @@ impl Thread<'_> {
     }
 
     fn claim(&mut self) {
-        let number = self.random(KEYS);
-        let fingerprint = Fingerprint(u128::from(self.random(20) / 19));
-        let accepts = self.random(4) > 0;
+        let number = self.random.below(KEYS);
+        self.claim_key(number);
+    }
+
+    fn claim_key(&mut self, number: u64) {
+        let fingerprint = Fingerprint(u128::from(self.random.below(20) / 19));
+        let accepts = self.random.below(4) > 0;
         let mut declined = None;
         self.record(number, |thread, now| {
             let key = key(number);
@@ -227,11 +228,11 @@ impl Thread<'_> {
         if self.running.is_empty() {
             return self.claim();
         }
-        let at = self.random(self.running.len() as u64) as usize;
+        let at = self.random.index(self.running.len());
         let (key, mut running) = self.running.swap_remove(at);
         let token = running.token();
-        let choice = self.random(16);
-        let step = self.random(4);
+        let choice = self.random.below(16);
+        let step = self.random.below(4);
         self.record(key, |thread, now| match choice {
             0..5 => {
                 let class = match choice {
@@ -271,13 +272,13 @@ impl Thread<'_> {
         if self.waiters.is_empty() {
             return;
         }
-        let at = self.random(self.waiters.len() as u64) as usize;
+        let at = self.random.index(self.waiters.len());
         let token = self.waiters[at].waiting.token();
         let same_phase = self.waiters[at].since == self.phase;
         if let Poll::Ready(told) = self.waiters[at].poll() {
             self.told.push((token, told, same_phase));
             self.waiters.swap_remove(at);
-        } else if self.random(8) == 0 {
+        } else if self.random.one_in(8) {
             self.waiters.swap_remove(at);
         }
     }
@@ -460,7 +461,8 @@ fn history(seed: u64) -> (Vec<Event>, Vec<Told>, Vec<Waiter>, SharedStore) {
         let mut thread = Thread {
             store: store.clone(),
             ticks: &ticks,
-            random: (seed * THREADS + number + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15),
+            random: SplitMix64::new(seed * THREADS + number),
+            meeting: None,
             phase: 0,
             running: Vec::new(),
             waiters: Vec::new(),
@@ -469,7 +471,9 @@ fn history(seed: u64) -> (Vec<Event>, Vec<Told>, Vec<Waiter>, SharedStore) {
         };
         for phase in 0..PHASES {
             thread.phase = phase;
-            barrier.wait();
+            // All threads claim one key at once, so some calls overlap whatever the scheduler does.
+            thread.meeting = Some(&barrier);
+            thread.claim_key((seed + phase) % KEYS);
             for _ in 0..CALLS {
                 thread.call();
             }

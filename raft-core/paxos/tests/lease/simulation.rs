@@ -8,7 +8,7 @@ use quorate_paxos::lease::{Config, Event, Message, PaxosLease};
 use quorate_sim::{Codec, Fault, Faults, Life, Process, World};
 use quorate_transport::Wire;
 
-use crate::onlooker::Onlooker;
+use crate::common::onlooker::Onlooker;
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const TERM: Duration = Duration::from_secs(1);

@@ -8,8 +8,8 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_paxos::{Cell, Expected, Outcome, Read, Ticket, Version};
 use quorate_sim::{Faults, World};
 
-use crate::cluster::{Cluster, FOUNDERS, Request, abandon, ask, note_ended};
-use crate::onlooker::Onlooker;
+use super::cluster::{Cluster, FOUNDERS, Request, abandon, ask, note_ended};
+use crate::common::onlooker::Onlooker;
 
 const KEY: Bytes = Bytes::from_static(b"lock");
 const TERM: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ use quorate_paxos::{Ballot, Change, Expected, Members, Outcome, Read, Version};
 use quorate_raft_core::QuorumSet;
 use quorate_sim::{Failure, Faults, Knob, World};
 
-use crate::cluster::{Cluster, FOUNDERS, Request, abandon, ask, history, note_ended};
+use super::cluster::{Cluster, FOUNDERS, Request, abandon, ask, history, note_ended};
 
 const CLIENT: Knob = Knob::named("client");
 const NEWCOMERS: [NodeId; 2] = [NodeId(4), NodeId(5)];
@@ -46,8 +46,9 @@ pub(crate) struct Outcomes {
     unknown: u64,
     /// Finished changes of the members.
     epochs: u64,
-    /// Histories for whose check the budget was too small.
-    unchecked: u64,
+    runs: u64,
+    /// Runs whose history the checker could not decide within its budget.
+    undecided: u64,
 }
 
 impl Outcomes {
@@ -65,7 +66,11 @@ impl Outcomes {
         let counts = [self.found, self.applied, self.differs, self.unknown];
         assert!(counts.iter().all(|count| *count > 20), "{self:?}");
         assert!(!plan.changes_members || self.epochs > 20, "{self:?}");
-        assert!(self.unchecked <= self.applied / 500, "{self:?}");
+        // An undecided run proves nothing about its history. About 4 in 1,000 are undecided, and none of the default seeds may be.
+        assert!(
+            self.undecided <= self.runs / 200,
+            "too many histories are undecided: {self:?}"
+        );
     }
 }
 
@@ -76,7 +81,8 @@ impl AddAssign for Outcomes {
         self.differs += other.differs;
         self.unknown += other.unknown;
         self.epochs += other.epochs;
-        self.unchecked += other.unchecked;
+        self.runs += other.runs;
+        self.undecided += other.undecided;
     }
 }
 
@@ -125,7 +131,10 @@ pub(crate) fn run(seed: u64, plan: &Plan) -> Result<Outcomes, Failure> {
 }
 
 fn run_in(world: &mut World<Cluster>, nodes: &[NodeId], plan: &Plan) -> Result<Outcomes, Failure> {
-    let mut outcomes = Outcomes::default();
+    let mut outcomes = Outcomes {
+        runs: 1,
+        ..Outcomes::default()
+    };
     for turn in 0..plan.operations {
         act(world, nodes, turn, plan);
         let draws = world.draws();
@@ -153,7 +162,8 @@ fn run_in(world: &mut World<Cluster>, nodes: &[NodeId], plan: &Plan) -> Result<O
             Err(world.failure(violation.explain(history(world)).to_string()))
         }
         Verdict::Unknown(_) => {
-            outcomes.unchecked += 1;
+            println!("seed {} is undecided", world.draws().seed());
+            outcomes.undecided += 1;
             Ok(outcomes)
         }
     }

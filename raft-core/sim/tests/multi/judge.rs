@@ -7,7 +7,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, HardState, Index, Payload, Position, Term};
 
-use crate::state::State;
+use super::state::State;
 
 /// The observations of all groups, and the first violation.
 #[derive(Clone, Debug, Default)]

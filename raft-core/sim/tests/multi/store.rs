@@ -16,8 +16,8 @@ use quorate_raft_sim::Disk;
 use quorate_sim::{Life, Process};
 use quorate_transport::Wire;
 
-use crate::judge::Judge;
-use crate::state::State;
+use super::judge::Judge;
+use super::state::State;
 
 /// A bug in the driver. The Raft core is always the real one.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

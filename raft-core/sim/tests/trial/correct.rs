@@ -10,7 +10,7 @@ use quorate_consistency::{Counter, CounterInput, CounterOutput};
 use quorate_raft_node::{Batch, Frozen, Index, RestoreError, StateMachine};
 use quorate_raft_sim::Trial;
 
-use crate::{Map, trial};
+use super::{Map, trial};
 
 #[test]
 fn a_correct_state_machine_passes_while_everything_happens() {

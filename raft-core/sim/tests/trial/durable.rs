@@ -10,7 +10,7 @@ use quorate_raft_node::{
 };
 use quorate_raft_sim::{Outcome, Trial};
 
-use crate::{Key, Map, with_map};
+use super::{Key, Map, with_map};
 
 #[derive(Clone, Copy, PartialEq)]
 enum Mistake {

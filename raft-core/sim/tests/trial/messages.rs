@@ -10,7 +10,7 @@ use bytes::Bytes;
 use quorate_raft_node::{Batch, Index, RestoreError, StateMachine};
 use quorate_raft_sim::Trial;
 
-use crate::{Key, Map, trial};
+use super::{Key, Map, trial};
 
 /// The message of a trial that fails.
 fn message<S: StateMachine>(trial: &Trial<S, Key>, seeds: impl Iterator<Item = u64>) -> String {

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use quorate_raft_node::{Batch, Frozen, Index, RestoreError, StateMachine};
 
-use crate::{Map, trial};
+use super::{Map, trial};
 
 /// Appends the time to each value.
 #[derive(Default)]

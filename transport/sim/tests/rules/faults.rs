@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::{Bug, Cluster, NODES, nothing_told_is_forgotten, offer_numbers};
+use super::common::{Bug, Cluster, NODES, nothing_told_is_forgotten, offer_numbers};
 use quorate_clocks::{Instant, NodeId};
 use quorate_sim::{
     Clock, Fault, Faults, Harm, Link, Rate, Recovery, Schedule, Span, Stats, Steps, World,

@@ -1,6 +1,6 @@
 //! A ladder shows all events.
 
-use crate::common::{Bug, Cluster, NODES, offer_numbers};
+use super::common::{Bug, Cluster, NODES, offer_numbers};
 use expect_test::expect;
 use quorate_clocks::{Instant, NodeId};
 use quorate_sim::{Faults, Ladder, Life, Link, Process, Span, World, WriteOf};

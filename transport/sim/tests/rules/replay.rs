@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::common::{Bug, Cluster, NODES, nothing_told_is_forgotten, offer_numbers};
+use super::common::{Bug, Cluster, NODES, nothing_told_is_forgotten, offer_numbers};
 use expect_test::expect;
 use proptest::prelude::*;
 use quorate_clocks::Instant;
@@ -95,7 +95,7 @@ fn explore_finds_a_bug_that_needs_several_rare_events() {
     };
     // Which nodes have a number that is not durable, and the number of crashes.
     let state = |world: &World<Cluster>| {
-        let busy = |(_, machine): (_, &crate::common::Register)| machine.value > machine.durable;
+        let busy = |(_, machine): (_, &super::common::Register)| machine.value > machine.durable;
         (
             world.machines().map(busy).collect::<Vec<_>>(),
             world.stats().crashes,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::common::{Bug, Cluster, GOSSIP, NODES, nothing_told_is_forgotten, offer_numbers};
+use super::common::{Bug, Cluster, GOSSIP, NODES, nothing_told_is_forgotten, offer_numbers};
 use expect_test::expect;
 use proptest::prelude::*;
 use quorate_clocks::{Instant, NodeId};

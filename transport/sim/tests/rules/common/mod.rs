@@ -1,7 +1,5 @@
 //! A small machine for the tests: each node keeps the largest number that any node was given, and sends it to the
 //! others.
-// Each test uses a part of this file.
-#![allow(dead_code)]
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;

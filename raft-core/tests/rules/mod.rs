@@ -1,8 +1,5 @@
 //! Tests of the core alone and in small clusters, by subject.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod admission;
 mod bounds;
 mod contract;

@@ -1,7 +1,7 @@
 //! Many Raft groups on three simulated nodes. Groups go to sleep and wake up while faults happen. Each must stay safe
 //! and recover.
 //!
-//! `QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test multi` runs more seeds.
+//! `QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test raft_sim multi::` runs more seeds.
 // Reads the number of seeds from the environment.
 #![allow(clippy::disallowed_methods)]
 

@@ -8,6 +8,3 @@ mod nondeterministic;
 mod oracle;
 mod scale;
 mod sequential;
-
-#[path = "../common/made.rs"]
-mod made;

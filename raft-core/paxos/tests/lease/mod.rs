@@ -2,8 +2,6 @@
 // The environment sets the number of seeds.
 #![allow(clippy::disallowed_methods)]
 
-#[path = "../common/onlooker.rs"]
-mod onlooker;
 mod rules;
 mod simulation;
 mod wire;

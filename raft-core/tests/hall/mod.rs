@@ -23,8 +23,6 @@
 //!
 //! [`register`] checks that each number has exactly one test.
 
-#[path = "../common/mod.rs"]
-mod common;
 mod kit;
 
 mod commits;

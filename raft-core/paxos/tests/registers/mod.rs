@@ -7,8 +7,6 @@
 
 mod cluster;
 mod lock;
-#[path = "../common/onlooker.rs"]
-mod onlooker;
 mod run;
 
 use run::{Plan, run};

@@ -4,6 +4,3 @@ mod classics;
 mod oracle;
 mod quick;
 mod recorded;
-
-#[path = "../common/made.rs"]
-mod made;

@@ -3,7 +3,6 @@
 mod definitions;
 mod monitor;
 mod notation;
-mod random;
 mod recorded;
 mod small;
 mod stores;

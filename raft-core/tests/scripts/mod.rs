@@ -6,7 +6,8 @@
 //! * The scripts beside this file are compared completely. `QUORATE_REWRITE=1` replaces their expected output by the
 //!   actual one.
 //! * `QUORATE_RAFT_SCRIPTS` names a folder with scripts of others. Only the output of `raft-log` and `raft-state` is
-//!   compared: what the cluster has decided, not by which messages.
+//!   compared: what the cluster has decided, not by which messages. Their test is ignored by default. Run it with
+//!   `cargo test -p quorate-raft-core --test raft_core -- --ignored published_`.
 //!
 //! Our scripts have additional commands (`read`, `read-anywhere`, `reads`, `withhold-snapshots`) and arguments
 //! (`witnesses=(3)`, `w3`, `hand-over=`).
@@ -49,7 +50,6 @@ mod script;
 mod status;
 mod world;
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use script::Compared;
@@ -96,15 +96,18 @@ fn our_scripts_print_the_expected_output() {
 }
 
 #[test]
-fn scripts_of_others_decide_the_same() {
+#[ignore = "needs the scripts of others: set QUORATE_RAFT_SCRIPTS"]
+fn published_scripts_decide_the_same() {
     let Some(folder) = std::env::var_os("QUORATE_RAFT_SCRIPTS") else {
-        // Print directly, not through the test runner's capture, so that scripts that did not run are visible.
-        let loud =
-            b"\nNOT RUN: QUORATE_RAFT_SCRIPTS names no folder, so no script of others was run\n";
-        std::io::stderr().write_all(loud).unwrap();
-        return;
+        panic!(
+            "set QUORATE_RAFT_SCRIPTS to a folder with scripts in the language of etcd's rafttest"
+        );
     };
-    run_all(Path::new(&folder), Compared::States);
+    let compared = run_all(Path::new(&folder), Compared::States);
+    assert!(
+        compared > 0,
+        "no script has a `raft-log` or `raft-state` to compare"
+    );
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! What the clocks guarantee on faulty machine clocks. For hybrid clocks, see `tests/traps/lying.rs`.
 
+pub(crate) mod hybrid;
 mod interval;
-mod network;
+pub(crate) mod network;
 mod simulator;
 mod synchroniser;
 mod watch;

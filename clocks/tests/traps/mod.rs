@@ -11,9 +11,3 @@ mod pruning;
 mod sources;
 mod tree;
 mod vector;
-
-// The simulated systems, shared with `tests/lying_clocks`.
-#[path = "../lying_clocks/hybrid.rs"]
-mod hybrid_world;
-#[path = "../lying_clocks/network.rs"]
-mod network;

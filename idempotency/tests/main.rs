@@ -1,0 +1,8 @@
+//! The tests of `quorate-idempotency`. They are one program, because each program takes time to compile and to link.
+
+mod fuzz;
+mod rules;
+
+// The fuzz targets import their shared code from a crate of this name.
+extern crate self as quorate_idempotency_fuzz;
+use fuzz::shared::*;
