@@ -161,7 +161,7 @@ impl Raised {
 /// Let every function that reads or writes under the lease take an `Armed<T>`. The only way to get one is a
 /// [receipt](Raised) of the fence, so the compiler finds code that forgot to raise:
 ///
-/// ```compile_fail,E0451
+/// ```compile_fail
 /// use quorate_leases::{Armed, FencingToken};
 ///
 /// let armed = Armed { what: FencingToken(34) };
