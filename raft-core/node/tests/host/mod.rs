@@ -21,9 +21,22 @@ use tokio::sync::oneshot;
 
 use crate::common::{AnyState, Ledger, leader};
 
+/// Slower timers for tests with many groups.
+///
+/// Each group without a leader sends messages at the rate of these timers. If a busy machine handles fewer, they queue for longer than an
+/// election timeout, and no election ends.
+fn many_groups(options: &mut HostOptions) {
+    options.groups.raft.election_timeout = Duration::from_secs(1);
+    options.groups.raft.heartbeat_interval = Duration::from_millis(200);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_are_apart_and_survive_a_restart() {
-    let mut cluster = Cluster::start(|_| {});
+    let mut cluster = Cluster::start(|options| {
+        many_groups(options);
+        options.groups.raft.election_timeout *= 2;
+        options.groups.raft.heartbeat_interval *= 2;
+    });
     for start in 1..=2 {
         for (group, members) in cluster.groups(100).iter().enumerate() {
             let last = propose(members, &format!("{group}/{start}")).await;
@@ -112,7 +125,7 @@ async fn a_heartbeat_counts_from_its_arrival_also_if_the_host_stood_still_before
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_groups_replace_a_lost_leader_and_rest_without_its_host() {
-    let cluster = Cluster::start(|_| {});
+    let cluster = Cluster::start(many_groups);
     let groups = cluster.groups(30);
     let lost = leader(&groups[0]).await.id();
     cluster.wait_idle(&groups[0]).await;
@@ -234,7 +247,10 @@ async fn a_shutdown_hands_all_groups_over_without_an_election_timeout() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leaders_spread_to_a_host_that_comes_late() {
-    let cluster = Cluster::start(|options| options.spread_leaders = true);
+    let cluster = Cluster::start(|options| {
+        many_groups(options);
+        options.spread_leaders = true;
+    });
     let [.., late] = FOUNDERS;
     cluster.cut(late);
     let groups = cluster.groups(60);
