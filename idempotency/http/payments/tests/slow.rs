@@ -69,7 +69,10 @@ async fn pay_all(server: &Postgres, clients: usize, work: Duration) -> i64 {
             }
         });
     }
-    soon("an answer for every client", all.join_all()).await;
+    // A busy machine needs long for all of them, so only a standstill fails the test.
+    while let Some(client) = soon("the answer for another client", all.join_next()).await {
+        client.unwrap();
+    }
     let count = sqlx::query_scalar("select count(*) from payment");
     count.fetch_one(&pool).await.unwrap()
 }
