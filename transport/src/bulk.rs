@@ -19,7 +19,11 @@
 //! receiver reports that it is missing, never because the receiver is slow.
 //!
 //! ```
+//! # // Inside a function, the file's `//!` is no crate attribute, so rustdoc compiles this together with the other examples.
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 #![doc = include_str!("../examples/send_file.rs")]
+//! # main()
+//! # }
 //! ```
 
 mod config;
