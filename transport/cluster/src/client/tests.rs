@@ -10,13 +10,12 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, put};
 use quorate_consistency::Level;
+use quorate_test_kit::{PATIENCE, free_address};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::{Client, Failure, Outcome, Route, WriteOptions};
 use crate::api::{Problem, ProblemKind, header as names};
-
-const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Serves a router on a free port. Returns its `host:port`.
 async fn serve(router: Router) -> String {
@@ -125,10 +124,7 @@ async fn each_problem_has_the_right_outcome() {
 
 #[tokio::test]
 async fn a_refused_connection_is_a_failure() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    drop(listener);
-    let outcome = put_at(&address).await;
+    let outcome = put_at(&free_address().to_string()).await;
     assert!(
         matches!(outcome, Outcome::Failed(Failure::Connect { .. })),
         "{outcome:?}"
@@ -227,7 +223,8 @@ async fn a_client_that_discovers_nodes_follows_redirects_to_new_ones() {
 
 #[tokio::test]
 async fn the_client_follows_no_redirects_in_circles_or_to_unknown_nodes() {
-    let mut away = Client::new([serve(redirecting("127.0.0.1:1")).await], PATIENCE);
+    let unknown = free_address().to_string();
+    let mut away = Client::new([serve(redirecting(&unknown)).await], PATIENCE);
     let outcome = away.put("a", "1", &WriteOptions::default()).await;
     assert!(
         matches!(outcome, Outcome::Failed(Failure::Redirect { .. })),
@@ -253,10 +250,7 @@ async fn the_client_follows_no_redirects_in_circles_or_to_unknown_nodes() {
 
 #[tokio::test]
 async fn after_a_failure_the_next_node_is_asked() {
-    let dead = {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        listener.local_addr().unwrap().to_string()
-    };
+    let dead = free_address().to_string();
     let mut client = Client::new([dead, serve(leading()).await], PATIENCE);
     let first = client.put("a", "1", &WriteOptions::default()).await;
     assert!(matches!(first, Outcome::Failed(_)), "{first:?}");
