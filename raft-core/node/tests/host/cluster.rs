@@ -106,10 +106,15 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn start(adjust: fn(&mut HostOptions)) -> Self {
+        // Far fewer places than there are groups.
+        Self::with_queues(16, adjust)
+    }
+
+    /// Starts hosts whose network queues `places` messages for each. A host receives at most so many each time that it runs.
+    pub(crate) fn with_queues(places: usize, adjust: fn(&mut HostOptions)) -> Self {
         let mut cluster = Self {
             directory: tempfile::tempdir().unwrap(),
-            // Far fewer places than there are groups.
-            network: Memory::mesh((0..=SPARE.0).map(NodeId), 16).remove(0),
+            network: Memory::mesh((0..=SPARE.0).map(NodeId), places).remove(0),
             adjust,
             hosts: BTreeMap::new(),
             wires: BTreeMap::new(),

@@ -76,7 +76,8 @@ fn copy_of(name: &str) -> TempDir {
 /// Checks a member in its `start`-th start. The release has made the first one.
 async fn check<S: Replicated>(node: &Node<S>, start: u64) {
     let status = node.fresh_status().await.unwrap().raft;
-    assert_eq!(status.term.0, start);
+    // Each start has an election. It has several if a sync takes longer than the election timeout.
+    assert!(status.term.0 >= start, "{} in start {start}", status.term.0);
     let members = status.membership;
     assert_eq!(members.to_string(), "voters n1, learners n2");
     assert_eq!(members.removed(), [NodeId(3)]);

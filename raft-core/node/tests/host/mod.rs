@@ -21,6 +21,9 @@ use tokio::sync::oneshot;
 
 use crate::common::{AnyState, Ledger, leader};
 
+/// Room for the messages of many simultaneous elections, also if a busy machine seldom runs the receiver.
+const LONG_QUEUES: usize = 4_096;
+
 /// Slower timers for tests with many groups.
 ///
 /// Each group without a leader sends messages at the rate of these timers. If a busy machine handles fewer, they queue for longer than an
@@ -32,7 +35,7 @@ fn many_groups(options: &mut HostOptions) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_are_apart_and_survive_a_restart() {
-    let mut cluster = Cluster::start(|options| {
+    let mut cluster = Cluster::with_queues(LONG_QUEUES, |options| {
         many_groups(options);
         options.groups.raft.election_timeout *= 2;
         options.groups.raft.heartbeat_interval *= 2;
@@ -125,7 +128,7 @@ async fn a_heartbeat_counts_from_its_arrival_also_if_the_host_stood_still_before
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_groups_replace_a_lost_leader_and_rest_without_its_host() {
-    let cluster = Cluster::start(many_groups);
+    let cluster = Cluster::with_queues(LONG_QUEUES, many_groups);
     let groups = cluster.groups(30);
     let lost = leader(&groups[0]).await.id();
     cluster.wait_idle(&groups[0]).await;
@@ -247,7 +250,7 @@ async fn a_shutdown_hands_all_groups_over_without_an_election_timeout() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leaders_spread_to_a_host_that_comes_late() {
-    let cluster = Cluster::start(|options| {
+    let cluster = Cluster::with_queues(LONG_QUEUES, |options| {
         many_groups(options);
         options.spread_leaders = true;
     });
