@@ -49,7 +49,8 @@ pub fn read_history<M: JsonModel>(
         bytes.clear();
         // An array may have all records on one line, which is longer than a line may be.
         if records.is_empty() && next_byte(&mut reader, line)? == Some(b'[') {
-            return read_spread::<M>(reader, line, limits);
+            // The same type of reader as below, so that the parser is compiled once for both.
+            return read_spread::<M>(Cursor::new(bytes).chain(reader), line, limits);
         }
         if !read_line(&mut reader, &mut bytes, line, limits.line_bytes)? {
             return Ok(records);

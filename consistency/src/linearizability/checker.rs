@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use super::evidence::Evidence;
 use super::partition::Partition;
 use super::search::{Found, Search, Stopped};
+use super::sorted;
 use super::verdict::Core;
 use super::{Budget, Fuel, Linearizability, Linearization, Quick, certificate, refutation};
 use crate::{History, Inconclusive, Model, Numbered, Operation, Outcome, Verdict};
@@ -125,17 +126,13 @@ impl<'a, M: Model> Checker<'a, M> {
                 object.unknown.push(at);
             }
         }
-        // Small objects first, taken from the end. Objects of the same size are in the order of their keys.
-        let mut objects: Vec<_> = objects.into_iter().collect();
-        objects.sort_by_key(|(_, object)| object.len());
-        objects.reverse();
         Self {
             model,
             history,
             memory_bytes: Budget::default().memory_bytes,
             is_general: false,
             malformed: malformed(history),
-            objects,
+            objects: smallest_last(objects),
             current: None,
             order: Vec::new(),
             gave_up: None,
@@ -288,9 +285,17 @@ impl<'a, M: Model> Checker<'a, M> {
             return Verdict::Unknown(reason);
         }
         let mut order = core::mem::take(&mut self.order);
-        order.sort_by(|a, b| a.key.cmp(&b.key));
+        sorted::by_key(&mut order);
         Verdict::Holds(order)
     }
+}
+
+/// Objects are taken from the end: small ones first, and those of the same size in the order of their keys.
+fn smallest_last<K>(objects: BTreeMap<K, Object>) -> Vec<(K, Object)> {
+    let mut objects: Vec<_> = objects.into_iter().collect();
+    objects.sort_by_key(|(_, object)| object.len());
+    objects.reverse();
+    objects
 }
 
 /// The maximum number of steps to verify the answer of a fast algorithm.

@@ -4,6 +4,7 @@ use super::fuel::Fuel;
 use super::minimal::Minimizer;
 use super::partition::Partition;
 use super::search::{Found, Search};
+use super::sorted;
 use super::verdict::{Blocked, Core, Violation};
 use crate::{History, Model, Outcome};
 
@@ -146,18 +147,15 @@ impl<'a, M: Model> Evidence<'a, M> {
         let state = self.state_after(core, prefix);
         let mut placed = prefix.to_vec();
         placed.sort_unstable();
-        let remaining = core
-            .kept
-            .iter()
-            .filter(|at| placed.binary_search(at).is_err());
-        let mut remaining: Vec<_> = remaining
-            .filter_map(|&at| Some((at, self.history.operations.get(at)?)))
-            .collect();
-        let first_return = remaining.iter().map(|(_, operation)| operation.ret).min();
-        remaining.retain(|(_, operation)| first_return.is_some_and(|ret| operation.call <= ret));
-        remaining.sort_by_key(|&(at, operation)| (operation.call, at));
-        remaining
+        let mut remaining = core.kept.clone();
+        remaining.retain(|at| placed.binary_search(at).is_err());
+        let operation = |at: usize| self.history.operations.get(at);
+        let returns = remaining.iter().filter_map(|&at| Some(operation(at)?.ret));
+        let first_return = returns.min();
+        sorted::by_time(&remaining, |at| operation(at).map_or(0, |asked| asked.call))
             .into_iter()
+            .filter_map(|at| Some((at, operation(at)?)))
+            .filter(|(_, asked)| first_return.is_some_and(|ret| asked.call <= ret))
             .map(|(operation, asked)| Blocked {
                 operation,
                 allowed: state

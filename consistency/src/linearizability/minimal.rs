@@ -7,6 +7,7 @@ use super::answer_of;
 use super::fuel::Fuel;
 use super::partition::Partition;
 use super::search::{Found, Search};
+use super::sorted;
 use super::verdict::Core;
 use crate::{History, Model, Outcome};
 
@@ -54,10 +55,9 @@ impl<'a, M: Model> Minimizer<'a, M> {
     /// Removes operations. The rest is always a violation, even if the fuel runs out.
     pub(super) fn shrink(&self, core: &mut Core, fuel: &mut Fuel) {
         let mut left = Left {
-            kept: core::mem::take(&mut core.kept),
+            kept: sorted::by_time(&core.kept, |at| self.ret(at)),
             perhaps: core::mem::take(&mut core.perhaps),
         };
-        left.kept.sort_by_key(|&at| (self.ret(at), at));
         core.is_minimal = self.shrink_all(&mut left, fuel).is_ok();
         left.kept.sort_unstable();
         left.perhaps.sort_unstable();

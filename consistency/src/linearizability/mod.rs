@@ -26,6 +26,7 @@ pub mod quick;
 mod refutation;
 mod search;
 mod seen;
+pub(crate) mod sorted;
 mod transitions;
 mod verdict;
 

@@ -1,5 +1,6 @@
 use alloc::vec::Vec;
 
+use super::sorted;
 use crate::{History, Model, Outcome};
 
 /// The operations of one object, prepared for the search. Answered operations and those of unknown outcome are numbered
@@ -28,6 +29,22 @@ struct Event {
     is_return: bool,
 }
 
+/// Sorts events by time, and returns the positions of each operation's call and return.
+fn sort_and_find_ends(events: &mut [Event]) -> Vec<(u32, u32)> {
+    events.sort_unstable_by_key(|event| (event.time, event.is_return, event.operation));
+    let mut ends = alloc::vec![(0, 0); events.len() / 2];
+    for (number, event) in (0..).zip(events) {
+        if let Some(ends) = ends.get_mut(event.operation as usize) {
+            if event.is_return {
+                ends.1 = number;
+            } else {
+                ends.0 = number;
+            }
+        }
+    }
+    ends
+}
+
 impl Partition {
     /// `unknown` may include operations that were answered, but whose answers are ignored.
     pub(super) fn new<M: Model>(
@@ -42,13 +59,8 @@ impl Partition {
                 .get(at)
                 .map_or(0, |operation| operation.call)
         };
-        let by_call = |operations: &[usize]| {
-            let mut sorted = operations.to_vec();
-            sorted.sort_by_key(|&at| (call(at), at));
-            sorted
-        };
-        let answered = by_call(answered);
-        let mut unknown = by_call(unknown);
+        let answered = sorted::by_time(answered, call);
+        let mut unknown = sorted::by_time(unknown, call);
         // A read of unknown outcome has no effect.
         unknown.retain(|&at| {
             let operation = history.operations.get(at);
@@ -72,17 +84,7 @@ impl Partition {
                 set_bit(&mut observations, number, true);
             }
         }
-        events.sort_unstable_by_key(|event| (event.time, event.is_return, event.operation));
-        let mut ends = alloc::vec![(0, 0); answered.len()];
-        for (number, event) in (0..).zip(&events) {
-            if let Some(ends) = ends.get_mut(event.operation as usize) {
-                if event.is_return {
-                    ends.1 = number;
-                } else {
-                    ends.0 = number;
-                }
-            }
-        }
+        let ends = sort_and_find_ends(&mut events);
         Self {
             observations,
             unknown_calls: unknown.iter().map(|&at| call(at)).collect(),

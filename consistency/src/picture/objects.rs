@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use super::bars::{Bar, Bars, Role};
 use super::text::label;
 use super::{Labels, Picture, Status};
+use crate::linearizability::sorted;
 use crate::{Model, Operation, Outcome, Verdict, Violation};
 
 pub(super) struct Object<'a, M: Model> {
@@ -29,8 +30,8 @@ pub(super) fn objects<'a, M: Model>(picture: &Picture<'a, M>) -> Vec<Object<'a, 
         let key = picture.model.key(&operation.input);
         grouped.entry(key).or_default().push(at);
     }
-    let call = |at: &usize| {
-        let operation = picture.history.operations.get(*at);
+    let call = |at: usize| {
+        let operation = picture.history.operations.get(at);
         operation.map_or(0, |operation| operation.call)
     };
     let mut orders = BTreeMap::new();
@@ -41,8 +42,8 @@ pub(super) fn objects<'a, M: Model>(picture: &Picture<'a, M>) -> Vec<Object<'a, 
     }
     let mut objects: Vec<_> = grouped
         .into_iter()
-        .map(|(key, mut operations)| {
-            operations.sort_by_key(|at| (call(at), *at));
+        .map(|(key, operations)| {
+            let operations = sorted::by_time(&operations, call);
             let finding = match picture.status {
                 Status::Verdict(Verdict::Violated(violation)) if violation.key == key => {
                     Finding::Violated(violation)
@@ -58,7 +59,11 @@ pub(super) fn objects<'a, M: Model>(picture: &Picture<'a, M>) -> Vec<Object<'a, 
             }
         })
         .collect();
-    objects.sort_by_key(|object| !matches!(object.finding, Finding::Violated(_)));
+    let is_violated = |object: &Object<'a, M>| matches!(object.finding, Finding::Violated(_));
+    if let Some(at) = objects.iter().position(is_violated) {
+        let violated = objects.remove(at);
+        objects.insert(0, violated);
+    }
     objects
 }
 

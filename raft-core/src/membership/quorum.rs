@@ -317,7 +317,11 @@ impl QuorumSet {
     ) -> Option<T> {
         let parts = self.parts.iter();
         let of_part = |part: &Part| Some((part.reached_by(value)?, part.weight));
-        let mut values: Vec<(T, u32)> = parts.map(of_part).collect::<Option<_>>()?;
+        self.deciding_unsorted(parts.map(of_part).collect::<Option<_>>()?)
+    }
+
+    /// A function of its own, so that the sorting algorithm is compiled once for each `T`, not for each caller.
+    fn deciding_unsorted<T: Copy + Ord>(&self, mut values: Vec<(T, u32)>) -> Option<T> {
         values.sort_unstable_by_key(|&(value, _)| Reverse(value));
         self.deciding(&values)
     }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use quorate_raft_node::{Batch, Index, RestoreError, StateMachine};
 use quorate_raft_sim::Trial;
 
-use super::{Key, Map, trial};
+use super::{Boxed, Key, Map, trial};
 
 /// The message of a trial that fails.
 fn message<S: StateMachine>(trial: &Trial<S, Key>, seeds: impl Iterator<Item = u64>) -> String {
@@ -150,10 +150,10 @@ fn a_missing_response_is_counted() {
 
 #[test]
 fn a_trial_says_what_it_lacks() {
-    let bare = || Trial::new(Map::default, Key);
+    let bare = || Trial::new(|| Boxed(Box::new(Map::default())), Key);
     let with_input = || bare().input(|_| ("k".to_owned(), None));
     let with_command = || with_input().command(|_| None);
-    let with_read = || with_command().read(|map, (key, _)| map.get(key));
+    let with_read = || with_command().read(|_, _| None);
     let large = || with_read().command(|_| Some(vec![0; 2 << 20].into()));
     for (trial, part) in [
         (bare(), "call `Trial::input`"),

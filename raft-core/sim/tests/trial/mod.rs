@@ -27,11 +27,13 @@ mod durable;
 mod messages;
 mod mistakes;
 
+use std::any::Any;
 use std::collections::BTreeMap;
+use std::io::Read;
 
 use bytes::Bytes;
 use quorate_consistency::Model;
-use quorate_raft_node::{Index, Replicated, RestoreError, StateMachine};
+use quorate_raft_node::{Batch, Frozen, Index, Replicated, RestoreError, StateMachine};
 use quorate_raft_sim::Trial;
 
 /// A key, and what to write.
@@ -97,11 +99,54 @@ impl StateMachine for Map {
     }
 }
 
+/// Any map. With one type for all of them, the simulator is compiled once instead of once for each test.
+struct Boxed(Box<dyn AnyMap>);
+
+trait AnyMap: StateMachine<Response = Option<String>> + Any {}
+
+impl<S: StateMachine<Response = Option<String>>> AnyMap for S {}
+
+impl StateMachine for Boxed {
+    type Response = Option<String>;
+
+    fn apply(&mut self, index: Index, command: &Bytes) -> Option<String> {
+        self.0.apply(index, command)
+    }
+
+    fn snapshot(&self) -> Bytes {
+        self.0.snapshot()
+    }
+
+    fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {
+        self.0.restore(data)
+    }
+
+    fn apply_batch(&mut self, batch: Batch<'_>) -> Vec<Option<String>> {
+        self.0.apply_batch(batch)
+    }
+
+    fn freeze(&self) -> Frozen {
+        self.0.freeze()
+    }
+
+    fn restore_from(&mut self, source: &mut dyn Read) -> Result<(), RestoreError> {
+        self.0.restore_from(source)
+    }
+
+    fn digest(&self) -> Option<u64> {
+        self.0.digest()
+    }
+}
+
 fn trial<S: StateMachine<Response = Option<String>>>(
     create: impl Fn() -> S + 'static,
     read: impl Fn(&S, &str) -> Option<String> + 'static,
-) -> Trial<S, Key> {
-    with_map(Trial::new(create, Key), read)
+) -> Trial<Boxed, Key> {
+    let trial = Trial::new(move || Boxed(Box::new(create())), Key);
+    with_map(trial, move |Boxed(machine), key| {
+        let machine: &dyn Any = &**machine;
+        read(machine.downcast_ref().unwrap(), key)
+    })
 }
 
 /// Adds the requests of clients of a map.

@@ -118,15 +118,18 @@ pub(crate) struct Story<M> {
 
 impl<M> Story<M> {
     /// Starts with the current state of the nodes.
-    pub(crate) fn new(most: usize, before: BTreeMap<NodeId, Before>) -> Self {
-        let states = before.iter();
-        let states = states.map(|(id, before)| (*id, before.state.clone()));
-        Self {
+    pub(crate) fn new(most: usize, nodes: impl IntoIterator<Item = (NodeId, Before)>) -> Self {
+        let mut story = Self {
             most,
             moments: VecDeque::new(),
-            states: states.collect(),
-            before,
+            before: BTreeMap::new(),
+            states: BTreeMap::new(),
+        };
+        for (id, before) in nodes {
+            story.states.insert(id, before.state.clone());
+            story.before.insert(id, before);
         }
+        story
     }
 
     pub(crate) fn push(&mut self, at: Instant, step: u64, moment: Moment<M>) {

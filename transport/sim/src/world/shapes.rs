@@ -18,12 +18,11 @@ impl<P: Process> World<P> {
     pub(crate) fn shape(&mut self, count: u64) -> Links {
         let draws = self.fabric.draws;
         let one_way = draws.chance(ONE_WAY, 0, 0, count, self.fabric.faults.one_way_ppm);
-        // Sort by random numbers. So adding or removing a node does not change the order of the others.
-        let mut order: Vec<usize> = self.places().collect();
-        order.sort_by_key(|at| {
-            let id = self.nodes[*at].id.0;
-            core::cmp::Reverse(draws.bits(SHAPE, 1, id, count))
-        });
+        // Sort by random numbers, the highest first. So adding or removing a node does not change the order of the others.
+        let drawn = |at: usize| (!draws.bits(SHAPE, 1, self.nodes[at].id.0, count), at);
+        let mut order: Vec<_> = self.places().map(drawn).collect();
+        order.sort_unstable();
+        let order: Vec<usize> = order.into_iter().map(|(_, at)| at).collect();
         let stats = &mut self.fabric.stats;
         let (links, counted) = match draws.below(SHAPE, 0, 0, count, 6) {
             0 => (

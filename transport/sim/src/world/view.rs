@@ -1,7 +1,6 @@
 //! What a test can see of a world.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 
 use quorate_clocks::{Instant, NodeId};
@@ -32,7 +31,7 @@ impl<P: Process> World<P> {
                 .map_or_else(String::new, |machine| self.process.show(node.id, machine)),
         };
         let before = self.nodes.iter().map(|node| (node.id, before(node)));
-        self.fabric.story = Some(Box::new(Story::new(most, before.collect())));
+        self.fabric.story = Some(Box::new(Story::new(most, before)));
     }
 
     /// Adds a note to the last event in the [ladder](Self::ladder), such as a request of a client. `words` is only
@@ -45,7 +44,7 @@ impl<P: Process> World<P> {
     pub fn ladder(&self) -> Ladder {
         let label = |message: &MessageOf<P>| self.process.label(message);
         let Some(story) = &self.fabric.story else {
-            let nothing = Story::new(0, BTreeMap::new());
+            let nothing = Story::new(0, []);
             return Ladder::of(self.ids().collect(), &nothing, label);
         };
         // Also show nodes that were removed in the meantime.

@@ -52,7 +52,7 @@ struct Seen {
 }
 
 fn run() -> Option<Seen> {
-    let mut world = cluster(5, |_| ());
+    let mut world = cluster(5, &|_| ());
     let old = world.leader()?;
     world.write(old, "blue");
     world.wait(Duration::from_secs(2));

@@ -38,7 +38,7 @@ struct Seen {
 }
 
 fn run() -> Option<Seen> {
-    let mut world = cluster(3, |_| ());
+    let mut world = cluster(3, &|_| ());
     for (one, other, millis) in WAYS {
         let link = Link {
             delay: Span::millis(millis, millis),

@@ -24,7 +24,7 @@ struct Seen {
 }
 
 fn run() -> Option<Seen> {
-    let mut world = cluster(3, |_| ());
+    let mut world = cluster(3, &|_| ());
     let first = world.leader()?;
     world.write(first, "blue");
     world.wait(Duration::from_secs(1));

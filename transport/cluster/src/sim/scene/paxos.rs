@@ -220,7 +220,7 @@ fn paxos_loses_a_node() -> Times {
 
 /// Raft with its default timeouts. The client writes as soon as there is a new leader.
 fn raft_loses_its_leader() -> Option<Times> {
-    let mut world = cluster(3, |config| {
+    let mut world = cluster(3, &|config| {
         config.election_timeout = Duration::from_millis(500);
         config.heartbeat_interval = Duration::from_millis(100);
         config.election_delay = Duration::ZERO;

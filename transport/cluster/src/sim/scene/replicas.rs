@@ -71,7 +71,7 @@ pub(super) struct Replicas {
 
 /// A cluster in which n1 stands for election first. Heartbeats are rare, to keep them out of the picture. `settings`
 /// may change the configuration of each member.
-pub(super) fn cluster(members: u64, settings: impl Fn(&mut Config)) -> World<Replicas> {
+pub(super) fn cluster(members: u64, settings: &dyn Fn(&mut Config)) -> World<Replicas> {
     let ids: Vec<NodeId> = (1..=members).map(NodeId).collect();
     let config = |id: NodeId| {
         let mut config = Config::new(id, ids.iter().copied());

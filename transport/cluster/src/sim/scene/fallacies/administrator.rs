@@ -25,7 +25,7 @@ struct Seen {
 
 /// Sends twenty writes in ten seconds, to a cluster in which n3 has this election timeout.
 fn run(timeout: Duration) -> Option<Seen> {
-    let mut world = cluster(3, |config| {
+    let mut world = cluster(3, &|config| {
         if config.id == HASTY {
             config.election_timeout = timeout;
             config.heartbeat_interval = timeout / 4;

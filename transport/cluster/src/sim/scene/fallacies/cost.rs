@@ -20,7 +20,7 @@ const BYTES: usize = 100;
 
 /// Returns the messages and bytes per write, for batches of `batch` writes.
 fn run(members: u64, batch: u64) -> Option<(Ladder, [f64; 2])> {
-    let mut world = cluster(members, |_| ());
+    let mut world = cluster(members, &|_| ());
     let leader: NodeId = world.leader()?;
     world.wait(Duration::from_millis(300));
     world.record_ladder(60);

@@ -18,7 +18,7 @@ const MEMBERS: u64 = 5;
 
 /// Writes at the leader while the links to the last `slow` members take 200 ms instead of 1 ms.
 fn run(slow: u64) -> Option<(Ladder, Answer)> {
-    let mut world = cluster(MEMBERS, |_| ());
+    let mut world = cluster(MEMBERS, &|_| ());
     let leader = world.leader()?;
     for other in (1..=MEMBERS).map(NodeId).filter(|other| *other != leader) {
         let millis = if other.0 > MEMBERS - slow { 200 } else { 1 };

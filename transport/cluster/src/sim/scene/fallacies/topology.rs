@@ -38,7 +38,7 @@ fn change(
 }
 
 fn run() -> Option<Seen> {
-    let mut world = cluster(4, |config| {
+    let mut world = cluster(4, &|config| {
         config.founders = match config.id {
             NEW => Config::joining(NEW).founders,
             id => Config::new(id, [1, 2, 3].map(NodeId)).founders,
