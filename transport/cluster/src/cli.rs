@@ -10,6 +10,7 @@ mod kv;
 mod lease;
 mod members;
 mod replay;
+mod run;
 mod serve;
 mod status;
 mod variables;

@@ -6,8 +6,7 @@ use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
-use quorate::cli::{Command, Invocation, LogFormat};
-use quorate::{backup, check, commands, demo, members, replay, serve, sim};
+use quorate::cli::{Invocation, LogFormat};
 use tracing_subscriber::EnvFilter;
 
 #[global_allocator]
@@ -16,41 +15,7 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 fn main() -> ExitCode {
     let invocation = Invocation::parse();
     show_log(&invocation);
-    let runtime = match tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-    {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            eprintln!(
-                "quorate: cannot start its threads: {error}. Check the limits of the process (ulimit -u)"
-            );
-            return ExitCode::FAILURE;
-        }
-    };
-    let command = match invocation {
-        Invocation::Serve(args, join) => return runtime.block_on(serve::run_member(args, join)),
-        Invocation::Members(args) => return runtime.block_on(members::run(args)),
-        Invocation::Kv(args) => return runtime.block_on(commands::kv(args)),
-        Invocation::Lease(args) => return runtime.block_on(commands::lease(args)),
-        Invocation::Status(args) => return runtime.block_on(commands::status(args)),
-        Invocation::Completions(args) => return commands::completions(&args),
-        Invocation::Demo(args, pictures) => {
-            return runtime.block_on(demo::run_and_draw(args, pictures));
-        }
-        Invocation::Check(options) => return check::run_any(options),
-        Invocation::Backup(args) => return runtime.block_on(backup::save(args)),
-        Invocation::Restore(args) => return backup::restore(&args),
-        Invocation::Other(command) => command,
-    };
-    match command {
-        Command::Serve(args) => runtime.block_on(serve::run(args)),
-        Command::Demo(args) => runtime.block_on(demo::run(args)),
-        Command::Holder(args) => runtime.block_on(demo::hold(args)),
-        Command::Check(args) => check::run(args),
-        Command::Sim(args) => sim::run(&args),
-        Command::Replay(args) => replay::run(&args),
-    }
+    invocation.run()
 }
 
 /// Writes log lines to stderr. `RUST_LOG` sets the level; the default is `info` for `quorate serve`, otherwise `warn`.
