@@ -88,6 +88,8 @@
 //!
 //! **Do not use copies of the directory as backups.** A copy lacks the newest votes and acknowledged entries, so a member on it can make
 //! the cluster lose entries. If a tool backs up whole machines, exclude the file `disk`: the other members then reject a restored copy.
+//! A [`SharedLog`], which a `Host` uses, and other stores, such as redb, have no such file. Their identity is inside their data, so
+//! exclude all of it.
 //!
 //! Each file has a format version. This version reads all of them:
 //!
@@ -97,8 +99,8 @@
 //! | `owner` | 1 | written before there was a file `disk` |
 //! | `owner` | 2 | the directory has a file `disk`; version 1 becomes version 2 at the next start |
 //!
-//! A [`SharedLog`] has the same files. Each of its entries contains a write of one group, and its snapshot what the groups need besides.
-//! It belongs to the highest id, so no single member starts on it.
+//! A [`SharedLog`] has the same files, except `disk`. Each of its entries contains a write of one group, and its snapshot what the groups
+//! need besides. It belongs to the highest id, so no single member starts on it.
 // This crate does I/O on files.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 

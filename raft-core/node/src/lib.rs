@@ -122,8 +122,9 @@
 //! **Do not use copies of directories as backups.** A copy lacks the newest votes of its member, and commands that the member has
 //! acknowledged. The others cannot tell it from the real directory, so a member on a copy can make the cluster lose commands.
 //!
-//! If a tool backs up whole machines, exclude the file `disk`. The others then reject a member that is restored by mistake. The directory
-//! of a [`Host`] has no such file, so exclude all of it.
+//! If a tool backs up whole machines, exclude the file `disk`. The others then reject a member that is restored by mistake. A [`Host`], a
+//! `SharedLog` and a node on another store, such as redb ([`Node::open_with_store`]), have no such file. Their identity is inside their
+//! data, so exclude all of it.
 //!
 //! # Upgrades
 //!
