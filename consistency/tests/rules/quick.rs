@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use quorate_clocks::SplitMix64;
 use quorate_consistency::{
     Budget, History, Model, Operation, PriorityQueue, PriorityQueueInput, PriorityQueueOutput,
     Queue, QueueInput, QueueOutput, Register, RegisterInput, RegisterOutput, Set, SetInput,
@@ -10,16 +11,12 @@ use quorate_consistency::{
 
 /// Creates a history of a correct object with many concurrent operations.
 fn long<I, O>(mut next: impl FnMut(u64, u64) -> (I, O)) -> History<I, O> {
-    let mut random = 1_u64;
-    let mut below = move |bound: u64| {
-        random = random.wrapping_mul(0x5851_F42D_4C95_7F2D).wrapping_add(1);
-        (random >> 33) % bound
-    };
+    let mut random = SplitMix64::new(1);
     (0..10_000)
         .map(|at| {
             let effect = 2_000 + 10 * at;
-            let (input, output) = next(at, below(2));
-            let (call, ret) = (effect - below(2_000), effect + below(2_000));
+            let (input, output) = next(at, random.below(2));
+            let (call, ret) = (effect - random.below(2_000), effect + random.below(2_000));
             Operation::ok(at, input, output, call, ret)
         })
         .collect()

@@ -44,21 +44,31 @@ async fn a_member_without_a_leader_refuses_at_once() {
 #[tokio::test]
 async fn a_request_without_an_answer_ends_as_unknown() {
     let cluster = Cluster::start(3);
-    loop {
-        let term = cluster.propose("a").await.position.term;
-        let leader = cluster.leader().await;
-        let other = (leader + 1) % 3;
-        cluster.cut(leader);
-        let ended = soon("an end", cluster.node(other).propose_anywhere("b".into())).await;
-        cluster.mend(leader);
-        match ended {
-            Err(ProposeFailed::Unknown) => return,
-            // There was an election before the call, so the request did not go to the lost leader.
-            Ok(applied) => assert!(applied.position.term > term),
-            Err(ProposeFailed::NotLeader { .. }) => {}
-            Err(other) => panic!("{other}"),
+    soon("an unknown outcome", async {
+        loop {
+            let term = cluster.propose("a").await.position.term;
+            let leader = cluster.leader().await;
+            let lost = Some(cluster.node(leader).id());
+            let other = cluster.node((leader + 1) % 3);
+            let before = other.fresh_status().await.unwrap().raft;
+            cluster.cut(leader);
+            let ended = other.propose_anywhere("b".into()).await;
+            let after = other.fresh_status().await.unwrap().raft;
+            cluster.mend(leader);
+            match ended {
+                Err(ProposeFailed::Unknown) => return,
+                // There was an election before the call, so the request did not go to the lost leader.
+                Ok(applied) => assert!(applied.position.term > term),
+                Err(ProposeFailed::NotLeader { leader: named }) => {
+                    let always_followed = [before.leader, named, after.leader] == [lost; 3]
+                        && before.term == after.term;
+                    assert!(!always_followed, "a refusal without a cause: {after:?}");
+                }
+                Err(other) => panic!("{other}"),
+            }
         }
-    }
+    })
+    .await;
 }
 
 /// Starts members whose transports repeat, delay and reorder messages.

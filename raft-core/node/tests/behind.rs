@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_raft_node::NodeStatus;
-use quorate_test_kit::soon;
+use quorate_test_kit::{soon, until};
 
 use crate::common::{Cluster, commands};
 
@@ -35,15 +35,22 @@ async fn one_snapshot_is_enough_to_catch_up_under_steady_writes() {
             status.raft.start.index.0 > 10
         })
         .await;
-    cluster.tricks.chunks[away].store(0, Ordering::Relaxed);
+    cluster.tricks.chunks[away].store(1, Ordering::Relaxed);
     cluster.start_node(away);
-    let restored = |cluster: &Cluster| cluster.node(away).status().counters.snapshots_restored;
-    while restored(&cluster) == 0 {
+    let has_begun = || cluster.tricks.chunks[away].load(Ordering::Relaxed) == 0;
+    until("the first chunk", has_begun).await;
+    // The transfer waits for three newer snapshots. Their entries are fewer than the log keeps for followers.
+    for _ in 0..3 {
+        let before = cluster.propose("meanwhile").await.position.index;
         for command in commands(25) {
             cluster.propose(command).await;
         }
-        cluster.tricks.chunks[away].fetch_add(1, Ordering::Relaxed);
+        let is_newer = |status: &NodeStatus| status.snapshot >= before;
+        cluster
+            .wait_status(leader, "a newer snapshot", is_newer)
+            .await;
     }
+    assert_eq!(cluster.node(away).status().counters.snapshots_restored, 0);
     cluster.tricks.chunks[away].store(usize::MAX, Ordering::Relaxed);
     let last = cluster.propose("last").await;
     let ledger = cluster.ledger(away, last.position.index).await;
@@ -85,10 +92,13 @@ async fn a_damaged_snapshot_is_replaced_when_a_follower_needs_it() {
     }
     cluster.start_node(away);
     // A new snapshot needs a new entry. These are too few to trigger a regular snapshot.
-    while cluster.node(away).status().counters.snapshots_restored == 0 {
-        cluster.propose("more").await;
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    soon("a restored snapshot", async {
+        while cluster.node(away).status().counters.snapshots_restored == 0 {
+            cluster.propose("more").await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
     let last = cluster.propose("last").await;
     let ledger = cluster.ledger(away, last.position.index).await;
     assert_eq!(ledger.len(), last.response);

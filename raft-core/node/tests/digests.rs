@@ -1,6 +1,7 @@
 //! Members whose state differs are found.
 
 use quorate_raft_node::{Bytes, Index, NodeId, NodeOptions, RestoreError, StateMachine};
+use quorate_test_kit::soon;
 
 use crate::common::{AnyState, Cluster, no_elections};
 
@@ -58,14 +59,20 @@ async fn start(version_with_bug: u32) -> Cluster<AnyState> {
 async fn the_leader_names_the_member_and_the_index_of_a_different_state() {
     let cluster = start(0).await;
     let leader = cluster.node(0);
-    while leader.status().counters.digests_compared == 0 {
-        cluster.propose("right").await;
-    }
+    soon("a comparison", async {
+        while leader.status().counters.digests_compared == 0 {
+            cluster.propose("right").await;
+        }
+    })
+    .await;
     assert_eq!(leader.status().diverged, []);
     let index = cluster.propose("wrong").await.position.index;
-    while leader.status().diverged.is_empty() {
-        cluster.propose("right").await;
-    }
+    soon("a different state", async {
+        while leader.status().diverged.is_empty() {
+            cluster.propose("right").await;
+        }
+    })
+    .await;
     let first = Index(index.0.next_multiple_of(8));
     assert_eq!(leader.status().diverged, [(WRONG, first)]);
 }
@@ -76,9 +83,12 @@ async fn members_with_different_versions_are_not_compared() {
     let leader = cluster.node(0);
     cluster.propose("wrong").await;
     let counters = || leader.status().counters;
-    while counters().digests_skipped < 3 || counters().digests_compared < 3 {
-        cluster.propose("right").await;
-    }
+    soon("skipped and compared digests", async {
+        while counters().digests_skipped < 3 || counters().digests_compared < 3 {
+            cluster.propose("right").await;
+        }
+    })
+    .await;
     assert_eq!(leader.status().diverged, []);
 }
 

@@ -133,10 +133,13 @@ async fn damaged_files_are_replaced_when_a_follower_needs_them() {
     }
     cluster.start_node(away);
     // A new snapshot needs a new entry.
-    while cluster.node(away).status().counters.snapshots_restored == 0 {
-        cluster.propose("more").await;
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    soon("a restored snapshot", async {
+        while cluster.node(away).status().counters.snapshots_restored == 0 {
+            cluster.propose("more").await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
     catches_up(&cluster, away).await;
 }
 

@@ -171,6 +171,7 @@ mod children {
         /// Tells this process from a later one with the same id.
         started: u64,
         parent: u32,
+        session: u32,
         is_stopped: bool,
     }
 
@@ -184,8 +185,15 @@ mod children {
                 id,
                 started: fields[19].parse().unwrap(),
                 parent: fields[1].parse().unwrap(),
+                session: fields[3].parse().unwrap(),
                 is_stopped: fields[0] == "T",
             })
+        }
+
+        fn all() -> impl Iterator<Item = Self> {
+            let entries = fs::read_dir("/proc").unwrap().flatten();
+            let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+            ids.filter_map(Self::of)
         }
 
         fn refreshed(&self) -> Option<Self> {
@@ -209,8 +217,11 @@ mod children {
     impl Demo {
         fn start(seed: &str, stderr: Stdio) -> Self {
             let directory = tempfile::tempdir().unwrap();
-            let mut command = quorate();
+            // The children leave the demo's process group, but not its session. `setsid` becomes the demo, so the
+            // process and the session have the same id.
+            let mut command = Command::new("setsid");
             command
+                .arg(quorate().get_program())
                 .args(["demo", "--seconds", "600", "--seed", seed])
                 .env("TMPDIR", directory.path())
                 .stdout(Stdio::piped())
@@ -228,9 +239,7 @@ mod children {
             self.children = known.filter_map(Stat::refreshed).collect();
             if self.process.status().is_none() {
                 let demo = self.process.child().id();
-                let entries = fs::read_dir("/proc").unwrap().flatten();
-                let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-                for child in ids.filter_map(Stat::of).filter(|stat| stat.parent == demo) {
+                for child in Stat::all().filter(|stat| stat.parent == demo) {
                     if self.children.iter().all(|known| known.id != child.id) {
                         self.children.push(child);
                     }
@@ -282,8 +291,11 @@ mod children {
             assert!(stderr.read_line(&mut line).unwrap() > 0, "ended too early");
         }
         assert!(demo.children().len() >= 3, "{:?}", demo.children);
+        let session = demo.process.child().id();
+        let is_in_session = |stat: &Stat| stat.session == session;
+        assert!(demo.children().iter().all(is_in_session));
         demo.process.signal(Signal::INT);
-        // This ends only if no process, such as a node left behind, still has the pipe open.
+        // The lease holders share this pipe, so it ends only after them. The nodes write to files.
         let drained = thread::spawn(move || io::copy(&mut stderr, &mut io::sink()));
         let ended = block_for("the end of the demo", || {
             demo.children();
@@ -299,7 +311,7 @@ mod children {
         assert!(shown.contains("linearizability"), "{shown}");
         assert_eq!(ended.code(), Some(130), "{shown}");
 
-        let left = demo.children();
+        let left: Vec<_> = Stat::all().filter(is_in_session).collect();
         assert!(left.is_empty(), "{left:?}");
     }
 

@@ -259,7 +259,7 @@ async fn a_restarted_peer_is_found_again_and_old_messages_are_not() {
     let mut one = nodes.pop().unwrap();
 
     let mut refused = 0;
-    two.close().await;
+    close(two).await;
     connected(&one, &[3]).await;
     for number in 0..100 {
         refused += u32::from(one.send(note(2, Lane::Log, number)).is_err());
@@ -303,11 +303,25 @@ async fn close_writes_what_is_queued() {
     for number in 0..500 {
         one.send(note(2, Lane::Log, number)).unwrap();
     }
-    one.close().await;
+    close(one).await;
     for number in 0..500 {
         assert_eq!(receive(&mut two).await.message.number, number);
     }
     connected(&two, &[]).await;
+}
+
+#[tokio::test]
+async fn close_ends_even_if_a_peer_reads_nothing() {
+    let mut ports = Ports::new(2);
+    let stopped = Puppet::new(ports.listener(2));
+    let mut options = ports.options(1);
+    options.close_timeout = Duration::from_millis(50);
+    let mut one = bind(options).await;
+    let _held = [stopped.accept(0).await, stopped.accept(0).await];
+    until("connections of both groups", || fully_connected(&one) == 1).await;
+    // Too large for the kernel's buffers.
+    one.send(filled(2, Lane::Log, 0, 15 << 20)).unwrap();
+    close(one).await;
 }
 
 #[tokio::test]
@@ -327,8 +341,8 @@ async fn a_port_in_use_is_named_with_the_cause() {
     assert!(error.to_lowercase().contains("in use"), "{error}");
 
     // Closing the node frees its port.
-    one.close().await;
-    ports.node(1).await.close().await;
+    close(one).await;
+    close(ports.node(1).await).await;
 }
 
 #[tokio::test]

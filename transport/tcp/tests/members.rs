@@ -288,7 +288,7 @@ async fn a_removed_node_does_not_lock_out_a_peer_with_its_id() {
     reaches(&mut two, 1, &mut one).await;
 
     // The peer itself can restart with any incarnation.
-    two.close().await;
+    close(two).await;
     let mut options = ports.options(2);
     options.incarnation = Incarnation(9);
     let mut two = bind(options).await;

@@ -2,7 +2,7 @@
 
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_tcp::{PeerError, TcpOptions};
-use quorate_test_kit::{soon, until};
+use quorate_test_kit::until;
 use quorate_transport::{Lane, Refused, Transport};
 use tokio::runtime::Handle;
 
@@ -116,7 +116,7 @@ async fn a_removed_peer_is_turned_away_and_what_waited_for_it_is_lost() {
     exchange((1, &mut one), (3, &mut three)).await;
 
     // No task of the removed peer is left. Node 3 still dials it.
-    two.close().await;
+    close(two).await;
     let tasks = || Handle::current().metrics().num_alive_tasks();
     until("the end of its tasks", || tasks() == alone - 2).await;
 
@@ -145,7 +145,7 @@ async fn a_node_closes_while_its_peers_change() {
                 peers.remove(NodeId(id - 1));
             }
         });
-        soon("the end of the close", one.close()).await;
+        close(one).await;
         changing.await.unwrap();
     }
     let tasks = || Handle::current().metrics().num_alive_tasks();
@@ -164,7 +164,7 @@ async fn invalid_peers_are_refused_and_change_nothing() {
     assert!(peers.addresses().is_empty(), "it is no peer of its own");
 
     // After the close, new peers are not dialed.
-    one.close().await;
+    close(one).await;
     for id in 2..4_098 {
         peers.set(NodeId(id), &address).unwrap();
     }

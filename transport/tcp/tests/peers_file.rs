@@ -34,7 +34,7 @@ async fn a_member_that_joined_is_reached_after_a_restart() {
 
     let one = bind(options(&table, &file)).await;
     one.peers().set(THREE, &*ports.table[&THREE]).unwrap();
-    one.close().await;
+    close(one).await;
 
     let mut one = bind(options(&table, &file)).await;
     for (id, node) in [(2, &mut two), (3, &mut three)] {

@@ -76,8 +76,7 @@ fn copy_of(name: &str) -> TempDir {
 /// Checks a member in its `start`-th start. The release has made the first one.
 async fn check<S: Replicated>(node: &Node<S>, start: u64) {
     let status = node.fresh_status().await.unwrap().raft;
-    // Each start has an election. It has several if a sync takes longer than the election timeout.
-    assert!(status.term.0 >= start, "{} in start {start}", status.term.0);
+    assert_eq!(status.term.0, start);
     let members = status.membership;
     assert_eq!(members.to_string(), "voters n1, learners n2");
     assert_eq!(members.removed(), [NodeId(3)]);
@@ -88,7 +87,7 @@ async fn check<S: Replicated>(node: &Node<S>, start: u64) {
 }
 
 async fn check_text(node: &Node<Text>, first: &str, start: u64) {
-    soon("a leader", node.leader()).await.unwrap();
+    elect(node).await;
     let text = node.read(ReadLevel::Linearizable, |state, _| {
         (state.text.clone(), state.is_restored)
     });
@@ -99,22 +98,29 @@ async fn check_text(node: &Node<Text>, first: &str, start: u64) {
 }
 
 async fn check_durable(node: &Node<Durable<Lines>>, start: u64) {
-    soon("a leader", node.leader()).await.unwrap();
+    elect(node).await;
     let lines = node.read(ReadLevel::Linearizable, |state, _| state.lines.clone());
     assert_eq!(soon("a read", lines).await.unwrap(), commands("on disk"));
     check(node, start).await;
 }
 
-/// A member waits for an election timeout before it leads.
-fn hurry(config: &mut Config) {
-    config.election_timeout = Duration::from_millis(100);
+/// Only [`elect`] starts an election, so each start adds exactly one term.
+fn no_timeouts(config: &mut Config) {
+    config.election_timeout = Duration::from_secs(3_600);
     config.heartbeat_interval = Duration::from_millis(20);
+    // With leases, a restarted member does not vote for an election timeout.
+    config.leases = false;
+}
+
+async fn elect<S: Replicated>(node: &Node<S>) {
+    soon("a campaign", node.campaign()).await.unwrap();
+    soon("a leader", node.leader()).await.unwrap();
 }
 
 fn reopen<S: Replicated>(directory: &TempDir, state: S) -> Node<S> {
     let transport = alone(ID);
     let mut config = Config::new(ID, [ID]);
-    hurry(&mut config);
+    no_timeouts(&mut config);
     Node::reopen(directory.path(), config, transport, state).unwrap()
 }
 
@@ -145,7 +151,7 @@ async fn a_host_keeps_everything() {
     let directory = copy_of("host");
     for start in 2..4 {
         let mut options = HostOptions::new(ID);
-        hurry(&mut options.groups.raft);
+        no_timeouts(&mut options.groups.raft);
         let host = Host::open(directory.path(), options, Memory::mesh([ID], 64).remove(0)).unwrap();
         assert_eq!(host.groups(), [1, 2, 3, 4].map(GroupId));
         for (group, first) in [(1, IN_A_FILE), (2, "in the log"), (4, "no snapshot")] {

@@ -77,6 +77,41 @@ fn may_have_expired(since: Instant) -> bool {
     since.elapsed() > LONG_TIMEOUT * 3 / 4
 }
 
+/// The leader and a follower of a group that was idle at `since`. Does not wait for an election. `None` if the lease may have ended.
+fn roles(members: &[Node<Ledger>], since: Instant) -> Option<(&Node<Ledger>, &Node<Ledger>)> {
+    let leads = |node: &&Node<Ledger>| node.status().raft.role == Role::Leader;
+    let leader = members.iter().find(leads);
+    if may_have_expired(since) {
+        return None;
+    }
+    let leader = leader.expect("an idle group keeps its leader");
+    let follower = members.iter().find(|node| node.id() != leader.id());
+    Some((leader, follower.unwrap()))
+}
+
+/// Checks that a group that was idle at `since` serves reads without messages. Returns false if it was too late to tell.
+async fn check_readiness(members: &[Node<Ledger>], since: Instant) -> bool {
+    let Some((leader, follower)) = roles(members, since) else {
+        return false;
+    };
+    let age = follower.read(ReadLevel::Local, |_, at| at.staleness).await;
+    // A follower's proof lags by a few heartbeats, so it can be from shortly before `since`.
+    let is_fresh = matches!(age, Ok(Some(age)) if age <= since.elapsed() + LONG_TIMEOUT / 4);
+    assert!(is_fresh || may_have_expired(since), "{age:?}");
+    let read = leader.read(ReadLevel::Lease, |_, at| at.level_served);
+    // The status is queued behind the read, so it shows a waiting read before that can outlast the lease.
+    let does_not_wait = async {
+        let waiting = leader.fresh_status().await.unwrap().open_reads;
+        assert!(waiting == 0 || may_have_expired(since), "the read waits");
+    };
+    let (level, ()) = tokio::join!(read, does_not_wait);
+    if may_have_expired(since) {
+        return false;
+    }
+    assert_eq!(level, Ok(ReadLevel::Lease));
+    true
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_groups_share_one_heartbeat_and_stay_ready() {
     let cluster = Cluster::start(long_leases);
@@ -85,21 +120,14 @@ async fn idle_groups_share_one_heartbeat_and_stay_ready() {
         propose(members, "x").await;
     }
     // The leases from before the groups became idle have expired. Only shared heartbeats can have renewed them.
-    let since = cluster.wait_idle(&groups[0]).await;
+    let mut since = cluster.wait_idle(&groups[0]).await;
     for members in &groups {
-        let leader = leader(members).await;
-        let follower = members
-            .iter()
-            .find(|node| node.id() != leader.id())
-            .unwrap();
-        let age = follower.read(ReadLevel::Local, |_, at| at.staleness).await;
-        let is_fresh = matches!(age, Ok(Some(age)) if age < LONG_TIMEOUT);
-        assert!(is_fresh || may_have_expired(since), "{age:?}");
-        let level = leader.read(ReadLevel::Lease, |_, at| at.level_served).await;
-        assert!(
-            level == Ok(ReadLevel::Lease) || may_have_expired(since),
-            "{level:?}"
-        );
+        soon("reads within a lease", async {
+            while !check_readiness(members, since).await {
+                since = cluster.wait_idle(members).await;
+            }
+        })
+        .await;
     }
 }
 
@@ -109,21 +137,22 @@ async fn a_heartbeat_counts_from_its_arrival_also_if_the_host_stood_still_before
     let cluster = Cluster::start(long_leases);
     let members = cluster.group_of(0, Ledger::default);
     propose(&members, "x").await;
-    let since = cluster.wait_idle(&members).await;
-    let leader = leader(&members).await.id();
-    let follower = members.iter().find(|node| node.id() != leader).unwrap();
-    let (tell, arrived) = oneshot::channel();
-    *cluster.wires[&follower.id()].last_beats.lock().unwrap() = Some(tell);
-    let arrived = soon("a heartbeat", arrived).await.unwrap();
-    let leadership = follower.explain().await.unwrap().leadership;
+    let (leadership, since_arrival) = eventually("a heartbeat within a lease", async || {
+        let since = cluster.wait_idle(&members).await;
+        let (_, follower) = roles(&members, since)?;
+        let (tell, arrived) = oneshot::channel();
+        *cluster.wires[&follower.id()].last_beats.lock().unwrap() = Some(tell);
+        let arrived = arrived.await.unwrap();
+        let leadership = follower.explain().await.unwrap().leadership;
+        cluster.mend(follower.id());
+        (!may_have_expired(since)).then(|| (leadership, arrived.elapsed()))
+    })
+    .await;
     let counts_from_arrival = matches!(
         leadership,
-        Leadership::There { heard_ago: Some(ago), .. } if ago <= arrived.elapsed()
+        Leadership::There { heard_ago: Some(ago), .. } if ago <= since_arrival
     );
-    assert!(
-        counts_from_arrival || may_have_expired(since),
-        "{leadership:?}"
-    );
+    assert!(counts_from_arrival, "{leadership:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

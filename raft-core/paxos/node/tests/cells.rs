@@ -56,12 +56,15 @@ async fn cells_keep_the_contract_while_a_member_is_killed_and_restarted() {
         }
     });
     // On a busy machine, one check sees too few kills.
-    let mut checked = Ok(());
-    while checked.is_ok() && kills.load(SeqCst) <= 3 && !killer.is_finished() {
-        checked = contract::check(cells.clone(), cells.max_value_bytes(), async || {}).await;
-    }
+    let checked = loop {
+        let checked = contract::check(cells.clone(), cells.max_value_bytes(), async || {}).await;
+        if checked.is_err() || kills.load(SeqCst) > 3 || killer.is_finished() {
+            break checked;
+        }
+    };
     is_over.store(true, SeqCst);
-    killer.await.unwrap();
+    let killed = killer.await;
     checked.unwrap_or_else(|violation| panic!("{violation}"));
+    killed.unwrap();
     node.shutdown().await.unwrap();
 }

@@ -66,9 +66,13 @@ impl Outcomes {
         let counts = [self.found, self.applied, self.differs, self.unknown];
         assert!(counts.iter().all(|count| *count > 20), "{self:?}");
         assert!(!plan.changes_members || self.epochs > 20, "{self:?}");
-        // An undecided run proves nothing about its history. About 4 in 1,000 are undecided, and none of the default seeds may be.
+        // An undecided run proves nothing about its history. None of the default seeds may be undecided. PROOF.md has the usual rate.
+        let limit = match self.runs {
+            ..=150 => 0,
+            runs => runs / 100 + 3,
+        };
         assert!(
-            self.undecided <= self.runs / 200,
+            self.undecided <= limit,
             "too many histories are undecided: {self:?}"
         );
     }

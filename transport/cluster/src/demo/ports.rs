@@ -48,7 +48,9 @@ mod tests {
 
     #[test]
     fn addresses_differ_and_can_be_listened_on() {
-        let addresses = free_addresses(6, &mut random::stream(3, 0)).unwrap();
+        // Concurrent runs must not choose the same ports.
+        let seed = u64::from(std::process::id());
+        let addresses = free_addresses(6, &mut random::stream(seed, 0)).unwrap();
         assert_eq!(addresses.len(), 6);
         let listeners: Vec<_> = addresses.iter().map(TcpListener::bind).collect();
         assert!(listeners.iter().all(Result::is_ok), "{addresses:?}");

@@ -226,7 +226,10 @@ async fn a_write_that_times_out_has_an_unknown_outcome_and_its_retry_runs_once()
     assert_eq!(sum.value, 1);
     // The short request timeout also applies to this read.
     let read: CounterValue = eventually("the counter", async || {
+        settled(&mut nodes).await;
         let answer = nodes[0].http.get("/v1/counters/n").await;
+        let status = answer.status.as_u16();
+        assert!([200, 503, 504, 307].contains(&status), "{answer:?}");
         answer.status.is_success().then(|| answer.json())
     })
     .await;

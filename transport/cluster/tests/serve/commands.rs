@@ -4,7 +4,7 @@ use std::process::{Output, Stdio};
 
 use quorate::api::{KeyChange, KeyEntry, LeaseState};
 use quorate::serve::ServeOptions;
-use quorate_test_kit::{PATIENCE, free_address};
+use quorate_test_kit::{PATIENCE, free_address, soon};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 
@@ -211,7 +211,8 @@ async fn a_watcher_goes_on_at_another_node() {
     let mut watch = quorate(&servers, &arguments).spawn().unwrap();
     let mut changes = BufReader::new(watch.stdout.take().unwrap()).lines();
     let mut next = async || -> KeyChange {
-        let line = changes.next_line().await.unwrap().expect("it has ended");
+        let line = soon("the next change", changes.next_line()).await;
+        let line = line.unwrap().expect("it has ended");
         serde_json::from_str(&line).unwrap()
     };
     assert_eq!(next().await.revision, first);

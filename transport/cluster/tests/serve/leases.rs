@@ -203,7 +203,17 @@ async fn a_release_takes_the_token_from_the_query() {
 async fn a_lease_expires_without_other_writes() {
     let dir = directory();
     let node = single(dir.path()).await;
-    acquire(&node.http, "ann", 1_000).await.ok();
-    let ended = node.wait_for("the end of the lease", |status| status.leases == 0);
-    assert!(ended.await.log_time_ms >= 1_000);
+    let ttl_ms = 1_000;
+    let earliest = node.http.status().await.log_time_ms + ttl_ms;
+    acquire(&node.http, "ann", ttl_ms).await.ok();
+    // The status rounds the time down.
+    let latest = node.http.status().await.log_time_ms + 1 + ttl_ms;
+    // The ticks end with the last lease, so the time may never reach `latest`.
+    let ended = node
+        .wait_for("the end of the lease or of its time", |status| {
+            status.leases == 0 || status.log_time_ms >= latest
+        })
+        .await;
+    assert_eq!(ended.leases, 0, "{ended:?}");
+    assert!(ended.log_time_ms >= earliest, "{ended:?}");
 }

@@ -1,11 +1,11 @@
 //! Nodes as `quorate serve` processes.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
+use std::{fs, thread};
 
 use quorate::api::{MemberRole, Members};
 use quorate_test_kit::{Process, Signal, eventually, until};
@@ -118,6 +118,17 @@ impl Node {
         let status = self.process.wait();
         let error = self.log().lines().last().unwrap_or_default().to_owned();
         (status.code(), error)
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        if thread::panicking() {
+            // A second panic would abort all tests.
+            let log = fs::read(&self.log).unwrap_or_default();
+            let log = String::from_utf8_lossy(&log);
+            eprintln!("The log of the node at {}:\n{log}", self.http.address());
+        }
     }
 }
 
@@ -244,11 +255,19 @@ pub(crate) async fn leader(nodes: &[Node]) -> &Http {
     .await
 }
 
+/// Whether a request succeeded. Panics on a failure that a change of the leader does not explain.
+fn is_served(answer: &Answer) -> bool {
+    let is_served = answer.status.is_success();
+    let may_retry = [503, 504, 307].contains(&answer.status.as_u16());
+    assert!(is_served || may_retry, "{answer:?}");
+    is_served
+}
+
 /// Writes the key `a` at whichever node leads.
 pub(crate) async fn put(nodes: &[&Node], value: &'static str) {
     eventually("a node that takes a write", async || {
         for node in nodes {
-            if node.http.put("/v1/kv/a", value).await.status.is_success() {
+            if is_served(&node.http.put("/v1/kv/a", value).await) {
                 return Some(());
             }
         }
@@ -262,7 +281,7 @@ pub(crate) async fn get(nodes: &[&Node], path: &str) -> Answer {
     eventually("a node that answers a read", async || {
         for node in nodes {
             let answer = node.http.get(path).await;
-            if answer.status.is_success() {
+            if is_served(&answer) {
                 return Some(answer);
             }
         }

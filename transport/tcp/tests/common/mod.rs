@@ -131,6 +131,11 @@ pub(crate) async fn bind(options: TcpOptions) -> Node {
     TcpTransport::bind(options).await.unwrap()
 }
 
+/// Closes the node. Panics if that hangs.
+pub(crate) async fn close<M>(node: TcpTransport<M>) {
+    soon("the end of the close", node.close()).await;
+}
+
 /// Starts all nodes, and waits until both lane groups are connected.
 pub(crate) async fn cluster(nodes: u64) -> (Ports, Vec<Node>) {
     let mut ports = Ports::new(nodes);

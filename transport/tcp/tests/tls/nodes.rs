@@ -42,7 +42,7 @@ async fn everyone_reaches_everyone_in_every_lane() {
     for number in 0..500 {
         send(&mut one, note(2, Lane::Log, number)).await;
     }
-    one.close().await;
+    close(one).await;
     for number in 0..500 {
         assert_eq!(receive(&mut nodes[0]).await.message.number, number);
     }
@@ -109,7 +109,7 @@ async fn an_authority_is_replaced_without_a_restart() {
     connected(&three, &[1, 2]).await;
     connected(&one, &[2, 3]).await;
     exchange((1, &mut one), (3, &mut three)).await;
-    three.close().await;
+    close(three).await;
 
     // An invalid file changes nothing.
     fs::write(files.path().join("node-1.pem"), "gone").unwrap();
