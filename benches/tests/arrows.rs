@@ -1,5 +1,4 @@
 //! Checks which package depends on which, and that the pure crates have few dependencies and none that does I/O.
-#![allow(clippy::disallowed_types, reason = "runs cargo")]
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,8 @@
-//! Checks that each published package contains its licences, README and metadata.
-#![allow(clippy::disallowed_methods, reason = "reads files")]
+//! Checks that each published package contains its licences, README and metadata, and what cargo builds in the workspace.
 
+use std::collections::BTreeSet;
 use std::fs;
+use std::process::Command;
 
 use cargo_metadata::{MetadataCommand, Package};
 
@@ -54,4 +55,54 @@ fn cargo_run_in_the_workspace_starts_quorate() {
     let members = metadata.workspace_default_packages().into_iter();
     let programs = members.filter_map(|package| package.default_run.as_deref());
     assert_eq!(Vec::from_iter(programs), ["quorate"]);
+}
+
+/// The packages that cargo builds with these arguments, each with its features.
+fn built_with(arguments: &[&str]) -> BTreeSet<String> {
+    let output = Command::new(env!("CARGO"))
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+        .args(["tree", "--offline", "--locked", "--edges", "normal,build"])
+        .args(["--prefix", "none", "--format", "{p} {f}"])
+        .args(arguments)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let lines = str::from_utf8(&output.stdout).unwrap().lines();
+    lines.map(|line| line.replace(" (*)", "")).collect()
+}
+
+#[test]
+fn cargo_run_builds_quorate_with_the_same_features_as_cargo_build() {
+    let (alone, with_others) = (built_with(&["--package", "quorate"]), built_with(&[]));
+    let differing = Vec::from_iter(alone.difference(&with_others));
+    assert!(
+        differing.is_empty(),
+        "other default members enable more features of {differing:?}; enable them in transport/cluster/Cargo.toml too"
+    );
+}
+
+/// With `autotests = false`, cargo ignores a file that is neither a module of `tests/main.rs` nor listed in `Cargo.toml`.
+#[test]
+fn every_file_of_tests_is_compiled() {
+    let metadata = MetadataCommand::new().no_deps().exec().unwrap();
+    let mut modules = 0;
+    for package in &metadata.packages {
+        let folder = package.manifest_path.with_file_name("tests");
+        let Ok(main) = fs::read_to_string(folder.join("main.rs")) else {
+            continue;
+        };
+        for entry in folder.read_dir_utf8().unwrap() {
+            let path = entry.unwrap().into_path();
+            let has_code = path.extension() == Some("rs")
+                || path.join("mod.rs").exists()
+                || path.join("main.rs").exists();
+            let mut roots = package.targets.iter().map(|target| &target.src_path);
+            if has_code && !roots.any(|root| root.starts_with(&path)) {
+                let line = format!("mod {};", path.file_stem().unwrap());
+                assert!(main.contains(&line), "add `{line}` to {folder}/main.rs");
+                modules += 1;
+            }
+        }
+    }
+    assert!(modules > 0);
 }

@@ -1,5 +1,4 @@
 //! Checks that the README copies its Rust code from an example, so that it compiles, and its figures from the comparison.
-#![allow(clippy::disallowed_methods, reason = "reads files")]
 
 use std::fs;
 use std::path::Path;

@@ -1,0 +1,11 @@
+//! Checks of the whole workspace.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "reads files and runs cargo"
+)]
+
+mod allocations;
+mod arrows;
+mod packages;
+mod readme;
