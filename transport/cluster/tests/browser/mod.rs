@@ -87,7 +87,8 @@ async fn a_cluster_is_watched_and_attacked_from_its_page() {
     assert_eq!(focused, "heal");
     assert_eq!(browser.errors().await, Vec::<String>::new());
 
-    browser.click("#freeze").await;
+    // The election after the isolation changes the height of the page, so a click could miss the button.
+    browser.press("#freeze", driver::ENTER).await;
     browser.wait_for("Node 1 has not answered since").await;
     browser.wait_for_not("Node 1 has not answered since").await;
 
