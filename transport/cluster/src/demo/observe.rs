@@ -11,7 +11,8 @@ use crate::client::{Client, Outcome};
 /// The time limit for each wait. An election takes at most a second, so a longer wait is an outage.
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
+/// Only nodes that can answer are asked, so a late answer is better than none.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ObserveError {

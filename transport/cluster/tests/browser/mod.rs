@@ -145,7 +145,8 @@ async fn the_demo_draws_a_page_that_fits_a_phone() {
         .output()
         .unwrap();
     let shown = String::from_utf8_lossy(&demo.stdout);
-    assert!(page.exists(), "{shown}");
+    // A promise may be untested in so short a run, but the page must have all phases.
+    assert!(page.exists() && !shown.contains("BROKEN"), "{shown}");
     browser.open(&format!("file://{}", page.display())).await;
     browser.wait_for("PACELC").await;
     // The drawing has a size only if the browser accepts it.

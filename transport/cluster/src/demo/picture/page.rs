@@ -14,12 +14,20 @@ impl Picture<'_> {
     /// Draws the run as an HTML page without scripts and external resources.
     pub(in crate::demo) fn to_html(&self) -> String {
         let mut body = String::new();
+        if let Some(outage) = &self.report.outage {
+            // Writing to a string cannot fail.
+            let _ = writeln!(
+                body,
+                "<section class=\"violation\"><h2>{} recovery</h2><pre>{}</pre></section>",
+                badge(Judgement::Broken),
+                escaped(outage)
+            );
+        }
         for verdict in &self.report.verdicts {
             if verdict.judgement == Judgement::Broken {
                 broken(&mut body, verdict);
             }
         }
-        // Writing to a string cannot fail.
         let _ = writeln!(body, "<div class=\"wide\">{}</div>", self.to_figure());
         if let Some(partition) = &self.partition {
             table(&mut body, &choices(partition, self.report));
@@ -191,5 +199,14 @@ mod tests {
         assert!(page.contains("<h1>Broken: fencing</h1>"), "{page}");
         assert!(page.contains("writes &lt;script&gt;&quot;&amp;"), "{page}");
         assert!(!page.contains("<script"), "{page}");
+    }
+
+    #[test]
+    fn a_run_that_ended_with_an_outage_says_so() {
+        let mut report = report(Judgement::Kept);
+        report.outage = Some("did not see <a leader>".to_owned());
+        let page = Picture::new(&report, &Timeline::default()).to_html();
+        assert!(page.contains("<h1>Broken: recovery</h1>"), "{page}");
+        assert!(page.contains("did not see &lt;a leader&gt;"), "{page}");
     }
 }

@@ -81,7 +81,10 @@ impl Picture<'_> {
     pub(super) fn title(&self) -> String {
         let verdicts = self.report.verdicts.iter();
         let broken = verdicts.filter(|verdict| verdict.judgement == Judgement::Broken);
-        let broken: Vec<_> = broken.map(|verdict| verdict.promise).collect();
+        let outage = self.report.outage.iter().map(|_| "recovery");
+        let broken: Vec<_> = outage
+            .chain(broken.map(|verdict| verdict.promise))
+            .collect();
         match &self.partition {
             _ if !broken.is_empty() => format!("Broken: {}", broken.join(", ")),
             Some(_) => "A partition forces a choice: refuse, or answer with old data".to_owned(),
