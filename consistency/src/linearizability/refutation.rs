@@ -122,50 +122,48 @@ pub(super) fn refute<M: Model>(
     }
 
     // Visit all sets of operations that can be placed, smallest first, with the states that each can lead to.
-    let mut reached: BTreeMap<BTreeSet<usize>, Vec<M::State>> = BTreeMap::new();
-    reached.insert(BTreeSet::new(), alloc::vec![model.initial()]);
-    while !reached.is_empty() {
-        // All these sets have the same size. Meanwhile, `reached` collects those of the next size.
-        for (placed, states) in core::mem::take(&mut reached) {
-            let is_open = |number: &usize| !placed.contains(number);
-            let mut to_place = (0..core.kept.len()).filter(is_open).peekable();
-            if to_place.peek().is_none() {
-                return Err(RefutationError::MakesSense);
+    let mut reached: BTreeMap<(usize, BTreeSet<usize>), Vec<M::State>> = BTreeMap::new();
+    reached.insert((0, BTreeSet::new()), alloc::vec![model.initial()]);
+    while let Some(((size, placed), states)) = reached.pop_first() {
+        let is_open = |number: &usize| !placed.contains(number);
+        let mut to_place = (0..core.kept.len()).filter(is_open).peekable();
+        if to_place.peek().is_none() {
+            return Err(RefutationError::MakesSense);
+        }
+        let first_return = to_place
+            .filter_map(|number| Some(asked.get(number)?.0.ret))
+            .min();
+        for (number, (operation, output)) in asked.iter().enumerate() {
+            let is_preceded = first_return.is_some_and(|ret| ret < operation.call);
+            // Of several equal operations of unknown outcome, the one that was called first is placed first.
+            let mut alike = asked.iter().enumerate().take(number).skip(core.kept.len());
+            let waits = output.is_none()
+                && alike.any(|(other, (known, _))| {
+                    is_open(&other)
+                        && known.input == operation.input
+                        && known.call <= operation.call
+                });
+            if placed.contains(&number) || is_preceded || waits {
+                continue;
             }
-            let first_return = to_place
-                .filter_map(|number| Some(asked.get(number)?.0.ret))
-                .min();
-            for (number, (operation, output)) in asked.iter().enumerate() {
-                let is_preceded = first_return.is_some_and(|ret| ret < operation.call);
-                // Of several equal operations of unknown outcome, the one that was called first is placed first.
-                let mut alike = asked.iter().enumerate().take(number).skip(core.kept.len());
-                let waits = output.is_none()
-                    && alike.any(|(other, (known, _))| {
-                        is_open(&other)
-                            && known.input == operation.input
-                            && known.call <= operation.call
-                    });
-                if placed.contains(&number) || is_preceded || waits {
-                    continue;
+            let mut next = placed.clone();
+            next.insert(number);
+            let key = (size + 1, next);
+            for state in &states {
+                let known = reached.get(&key).map_or(0, Vec::len);
+                if !fuel.spend(1 + known as u64) {
+                    return Err(RefutationError::OutOfFuel);
                 }
-                let mut next = placed.clone();
-                next.insert(number);
-                for state in &states {
-                    let known = reached.get(&next).map_or(0, Vec::len);
-                    if !fuel.spend(1 + known as u64) {
-                        return Err(RefutationError::OutOfFuel);
-                    }
-                    let stepped = model.step_within(state, &operation.input, *output, fuel);
-                    if fuel.has_run_out() {
-                        return Err(RefutationError::OutOfFuel);
-                    }
-                    // An optional operation that changes nothing need not be tried.
-                    let stepped = stepped.filter(|stepped| output.is_some() || stepped != state);
-                    if let Some(stepped) = stepped {
-                        let known = reached.entry(next.clone()).or_default();
-                        if !known.contains(&stepped) {
-                            known.push(stepped);
-                        }
+                let stepped = model.step_within(state, &operation.input, *output, fuel);
+                if fuel.has_run_out() {
+                    return Err(RefutationError::OutOfFuel);
+                }
+                // An optional operation that changes nothing need not be tried.
+                let stepped = stepped.filter(|stepped| output.is_some() || stepped != state);
+                if let Some(stepped) = stepped {
+                    let known = reached.entry(key.clone()).or_default();
+                    if !known.contains(&stepped) {
+                        known.push(stepped);
                     }
                 }
             }

@@ -3,7 +3,7 @@
 //! | to | use |
 //! |---|---|
 //! | wait for a future or a condition, and fail with its name | [`soon`], [`until`], [`eventually`], [`block_until`], [`block_for`] |
-//! | get a port that stays free between two starts of a server | [`free_address`] |
+//! | get a port that stays free between two starts of a server | [`free_address`], [`nowhere`] |
 //! | run a program that ends with the test | [`Process`], [`this_test`] |
 //! | run a test on a disk that is nearly full | [`run_with_small_files`] |
 //! | cut a node off from the others | [`Cable`] |
@@ -23,7 +23,7 @@ mod proxy;
 mod wait;
 
 pub use cable::{Cable, Switch};
-pub use ports::free_address;
+pub use ports::{free_address, nowhere};
 pub use process::{Process, Signal, run_with_small_files, this_test};
 pub use proxy::{Cut, Proxy};
 pub use wait::{PATIENCE, block_for, block_until, eventually, soon, until};

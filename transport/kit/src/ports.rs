@@ -1,4 +1,5 @@
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Once;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpSocket;
@@ -11,9 +12,12 @@ use tokio::net::TcpSocket;
 /// there the port is only free for now.
 pub fn free_address() -> SocketAddr {
     // Each reservation keeps a descriptor, and the usual limit is only 1,024.
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    let _ = setrlimit(Resource::Nofile, limit);
+    static RAISED: Once = Once::new();
+    RAISED.call_once(|| {
+        let mut limit = getrlimit(Resource::Nofile);
+        limit.current = limit.maximum;
+        let _ = setrlimit(Resource::Nofile, limit);
+    });
 
     let socket = TcpSocket::new_v4().expect("a socket can be opened");
     socket.set_reuseaddr(true).expect("sockets can share ports");
@@ -24,4 +28,9 @@ pub fn free_address() -> SocketAddr {
         std::mem::forget(socket);
     }
     address
+}
+
+/// Returns a [`free_address`] as `host:port`. It refuses connections until the test listens there.
+pub fn nowhere() -> String {
+    free_address().to_string()
 }

@@ -110,7 +110,8 @@ impl Cluster {
         Self::with_queues(16, adjust)
     }
 
-    /// Starts hosts whose network queues `places` messages for each. A host receives at most so many each time that it runs.
+    /// Starts hosts whose network queues `places` messages for each. A host receives at most `places` messages each
+    /// time that it runs.
     pub(crate) fn with_queues(places: usize, adjust: fn(&mut HostOptions)) -> Self {
         let mut cluster = Self {
             directory: tempfile::tempdir().unwrap(),

@@ -72,7 +72,6 @@ async fn delete(requests: mpsc::Sender<Request>, clock: SystemClock, key: Bytes,
 mod tests {
     use quorate_cells::{CellStore as _, Swap, Swapped};
     use quorate_paxos::{Ballot, Change, Record};
-    use quorate_test_kit::eventually;
     use quorate_transport::Memory;
 
     use super::*;
@@ -119,14 +118,17 @@ mod tests {
         let (second, _third) = (PaxosCells::new(start(2)), start(3));
         let chosen = second.swap(&Swap::new("lock", None, "chosen")).await;
         assert!(matches!(chosen, Ok(Swapped::Done { version, .. }) if version.0 == 1));
-        // The file can only be read while the node is stopped.
-        let is_gone = async || {
+        let mut starts = 0;
+        while has_expired_cell() {
+            assert!(
+                starts < 30,
+                "the failed write is still there after {starts} starts"
+            );
+            starts += 1;
             let first = start(1);
             sleep(2 * PAUSE).await;
             first.shutdown().await.unwrap();
-            (!has_expired_cell()).then_some(())
-        };
-        eventually("the end of the failed write", is_gone).await;
+        }
         let found = second.load(b"lock").await.unwrap().entry;
         assert_eq!(found.expect("it is kept forever").value, "chosen");
     }

@@ -15,6 +15,7 @@ use hyper_util::rt::TokioExecutor;
 use quorate::api::{Problem, ProblemKind, Status};
 use quorate::cli::Peer;
 use quorate::serve::{MemberOptions, ServeOptions, Server};
+pub(crate) use quorate_test_kit::nowhere;
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use serde::de::DeserializeOwned;
 
@@ -25,11 +26,6 @@ pub(crate) const STEADY: Duration = Duration::from_secs(2);
 
 /// Long enough for a write on an overloaded disk.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// A `host:port` that refuses connections until the test listens there.
-pub(crate) fn nowhere() -> String {
-    free_address().to_string()
-}
 
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_tcp::{TcpOptions, TcpTransport};
+pub(crate) use quorate_test_kit::nowhere;
 use quorate_test_kit::{PATIENCE, free_address, soon, until};
 use quorate_transport::{
     HELLO_BYTES, Hello, Lane, LaneGroup, Received, Refused, Transmit, Transport, Wire, WireError,
@@ -120,11 +121,6 @@ impl Ports {
         let options = self.options(id);
         bind(options).await
     }
-}
-
-/// An address that refuses connections.
-pub(crate) fn nowhere() -> String {
-    free_address().to_string()
 }
 
 pub(crate) async fn bind(options: TcpOptions) -> Node {
