@@ -1,0 +1,77 @@
+//! The seam between the drivers and their files: the real [`System`], or a simulated disk that loses power.
+
+mod system;
+
+use std::ffi::OsString;
+use std::fmt::Debug;
+use std::io;
+use std::path::Path;
+
+pub use system::{System, create_directory, read_exact_at, sync_directory, write_all_at};
+
+/// Files and directories. A change of a name is durable only after [`sync_directory`](Self::sync_directory).
+pub trait FileSystem: Debug + Send + Sync {
+    /// Opens a file.
+    fn open(&self, path: &Path, mode: Mode) -> io::Result<Box<dyn OpenFile>>;
+    /// The names in a directory, sorted.
+    fn list(&self, path: &Path) -> io::Result<Vec<OsString>>;
+    /// `None` if nothing has this path.
+    fn kind(&self, path: &Path) -> io::Result<Option<Kind>>;
+    /// Creates a directory in an existing one.
+    fn create_directory(&self, path: &Path) -> io::Result<()>;
+    /// Moves a file or a directory. Replaces a file.
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    /// Removes a file, or a directory with its content. A crash can leave a part of the content.
+    fn remove(&self, path: &Path) -> io::Result<()>;
+    /// Makes creations, renames and removals in a directory durable.
+    fn sync_directory(&self, path: &Path) -> io::Result<()>;
+    /// Creates a file if it does not exist, and locks it until the result is dropped. Fails with [`io::ErrorKind::WouldBlock`] if it
+    /// is locked.
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Debug + Send + Sync>>;
+    /// The room on the disk that has this path.
+    fn free_bytes(&self, path: &Path) -> io::Result<u64>;
+    /// A number that differs in each call, and between starts.
+    fn random(&self) -> u64;
+}
+
+impl dyn FileSystem {
+    /// Creates a directory and its parents if they do not exist, and makes them durable. An error names the path.
+    pub fn establish(&self, path: &Path) -> io::Result<()> {
+        create_directory(path)
+    }
+}
+
+/// An open file. A change is durable only after [`sync`](Self::sync).
+#[allow(missing_docs)]
+pub trait OpenFile: Debug + Send + Sync {
+    fn size(&self) -> io::Result<u64>;
+    /// Cuts the file, or adds zeros.
+    fn set_size(&self, bytes: u64) -> io::Result<()>;
+    /// Fails if the file is too short.
+    fn read_exact_at(&self, bytes: &mut [u8], offset: u64) -> io::Result<()>;
+    fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
+    /// Makes the content and the size durable, but not the name.
+    fn sync(&self) -> io::Result<()>;
+}
+
+/// How a file is opened.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Mode {
+    /// An existing file, to read or sync it.
+    Read,
+    /// An existing file.
+    Write,
+    /// Creates the file if it does not exist, and keeps its content.
+    Continue,
+    /// Creates the file, or empties it.
+    Create,
+}
+
+/// What a path names.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Kind {
+    /// Anything but a directory.
+    File,
+    #[allow(missing_docs)]
+    Directory,
+}
