@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use quorate_clocks::{Instant, SystemClock};
+use quorate_clocks::Instant;
 use quorate_raft_core::{Entry, Index, Position, Snapshot};
 use tokio::sync::{oneshot, watch};
 
@@ -18,9 +18,6 @@ use crate::snapshots::{Folder, SaveWhat};
 use crate::staleness::{Evidence, Proof};
 use crate::work::Work;
 use crate::{Applied, Batch, Fault, ProposeFailed, ReadAt, ReadLevel, Replicated};
-
-/// Maximum number of batches in the queue to the state machine. Further entries stay in the core.
-pub(crate) const MAX_BATCHES: usize = 8;
 
 pub(crate) type Reply<R> = oneshot::Sender<Result<Applied<R>, ProposeFailed>>;
 
@@ -89,7 +86,6 @@ pub(crate) struct Apply<S: Replicated> {
     folder: Folder,
     /// All members compare their states at the same indexes. 0 is never.
     digest_every: u64,
-    clock: SystemClock,
     /// Reads that wait for an entry, by its index.
     waiting: BTreeMap<(Index, u64), Read<S::View>>,
     next_waiting: u64,
@@ -122,7 +118,6 @@ impl<S: Replicated> Apply<S> {
         state: S::Running,
         folder: Folder,
         digest_every: u64,
-        clock: SystemClock,
         done: Reports<ApplyReport<S::View>>,
     ) -> (Self, watch::Receiver<Index>) {
         let (published, applied) = watch::channel(state.applied().index);
@@ -131,7 +126,6 @@ impl<S: Replicated> Apply<S> {
             taken: Cell::default(),
             folder,
             digest_every,
-            clock,
             waiting: BTreeMap::new(),
             next_waiting: 0,
             evidence: Evidence::default(),
@@ -141,17 +135,21 @@ impl<S: Replicated> Apply<S> {
         (apply, applied)
     }
 
+    fn now(&self) -> Instant {
+        self.folder.env().now()
+    }
+
     fn run(&mut self, job: ApplyJob<S>) -> Result<(), Fault> {
         match job {
             ApplyJob::Apply(entries, callers) => self.apply(&entries, callers)?,
             ApplyJob::Restore(snapshot) => self.restore(&snapshot)?,
             ApplyJob::Save => {
-                let begin = self.clock.now();
+                let begin = self.now();
                 let what = self.state.save()?;
                 self.report_saved(what, begin);
             }
             ApplyJob::Copy => {
-                let begin = self.clock.now();
+                let begin = self.now();
                 let what = self.state.copy(&self.folder);
                 self.report_saved(what, begin);
             }
@@ -165,7 +163,7 @@ impl<S: Replicated> Apply<S> {
         mut entries: &[Entry],
         callers: Vec<Option<Reply<S::Response>>>,
     ) -> Result<(), Fault> {
-        let begin = self.clock.now();
+        let begin = self.now();
         let mut callers = callers.into_iter();
         while !entries.is_empty() {
             let batch = Batch::noting(self.until_digest(entries), &self.taken);
@@ -192,7 +190,7 @@ impl<S: Replicated> Apply<S> {
             entries = rest;
             self.take_digest();
         }
-        let took = self.clock.now().since(begin);
+        let took = self.now().since(begin);
         self.serve_waiting();
         let index = self.state.applied().index;
         self.done.report(ApplyReport::Applied { index, took });
@@ -223,7 +221,7 @@ impl<S: Replicated> Apply<S> {
         self.done.report(ApplyReport::Saved {
             position: self.state.applied(),
             what,
-            took: self.clock.now().since(begin),
+            took: self.now().since(begin),
         });
     }
 
@@ -260,7 +258,7 @@ impl<S: Replicated> Apply<S> {
 
     fn serve(&mut self, read: Read<S::View>) {
         self.evidence.note(read.proof, self.state.applied().index);
-        let now = self.clock.now();
+        let now = self.now();
         if read.until.is_some_and(|until| now >= until) {
             self.done.report(ApplyReport::LeaseOver(read.work));
             return;
@@ -271,7 +269,7 @@ impl<S: Replicated> Apply<S> {
             staleness: self.evidence.age(now),
         };
         let answer = read.work.run(self.state.view(), at);
-        if read.until.is_some_and(|until| self.clock.now() >= until) {
+        if read.until.is_some_and(|until| self.now() >= until) {
             self.done.report(ApplyReport::LeaseOverAfter(answer));
         } else {
             answer(Ok(()));

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use quorate_clocks::SystemClock;
 use quorate_raft_core::{Config, DiskState, Identity, Message, Position, Raft, Recovered};
 use quorate_raft_log::{LogStore, Opened};
 use quorate_transport::Transport;
@@ -25,7 +24,6 @@ pub(crate) struct Member {
     pub(crate) options: Arc<NodeOptions>,
     pub(crate) config: Config,
     pub(crate) seed: u64,
-    pub(crate) clock: SystemClock,
     pub(crate) log: Box<dyn LogStore>,
     pub(crate) opened: Opened,
     pub(crate) folder: Folder,
@@ -45,12 +43,11 @@ where
         options,
         mut config,
         seed,
-        clock,
         mut log,
         opened,
         folder,
     } = member;
-    let id = config.id;
+    let (id, env) = (config.id, &crew.env);
     // A later start need not name the founders.
     config.founders = log.founders(id, &config.founders)?;
     options.check(log.max_record_bytes(), transport.max_message_bytes())?;
@@ -83,7 +80,7 @@ where
         });
     }
     recovered.applied = applied.index;
-    let mut raft = Raft::new(config, recovered, seed, clock.now())?;
+    let mut raft = Raft::new(config, recovered, seed, env.now())?;
     // The owner cannot be changed, so claim the log only after all settings are checked. The core sends nothing before the first sync.
     let record = log.write_claim(id, &raft.config().founders)?;
     if record.state == DiskState::Removed {
@@ -93,12 +90,12 @@ where
     let mut identity = Identity::new(record);
     identity.address.clone_from(&options.address);
     identity.client_address.clone_from(&options.client_address);
-    raft.identify(identity, clock.now());
-    let raft = Core::new(raft, options.flight_recorder.as_ref());
+    raft.identify(identity, env.now());
+    let raft = Core::new(raft, options.flight_recorder.as_ref(), env.files());
     if let Err(error) = folder.clean_at_start(newest) {
         tracing::warn!(id = id.0, %error, "cannot remove old snapshots");
     }
-    let inbox = Inbox::new();
+    let inbox = Inbox::new(env.limits().max_queued);
     let pace = Arc::new(crew.pace.share());
     let transfers = Transfers::start(
         raft.config(),
@@ -114,20 +111,20 @@ where
         done: inbox.reports(),
     };
     let (apply, applied_watch) =
-        Apply::<S>::new(state, folder, options.digest_every, clock, inbox.reports());
+        Apply::<S>::new(state, folder, options.digest_every, inbox.reports());
     let (end_sender, end) = watch::channel(None);
     let reads = Arc::new(Semaphore::new(options.max_open_reads));
     let commands = inbox.queue();
     let (driver, status) = Driver::new(Parts {
         raft,
         transport,
-        clock,
+        env: Arc::clone(env),
         options,
         seed,
         snapshot: newest.index,
         applied: applied.index,
         disk: Worker::start(
-            Disk::new(log, crew.sends.share(), inbox.reports()),
+            Disk::new(Arc::clone(env), log, crew.sends.share(), inbox.reports()),
             &crew.disk,
             inbox.reports(),
         ),
@@ -140,7 +137,7 @@ where
     });
     let handle = Handle {
         id,
-        clock,
+        clock: env.clock(),
         commands,
         shortcut: None,
         status,

@@ -2,19 +2,18 @@
 
 use std::io;
 use std::ops::ControlFlow;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{DiskRecord, Entry, Index, Persist, Position, Snapshot};
 use quorate_raft_log::{LogStore, ReadError, WriteError};
 use quorate_transport::{Receipt, Write};
 
+use crate::env::Env;
 use crate::inbox::Reports;
 use crate::work::Work;
 use crate::{Fault, Pace};
-
-/// Maximum number of writes in the queue to the disk thread. While it syncs, the core collects further entries into larger writes.
-pub(crate) const MAX_WRITES: usize = 32;
 
 #[derive(Debug)]
 pub(crate) enum DiskJob {
@@ -85,6 +84,7 @@ pub(crate) enum DiskReport {
 }
 
 pub(crate) struct Disk {
+    env: Arc<dyn Env>,
     log: Box<dyn LogStore>,
     batch: Batch,
     /// Loads of this turn. The sync comes first, because more callers wait for it.
@@ -127,8 +127,14 @@ impl Work for Disk {
 }
 
 impl Disk {
-    pub(crate) fn new(log: Box<dyn LogStore>, sends: Pace, done: Reports<DiskReport>) -> Self {
+    pub(crate) fn new(
+        env: Arc<dyn Env>,
+        log: Box<dyn LogStore>,
+        sends: Pace,
+        done: Reports<DiskReport>,
+    ) -> Self {
         Self {
+            env,
             log,
             batch: Batch::default(),
             loads: Vec::new(),
@@ -204,7 +210,7 @@ impl Disk {
         if batch.last.is_none() && batch.record.is_none() {
             return Ok(());
         }
-        let begin = Instant::now();
+        let begin = self.env.now();
         self.log.sync().map_err(Fault::of_log("sync"))?;
         if let Some(receipt) = batch.last {
             self.done.report(DiskReport::Written {
@@ -212,7 +218,7 @@ impl Disk {
                 writes: batch.writes,
                 entries: batch.entries,
                 bytes: batch.bytes,
-                took: begin.elapsed(),
+                took: self.env.now().since(begin),
             });
         }
         if let Some(number) = batch.record {
@@ -302,13 +308,13 @@ fn is_corrupt(fault: &Fault) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::sync::mpsc::channel;
 
     use quorate_raft_core::{Membership, Payload, Term};
     use quorate_raft_log::{Log, LogOptions};
 
     use super::*;
+    use crate::env::System;
     use crate::work::{Pool, Worker};
 
     fn at(index: u64) -> Position {
@@ -337,8 +343,15 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let open = || Log::open(directory.path(), LogOptions::default());
         let ((done, reports), (end, ended)) = (channel(), channel());
-        let disk = Disk::new(Box::new(open().unwrap().0), Pace::new(0), Arc::new(done));
-        let jobs = Worker::start(disk, &Pool::start("disk", 1, 1).unwrap(), Arc::new(end));
+        let env = System::without_runtime();
+        let pool = Pool::start(&*env, "disk", 1, 1).unwrap();
+        let disk = Disk::new(
+            env,
+            Box::new(open().unwrap().0),
+            Pace::new(0),
+            Arc::new(done),
+        );
+        let jobs = Worker::start(disk, &pool, Arc::new(end));
         // The log refuses a gap.
         jobs.send(write(2));
         assert!(matches!(reports.recv(), Ok(DiskReport::Failed(_))));
@@ -354,8 +367,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let open = || Log::open(directory.path(), LogOptions::default()).unwrap();
         let ((done, reports), (end, ended)) = (channel(), channel());
-        let disk = Disk::new(Box::new(open().0), Pace::new(1), Arc::new(done));
-        let jobs = Worker::start(disk, &Pool::start("disk", 1, 1).unwrap(), Arc::new(end));
+        let env = System::without_runtime();
+        let pool = Pool::start(&*env, "disk", 1, 1).unwrap();
+        let disk = Disk::new(env, Box::new(open().0), Pace::new(1), Arc::new(done));
+        let jobs = Worker::start(disk, &pool, Arc::new(end));
         let next = || reports.recv().ok();
         let to = NodeId(2);
         jobs.send(DiskJob::LoadSnapshot { to });

@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorate_raft_core::{Position, Snapshot};
-use quorate_raft_log::files::sync_directory;
 
 use crate::replicated::Running;
 use crate::snapshots::{Folder, SaveWhat, Stored};
@@ -129,9 +128,9 @@ impl<D: DurableStateMachine> Replicated for Durable<D> {
 }
 
 /// Opens a state, and makes the names of its files durable. Many storage engines sync only the files themselves.
-fn open_in<D>(open: &Open<D>, directory: &Path) -> Result<D, StoreError> {
+fn open_in<D>(open: &Open<D>, folder: &Folder, directory: &Path) -> Result<D, StoreError> {
     let state = open(directory)?;
-    sync_directory(directory)?;
+    folder.files().sync_directory(directory)?;
     Ok(state)
 }
 
@@ -153,7 +152,7 @@ impl<D: DurableStateMachine> OnDisk<D> {
         newest: Option<&Snapshot>,
     ) -> Result<Self, StoreError> {
         let Some(snapshot) = newest else {
-            return Self::open(durable, &folder.new_state()?, Position::ZERO);
+            return Self::open(durable, folder, &folder.new_state()?, Position::ZERO);
         };
         let (origin, directory) = match Stored::decode(&snapshot.data)? {
             Stored::Alive { origin } => (origin, folder.state(origin)?),
@@ -168,7 +167,7 @@ impl<D: DurableStateMachine> OnDisk<D> {
                 );
             }
         };
-        let state = Self::open(durable, &directory, origin)?;
+        let state = Self::open(durable, folder, &directory, origin)?;
         let (applied, needed) = (state.applied, snapshot.position);
         if applied.index < needed.index {
             return Err(format!(
@@ -182,8 +181,13 @@ impl<D: DurableStateMachine> OnDisk<D> {
         Ok(state)
     }
 
-    fn open(durable: Durable<D>, directory: &Path, origin: Position) -> Result<Self, StoreError> {
-        let state = open_in(&*durable.open, directory)?;
+    fn open(
+        durable: Durable<D>,
+        folder: &Folder,
+        directory: &Path,
+        origin: Position,
+    ) -> Result<Self, StoreError> {
+        let state = open_in(&*durable.open, folder, directory)?;
         Ok(Self {
             applied: state.applied()?,
             state,
@@ -199,7 +203,7 @@ impl<D: DurableStateMachine> OnDisk<D> {
             return Err("the snapshot is not from a durable state machine".into());
         };
         let directory = folder.adopt(position, &files)?;
-        let state = open_in(&*self.durable.open, &directory)?;
+        let state = open_in(&*self.durable.open, folder, &directory)?;
         let applied = state.applied()?;
         if applied != position {
             return Err(format!("the snapshot at {position} contains a state that ends at {applied}: `DurableStateMachine::apply` \

@@ -13,9 +13,6 @@ use crate::snapshots::{SaveReport, TransferReport};
 use crate::work::{Ended, lock};
 use crate::{Replicated, Stopped};
 
-/// Maximum number of commands in the queue. Further callers wait.
-const MAX_QUEUED: usize = 1_024;
-
 /// A command and its permit. A caller that waits for a permit and is never polled cannot keep the node from stopping.
 pub(crate) type Queued<S> = (Command<S>, Option<OwnedSemaphorePermit>);
 
@@ -61,14 +58,15 @@ struct State<S: Replicated> {
 }
 
 impl<S: Replicated> Inbox<S> {
-    pub(crate) fn new() -> Self {
+    /// At most `max_queued` commands are in the queue. Further callers wait.
+    pub(crate) fn new(max_queued: usize) -> Self {
         Self(Arc::new(Shared {
             state: Mutex::new(State {
                 arrived: Arrived::default(),
                 waker: None,
                 is_dropped: false,
             }),
-            permits: Arc::new(Semaphore::new(MAX_QUEUED)),
+            permits: Arc::new(Semaphore::new(max_queued)),
         }))
     }
 

@@ -173,8 +173,14 @@
 //! | histograms, in seconds | `quorate_log_sync_duration_seconds`, `quorate_commit_duration_seconds`, `quorate_apply_duration_seconds`, `quorate_freeze_duration_seconds`, `quorate_snapshot_duration_seconds` |
 //!
 //! The values are those of [`NodeStatus`], [`Counters`] and [`Times`]. As in [`Histogram`], durations are rounded up by at most an eighth.
-// A driver reads the clock and owns threads.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests use real files and threads"
+    )
+)]
 
 #[doc = include_str!("changing_code.md")]
 pub mod changing_code {}
@@ -187,6 +193,8 @@ mod command;
 mod disk;
 mod driver;
 mod durable;
+#[doc(hidden)]
+pub mod env;
 mod error;
 mod frozen;
 mod histogram;
@@ -207,7 +215,6 @@ mod snapshots;
 mod staleness;
 mod start;
 mod status;
-mod timer;
 mod work;
 
 pub use batch::Batch;

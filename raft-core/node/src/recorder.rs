@@ -1,13 +1,14 @@
 //! The flight recorder: writes the last calls of the Raft core to a file after a failure.
 
-use std::fs;
 use std::io;
 use std::ops::{Deref, DerefMut};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use quorate_raft_core::Raft;
 use quorate_raft_core::recording::RecordedRaft;
+use quorate_raft_log::files::{FileSystem, Mode};
 
 /// Records the last calls of the Raft core, so that a failure can be [replayed](quorate_raft_core::recording).
 ///
@@ -35,15 +36,19 @@ const ONLY_IN_TURNS: &str = "a driver uses its core only in a turn";
 pub(crate) struct Core {
     /// A group has its core only during a turn. The host keeps it in between.
     raft: Option<RecordedRaft>,
-    path: Option<PathBuf>,
+    file: Option<(Arc<dyn FileSystem>, PathBuf)>,
 }
 
 impl Core {
-    pub(crate) fn new(raft: Raft, recorder: Option<&FlightRecorder>) -> Self {
+    pub(crate) fn new(
+        raft: Raft,
+        recorder: Option<&FlightRecorder>,
+        files: &Arc<dyn FileSystem>,
+    ) -> Self {
         let max_bytes = recorder.map_or(0, |recorder| recorder.max_bytes);
         Self {
             raft: Some(RecordedRaft::new(raft, max_bytes)),
-            path: recorder.map(|recorder| recorder.path.clone()),
+            file: recorder.map(|recorder| (Arc::clone(files), recorder.path.clone())),
         }
     }
 
@@ -59,14 +64,14 @@ impl Core {
 
     /// Writes the recording after a failure.
     pub(crate) fn write_recording(&self) {
-        let Some(path) = &self.path else {
+        let Some((files, path)) = &self.file else {
             return;
         };
         let Some(bytes) = self.recording() else {
             return;
         };
         let id = self.config().id.0;
-        match replace(path, &bytes) {
+        match replace(&**files, path, &bytes) {
             Ok(()) => {
                 tracing::warn!(id, path = %path.display(), "wrote the flight recording; `quorate replay` prints it")
             }
@@ -78,12 +83,14 @@ impl Core {
 }
 
 /// Replaces a file. If that fails, for example on a full disk, an older one stays.
-fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn replace(files: &dyn FileSystem, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut new = path.as_os_str().to_owned();
     new.push(".new");
-    let replaced = fs::write(&new, bytes).and_then(|()| fs::rename(&new, path));
+    let new = Path::new(&new);
+    let written = files.open(new, Mode::Create)?.write_all_at(bytes, 0);
+    let replaced = written.and_then(|()| files.rename(new, path));
     if replaced.is_err() {
-        let _ = fs::remove_file(&new);
+        let _ = files.remove(new);
     }
     replaced
 }
@@ -113,19 +120,23 @@ impl Drop for Core {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
+    use quorate_raft_log::files::System;
+
     use super::*;
 
     #[test]
     fn a_failure_leaves_the_older_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("n1.flight");
-        replace(&path, b"old").unwrap();
+        replace(&System, &path, b"old").unwrap();
         let new = directory.path().join("n1.flight.new");
         fs::create_dir(&new).unwrap();
-        assert!(replace(&path, b"new").is_err());
+        assert!(replace(&System, &path, b"new").is_err());
         assert_eq!(fs::read(&path).unwrap(), b"old");
         fs::remove_dir(&new).unwrap();
-        replace(&path, b"new").unwrap();
+        replace(&System, &path, b"new").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"new");
         assert!(!new.exists());
     }

@@ -1,9 +1,11 @@
 //! What the node does with a state, in memory or on disk.
 
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_raft_core::{Position, Snapshot};
 
+use crate::env::Env;
 use crate::snapshots::{Folder, SaveWhat};
 use crate::{Batch, Fault, StartError, StateMachine};
 
@@ -65,6 +67,7 @@ impl<S: StateMachine> Replicated for S {
             state: self,
             applied,
             at_once: 1,
+            env: Arc::clone(folder.env()),
         })
     }
 }
@@ -80,6 +83,7 @@ pub struct Volatile<S> {
     applied: Position,
     /// The number of entries in the next batch.
     at_once: usize,
+    env: Arc<dyn Env>,
 }
 
 impl<S: StateMachine> Running for Volatile<S> {
@@ -97,9 +101,9 @@ impl<S: StateMachine> Running for Volatile<S> {
 
     fn apply(&mut self, batch: Batch<'_>) -> Result<(usize, Vec<Self::Response>), Fault> {
         let batch = batch.first(self.at_once);
-        let begin = Instant::now();
+        let begin = self.env.now();
         let responses = self.state.apply_batch(batch);
-        if begin.elapsed() < BATCH_TIME {
+        if self.env.now().since(begin) < BATCH_TIME {
             self.at_once = self.at_once.saturating_mul(2);
         } else {
             self.at_once = (batch.len() / 2).max(1);

@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_clocks::{NodeId, SystemClock};
+use quorate_clocks::NodeId;
 use quorate_raft_core::Message;
 use quorate_raft_log::{Log, LogStore, Opened};
 use quorate_transport::Transport;
-use tokio::runtime::Handle as Runtime;
 use tokio::sync::watch;
 
 use crate::assemble::{Member, assemble};
+use crate::env::{Env, System};
 use crate::node::Shortcut;
 use crate::snapshots::Folder;
 use crate::work::Crew;
@@ -31,8 +31,24 @@ impl<S: Replicated> Node<S> {
     where
         T: Transport<Message = Message> + Send + 'static,
     {
+        Self::start_in(System::current()?, options, log, opened, transport, state)
+    }
+
+    /// Like [`start`](Self::start), in another world. The log must be on its disk.
+    #[doc(hidden)]
+    pub fn start_in<T>(
+        env: Arc<dyn Env>,
+        options: NodeOptions,
+        log: Log,
+        opened: Opened,
+        transport: T,
+        state: S,
+    ) -> Result<Self, StartError>
+    where
+        T: Transport<Message = Message> + Send + 'static,
+    {
         warn_of_losses(options.raft.id, &log, &opened);
-        let folder = Folder::in_directory(&log.directory());
+        let folder = Folder::in_directory(env, &log.directory());
         begin(options, Box::new(log), opened, folder, transport, state)
     }
 
@@ -50,7 +66,7 @@ impl<S: Replicated> Node<S> {
     {
         let mut store: Box<dyn LogStore> = Box::new(store);
         let opened = store.recover().map_err(StartError::Store)?;
-        let folder = Folder::in_directory(directory);
+        let folder = Folder::in_directory(System::current()?, directory);
         begin(options.into(), store, opened, folder, transport, state)
     }
 }
@@ -67,13 +83,11 @@ where
     S: Replicated,
     T: Transport<Message = Message> + Send + 'static,
 {
-    let runtime = Runtime::try_current().map_err(|_| StartError::NoRuntime)?;
-    let crew = Crew::start(&options, &runtime, 1, 1)?;
+    let crew = Crew::start(&options, folder.env(), 1, 1)?;
     let member = Member {
         config: options.raft.clone(),
         seed: options.seed,
         options: Arc::new(options),
-        clock: SystemClock::new(),
         log,
         opened,
         folder,
@@ -83,8 +97,9 @@ where
     let apply = driver.apply_jobs();
     handle.shortcut = Some(Shortcut { apply, proof });
     #[cfg(feature = "metrics")]
-    runtime.spawn(crate::metrics::report(handle.status.clone()));
-    runtime.spawn(driver.run(proofs));
+    crew.env
+        .spawn(Box::pin(crate::metrics::report(handle.status.clone())));
+    crew.env.spawn(Box::pin(driver.run(proofs)));
     Ok(Node::new(handle))
 }
 

@@ -12,9 +12,9 @@ use super::Driver;
 use super::publish::Cause;
 use crate::Replicated;
 use crate::apply::ApplyJob;
+use crate::env::Timer;
 use crate::inbox::Arrived;
 use crate::staleness::Proof;
-use crate::timer::Timer;
 use crate::work::Jobs;
 
 /// Maximum number of messages in one turn, so that they do not delay other inputs.
@@ -32,14 +32,14 @@ where
 
     /// Runs the node until it stops. `proofs` are for local reads.
     pub(crate) async fn run(mut self, proofs: watch::Sender<Option<Proof>>) {
-        let mut timer = Timer::new(self.clock);
+        let mut timer = self.env.timer();
         let mut received = Vec::new();
         self.connect_first();
         while !self.has_to_stop() {
             self.drain();
             self.publish_proof(&proofs);
             self.publish_when_due();
-            timer.set([self.raft.poll_timeout(), self.due()]);
+            timer.set_earliest([self.raft.poll_timeout(), self.due()]);
             let arrived = poll_fn(|cx| self.poll_inputs(cx, &mut timer, &mut received)).await;
             self.take_inputs(arrived, received.drain(..));
             if self.raft.poll_timeout().is_some_and(|due| due <= self.now) {
@@ -57,7 +57,7 @@ where
     fn poll_inputs(
         &mut self,
         cx: &mut Context<'_>,
-        timer: &mut Timer,
+        timer: &mut Box<dyn Timer>,
         received: &mut Vec<Received<Message>>,
     ) -> Poll<Arrived<S>> {
         let arrived = self.inbox.take(cx);

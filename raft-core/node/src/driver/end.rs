@@ -32,7 +32,7 @@ where
         for read in std::mem::take(&mut self.reads_ahead).into_values() {
             read.work.fail(ReadFailed::Stopped);
         }
-        self.now = self.clock.now();
+        self.now = self.env.now();
         let status = NodeStatus {
             stopped: true,
             ..self.status_now()
@@ -134,7 +134,7 @@ where
             reports => Poll::Ready(reports),
         });
         let reports = reports.await;
-        self.now = self.clock.now();
+        self.now = self.env.now();
         self.take_reports(reports);
     }
 }

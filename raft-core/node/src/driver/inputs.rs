@@ -25,7 +25,7 @@ where
         arrived: Arrived<S>,
         received: impl Iterator<Item = Received<Message>>,
     ) {
-        self.now = self.clock.now();
+        self.now = self.env.now();
         self.stopping |= arrived.is_abandoned;
         self.take_reports(arrived.reports);
         self.take_messages(received);

@@ -28,13 +28,14 @@ mod witness;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use quorate_clocks::{Instant, NodeId, SystemClock};
+use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Index, Message, Position, ProposeTicket, ReadTicket, Role, Term};
 use quorate_transport::Transport;
 use tokio::sync::watch;
 
 use crate::apply::{ApplyJob, Read, Reply};
 use crate::disk::DiskJob;
+use crate::env::{Env, Limits};
 use crate::inbox::Inbox;
 use crate::node::End;
 use crate::recorder::Core;
@@ -57,7 +58,7 @@ use uncommitted::Uncommitted;
 pub(crate) struct Parts<S: Replicated, T> {
     pub(crate) raft: Core,
     pub(crate) transport: T,
-    pub(crate) clock: SystemClock,
+    pub(crate) env: Arc<dyn Env>,
     pub(crate) options: Arc<NodeOptions>,
     pub(crate) seed: u64,
     /// The last entry in the newest durable snapshot.
@@ -77,7 +78,8 @@ pub(crate) struct Parts<S: Replicated, T> {
 pub(crate) struct Driver<S: Replicated, T> {
     raft: Core,
     transport: T,
-    clock: SystemClock,
+    env: Arc<dyn Env>,
+    limits: Limits,
     options: Arc<NodeOptions>,
     /// The start of this turn.
     now: Instant,
@@ -166,9 +168,6 @@ struct Snapshots {
     purges: VecDeque<Index>,
 }
 
-/// About how many bytes of entries the log removes at once. New entries wait meanwhile.
-const PURGE_STEP_BYTES: u64 = 8 << 20;
-
 /// States above this size are saved less often.
 const LARGE_STATE_BYTES: u64 = 64 << 20;
 
@@ -189,8 +188,8 @@ where
     T: Transport<Message = Message>,
 {
     pub(crate) fn new(parts: Parts<S, T>) -> (Self, watch::Receiver<NodeStatus>) {
-        let Parts { raft, clock, .. } = parts;
-        let now = clock.now();
+        let Parts { raft, env, .. } = parts;
+        let (now, limits) = (env.now(), *env.limits());
         let counters = Counters::default();
         let (status, published) = watch::channel(NodeStatus {
             raft: raft.status(),
@@ -208,7 +207,8 @@ where
             published_role: (raft.role(), raft.term(), raft.leader()),
             raft,
             transport: parts.transport,
-            clock,
+            env,
+            limits,
             now,
             leaving: None,
             stopping: false,
@@ -238,7 +238,7 @@ where
                 due: Due::new(parts.seed),
                 followers: BTreeSet::new(),
                 kept_until_passed: None,
-                sizes: Sizes::new(parts.options.snapshot_every_bytes, PURGE_STEP_BYTES),
+                sizes: Sizes::new(parts.options.snapshot_every_bytes, limits.purge_step_bytes),
                 purges: VecDeque::new(),
             },
             transfers: parts.transfers,

@@ -8,8 +8,8 @@ use quorate_raft_core::{Entries, Event, Fate, LogRegression, Message, Snapshot};
 use quorate_transport::{Lane, Refused, Transport};
 
 use super::Driver;
-use crate::apply::{ApplyJob, MAX_BATCHES};
-use crate::disk::{DiskJob, MAX_WRITES};
+use crate::apply::ApplyJob;
+use crate::disk::DiskJob;
 use crate::replicated::Running;
 use crate::{Fault, ProposeFailed, Replicated};
 
@@ -37,7 +37,7 @@ where
     fn drain_writes(&mut self) -> bool {
         let mut moved = false;
         // The core combines the remaining entries into larger writes.
-        while self.disk.writes < MAX_WRITES
+        while self.disk.writes < self.limits.max_writes
             && let Some(write) = self.raft.poll_write()
         {
             if let Some(snapshot) = &write.what.snapshot {
@@ -99,7 +99,7 @@ where
 
     /// If the queue of the state machine is full, committed entries stay in the core, and only other events are returned.
     fn next_event(&mut self) -> Option<Event> {
-        if self.apply.batches < MAX_BATCHES {
+        if self.apply.batches < self.limits.max_batches {
             self.raft.poll_event()
         } else {
             self.raft.poll_notice()

@@ -56,7 +56,7 @@ where
     fn read_on_lease(&mut self, work: Box<dyn ReadWork<S::View>>) {
         let level = ReadLevel::Lease;
         // `self.now` can be too old to check a lease.
-        match self.raft.lease_read(self.clock.now()) {
+        match self.raft.lease_read(self.env.now()) {
             Ok(permit) => self.serve(Read {
                 level,
                 after: permit.index,

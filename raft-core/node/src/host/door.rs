@@ -17,6 +17,8 @@ pub(super) enum Request {
         driver: Box<dyn Hosted>,
     },
     Shutdown,
+    /// A group has finished stopping.
+    GroupEnded,
     /// No group can start any more.
     EndWithLastGroup,
 }

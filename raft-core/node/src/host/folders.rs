@@ -7,24 +7,27 @@
 //!
 //! A removal counts once the group has its folder in `removed`. The rest is repeated after a crash or a failure.
 
-use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use quorate_raft_core::multi::GroupId;
-use quorate_raft_log::files::{create_directory, sync_directory};
+use quorate_raft_log::files::FileSystem;
 use quorate_raft_log::{SharedLog, StoreError};
 
+use crate::env::Env;
 use crate::snapshots::{Folder, about};
 
 pub(super) struct Folders {
+    env: Arc<dyn Env>,
     groups: PathBuf,
     removed: PathBuf,
 }
 
 impl Folders {
-    pub(super) fn new(directory: &Path) -> Self {
+    pub(super) fn new(env: Arc<dyn Env>, directory: &Path) -> Self {
         Self {
+            env,
             groups: directory.join("groups"),
             removed: directory.join("removed"),
         }
@@ -32,47 +35,58 @@ impl Folders {
 
     /// The folder of a group that starts. Fails while a removal of the group is unfinished.
     pub(super) fn of(&self, group: GroupId) -> Result<Folder, StoreError> {
-        if fs::exists(place(&self.removed, group))? {
+        if self.exists(&place(&self.removed, group))? {
             Err(format!(
                 "the removal of {group} has failed. Remove it again"
             ))?;
         }
-        Ok(Folder::in_directory(&place(&self.groups, group)))
+        Ok(Folder::in_directory(
+            Arc::clone(&self.env),
+            &place(&self.groups, group),
+        ))
     }
 
     pub(super) fn remove(&self, group: GroupId, log: &SharedLog) -> Result<(), StoreError> {
         let (own, removed) = (place(&self.groups, group), place(&self.removed, group));
-        if fs::exists(&own)? {
-            create_directory(&self.removed)?;
-            fs::rename(&own, &removed).map_err(about(&own))?;
+        if self.exists(&own)? {
+            self.files().establish(&self.removed)?;
+            self.files().rename(&own, &removed).map_err(about(&own))?;
         }
-        let has_files = fs::exists(&removed)?;
+        let has_files = self.exists(&removed)?;
         if has_files {
             self.sync()?;
         }
         log.remove(group)?;
         if has_files {
-            fs::remove_dir_all(&removed).map_err(about(&removed))?;
+            self.files().remove(&removed).map_err(about(&removed))?;
             // Otherwise, a crash would remove the next member of the group, too.
             self.sync()?;
         }
         Ok(())
     }
 
+    fn files(&self) -> &(dyn FileSystem + 'static) {
+        &**self.env.files()
+    }
+
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        Ok(self.files().kind(path).map_err(about(path))?.is_some())
+    }
+
     fn sync(&self) -> io::Result<()> {
         let folders = [&self.removed, &self.groups];
         folders
             .into_iter()
-            .try_for_each(|path| sync_directory(path).map_err(about(path)))
+            .try_for_each(|path| self.files().sync_directory(path).map_err(about(path)))
     }
 
     pub(super) fn finish_removals(&self, log: &SharedLog) -> Result<(), StoreError> {
-        let entries = match fs::read_dir(&self.removed) {
+        let names = match self.files().list(&self.removed) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-            entries => entries.map_err(about(&self.removed))?,
+            names => names.map_err(about(&self.removed))?,
         };
-        for entry in entries.collect::<io::Result<Vec<_>>>()? {
-            if let Some(id) = entry.file_name().to_str().and_then(|id| id.parse().ok()) {
+        for name in names {
+            if let Some(id) = name.to_str().and_then(|id| id.parse().ok()) {
                 self.remove(GroupId(id), log)?;
             }
         }

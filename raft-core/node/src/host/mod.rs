@@ -15,15 +15,15 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use quorate_clocks::{NodeId, SplitMix64, SystemClock};
+use quorate_clocks::{NodeId, SplitMix64};
 use quorate_raft_core::Membership;
 use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft, Parcel};
 use quorate_raft_log::{LogStore, SharedLog};
 use quorate_transport::Transport;
-use tokio::runtime::Handle as Runtime;
 use tokio::sync::watch;
 
 use crate::assemble::{Member, assemble};
+use crate::env::{Env, System};
 use crate::work::Crew;
 use crate::{Node, NodeOptions, RemoveFailed, Replicated, StartError};
 use door::{Door, Request};
@@ -52,7 +52,6 @@ struct Shared {
 
 struct Open {
     options: Arc<NodeOptions>,
-    clock: SystemClock,
     log: SharedLog,
     folders: Folders,
     crew: Crew,
@@ -70,16 +69,28 @@ impl Host {
     pub fn open<T>(
         directory: &Path,
         options: impl Into<HostOptions>,
+        transport: T,
+    ) -> Result<Self, StartError>
+    where
+        T: Transport<Message = Parcel> + Send + 'static,
+    {
+        Self::open_in(System::current()?, directory, options.into(), transport)
+    }
+
+    /// Like [`open`](Self::open), in another world.
+    #[doc(hidden)]
+    pub fn open_in<T>(
+        env: Arc<dyn Env>,
+        directory: &Path,
+        options: HostOptions,
         mut transport: T,
     ) -> Result<Self, StartError>
     where
         T: Transport<Message = Parcel> + Send + 'static,
     {
-        let options = options.into();
         let carried_bytes = transport.max_message_bytes().saturating_sub(GROUP_BYTES);
         options.check(carried_bytes)?;
-        let runtime = Runtime::try_current().map_err(|_| StartError::NoRuntime)?;
-        let (groups, clock) = (options.groups, SystemClock::new());
+        let groups = options.groups;
         let id = groups.raft.id;
         let mut config = MultiConfig::new(groups.raft.clone());
         // Idle groups still share one heartbeat. Sleeping ones would lose their leases, and save only a few bytes more.
@@ -87,11 +98,11 @@ impl Host {
         config.max_unknown = 0;
         config.max_groups = u32::MAX;
         config.max_beats = config.max_beats.min(carried_bytes / BEAT_BYTES);
-        let cores = MultiRaft::new(config, groups.seed, clock.now())?;
+        let cores = MultiRaft::new(config, groups.seed, env.now())?;
         let log = SharedLog::open(directory, options.log)?;
-        let folders = Folders::new(directory);
+        let folders = Folders::new(Arc::clone(&env), directory);
         folders.finish_removals(&log).map_err(StartError::Store)?;
-        let crew = Crew::start(&groups, &runtime, options.apply_threads, SNAPSHOT_THREADS)?;
+        let crew = Crew::start(&groups, &env, options.apply_threads, SNAPSHOT_THREADS)?;
         transport.accept_strangers();
         let switch = Arc::new(Mutex::new(Switch::new(transport)));
         let door = Arc::<Door>::default();
@@ -99,19 +110,18 @@ impl Host {
         let spreads = options.spread_leaders;
         let task = Task::new(
             cores,
-            clock,
+            Arc::clone(&env),
             Arc::clone(&switch),
             Arc::clone(&door),
             [crew.disk.clone(), crew.apply.clone()],
             spreads,
         );
-        runtime.spawn(async move {
+        env.spawn(Box::pin(async move {
             task.run().await;
             drop(running);
-        });
+        }));
         let open = RwLock::new(Some(Open {
             options: Arc::new(groups),
-            clock,
             log,
             folders,
             crew,
@@ -201,7 +211,6 @@ impl Open {
             options: Arc::clone(&self.options),
             config,
             seed: self.options.seed ^ SplitMix64::new(start).next_u64(),
-            clock: self.clock,
             opened: log.recover().map_err(StartError::Store)?,
             log,
             folder,

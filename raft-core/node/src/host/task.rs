@@ -1,4 +1,8 @@
 //! The task of a host. It keeps the time and the heartbeats for all groups, and gives a turn to each group that has work.
+#![allow(
+    clippy::disallowed_types,
+    reason = "the order of the groups decides nothing"
+)]
 
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -6,18 +10,17 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::{iter, mem};
 
-use quorate_clocks::{Instant, SystemClock, TimerId, TimingWheel};
+use quorate_clocks::{Instant, TimerId, TimingWheel};
 use quorate_raft_core::multi::{GroupId, MultiRaft, Parcel};
 use quorate_raft_core::{Message, Role};
 use quorate_transport::{Received, Refused, Transmit};
-use tokio::task::JoinSet;
 use tracing::{Instrument, Span};
 
 use super::door::{Door, Request};
 use super::spread::Spread;
 use super::switch::Switch;
 use crate::driver::{Hosted, Turn};
-use crate::timer::Timer;
+use crate::env::{Env, Timer};
 use crate::work::{Pool, lock};
 
 /// Maximum number of messages in one round, so that they do not delay other inputs.
@@ -26,12 +29,9 @@ const MAX_MESSAGES: usize = 4_096;
 /// Maximum number of groups that begin an election in one round. A busy host has long rounds, so it begins no more than it can finish.
 const MAX_TIMEOUTS: usize = 32;
 
-/// Maximum number of turns whose jobs go to the threads together. More would keep the threads idle for longer.
-const TURNS_AT_ONCE: usize = 256;
-
 pub(super) struct Task {
     cores: MultiRaft,
-    clock: SystemClock,
+    env: Arc<dyn Env>,
     switch: Arc<Mutex<Switch>>,
     door: Arc<Door>,
     /// For the log and for the state machines.
@@ -44,8 +44,8 @@ pub(super) struct Task {
     /// When the drivers need a turn. The cores have their own timers.
     deadlines: TimingWheel<GroupId>,
     spread: Option<Spread>,
-    /// The groups that stop.
-    ending: JoinSet<()>,
+    /// The number of groups that stop.
+    ending: usize,
     ends_with_last_group: bool,
 }
 
@@ -61,7 +61,7 @@ struct Running {
 impl Task {
     pub(super) fn new(
         cores: MultiRaft,
-        clock: SystemClock,
+        env: Arc<dyn Env>,
         switch: Arc<Mutex<Switch>>,
         door: Arc<Door>,
         pools: [Pool; 2],
@@ -70,7 +70,7 @@ impl Task {
         Self {
             spread: spreads_leaders.then(|| Spread::new(&cores.config().groups)),
             cores,
-            clock,
+            env,
             switch,
             door,
             pools,
@@ -78,35 +78,34 @@ impl Task {
             ready: Vec::new(),
             received: Vec::new(),
             deadlines: TimingWheel::new(),
-            ending: JoinSet::new(),
+            ending: 0,
             ends_with_last_group: false,
         }
     }
 
     pub(super) async fn run(mut self) {
-        let mut timer = Timer::new(self.clock);
+        let mut timer = self.env.timer();
         poll_fn(|cx| self.round(cx, &mut timer)).await;
         poll_fn(|cx| lock(&self.switch).poll_close(cx)).await;
     }
 
     /// Does all work that waits, and then lets other tasks run. Ready when the host has ended.
-    fn round(&mut self, cx: &mut Context<'_>, timer: &mut Timer) -> Poll<()> {
+    fn round(&mut self, cx: &mut Context<'_>, timer: &mut Box<dyn Timer>) -> Poll<()> {
         for request in self.door.take(&mut self.ready, cx) {
             self.take_request(request);
         }
         let has_more = self.take_messages(cx);
-        let now = self.clock.now();
+        let now = self.env.now();
         self.take_time(now);
         lock(&self.switch).send_backlog();
         self.send_for_cores(now);
         self.ready.extend(iter::from_fn(|| self.cores.poll_busy()));
         // Groups that `poll_busy` names after their turn wait for their disk or their state machine. The report starts the next round.
         self.give_turns(now);
-        while let Poll::Ready(Some(_)) = self.ending.poll_join_next(cx) {}
-        if self.ends_with_last_group && self.groups.is_empty() && self.ending.is_empty() {
+        if self.ends_with_last_group && self.groups.is_empty() && self.ending == 0 {
             return Poll::Ready(());
         }
-        timer.set([
+        timer.set_earliest([
             self.cores.poll_timeout(),
             self.deadlines.next(),
             self.spread.as_ref().and_then(Spread::due),
@@ -125,7 +124,7 @@ impl Task {
                 raft,
                 driver,
             } => {
-                let inserted = self.cores.insert(group, *raft, self.clock.now());
+                let inserted = self.cores.insert(group, *raft, self.env.now());
                 inserted.expect(
                     "the log is open for one member of a group, and all have the host's settings",
                 );
@@ -141,10 +140,12 @@ impl Task {
             }
             Request::Shutdown => {
                 self.spread = None;
+                // Each call only wakes its group, and the turns are sorted.
                 self.groups
                     .values()
                     .for_each(|running| running.driver.shut_down());
             }
+            Request::GroupEnded => self.ending -= 1,
             Request::EndWithLastGroup => self.ends_with_last_group = true,
         }
     }
@@ -159,7 +160,7 @@ impl Task {
             let Parcel::Group { group, message } = message else {
                 // The promise not to vote counts from this time. With one from before the heartbeat arrived, it would end before the
                 // leader's lease.
-                self.cores.handle_message(from, message, self.clock.now());
+                self.cores.handle_message(from, message, self.env.now());
                 continue;
             };
             self.received.push((group, Received { from, message }));
@@ -203,7 +204,7 @@ impl Task {
         // Stable, so that the messages of a group stay in order.
         received.sort_by_key(|(group, _)| *group);
         let mut received = received.into_iter().peekable();
-        for groups in ready.chunks(TURNS_AT_ONCE) {
+        for groups in ready.chunks(self.env.limits().turns_at_once) {
             let _held = self.pools.each_ref().map(Pool::hold);
             for &group in groups {
                 let own = iter::from_fn(|| Some(received.next_if(|(of, _)| *of == group)?.1));
@@ -250,9 +251,23 @@ impl Task {
             && let Ok(raft) = self.cores.take(group, now)
         {
             running.set_deadline(None, group, &mut self.deadlines);
-            let end = running.driver.end(raft);
-            self.ending.spawn(end.instrument(running.span));
+            let end = running.driver.end(raft).instrument(running.span);
+            let ending = Ending(Arc::clone(&self.door));
+            self.ending += 1;
+            self.env.spawn(Box::pin(async move {
+                let _ending = ending;
+                end.await;
+            }));
         }
+    }
+}
+
+/// Tells the task that a group has stopped, even after a panic.
+struct Ending(Arc<Door>);
+
+impl Drop for Ending {
+    fn drop(&mut self) {
+        self.0.request(Request::GroupEnded);
     }
 }
 

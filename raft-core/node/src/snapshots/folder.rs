@@ -1,17 +1,17 @@
 use std::cmp::Reverse;
-use std::fs::{self, File};
-use std::io::{self, BufReader, Read, Seek, SeekFrom};
+use std::ffi::OsString;
+use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use quorate_raft_core::{Index, Position, Snapshot, Term};
-use quorate_raft_log::files::{create_directory, sync_directory};
+use quorate_raft_log::files::{FileSystem, Kind, Mode, OpenFile};
 
 use super::incoming;
+use super::source::{PIECE_BYTES, Source};
 use super::stored::{StateFile, Stored, is_plain};
+use crate::env::Env;
 use crate::{RestoreError, StateMachine};
-
-/// The size of reads and writes.
-pub(super) const PIECE_BYTES: usize = 256 << 10;
 
 const UNFINISHED: &str = "unfinished-";
 const INCOMING: &str = "incoming-";
@@ -19,19 +19,29 @@ const INCOMING: &str = "incoming-";
 /// The folder with the files of large snapshots. The [module](super) lists their names.
 #[derive(Clone, Debug)]
 pub struct Folder {
+    env: Arc<dyn Env>,
     path: PathBuf,
 }
 
 impl Folder {
     /// The folder in the directory of the log. It is created with the first file.
-    pub(crate) fn in_directory(log: &Path) -> Self {
+    pub(crate) fn in_directory(env: Arc<dyn Env>, log: &Path) -> Self {
         Self {
+            env,
             path: log.join("snapshots"),
         }
     }
 
     pub(crate) fn path(&self) -> &Path {
         &self.path
+    }
+
+    pub(crate) const fn env(&self) -> &Arc<dyn Env> {
+        &self.env
+    }
+
+    pub(crate) fn files(&self) -> &(dyn FileSystem + 'static) {
+        &**self.env.files()
     }
 
     /// Replaces the state by a snapshot, whose files are checked first.
@@ -57,23 +67,28 @@ impl Folder {
             );
             return Err(RestoreError::new(what));
         };
-        state.restore_from(&mut BufReader::with_capacity(PIECE_BYTES, file))
+        let source = Source::new(&*file, 0, u64::MAX)?;
+        let piece_bytes = source.left().min(PIECE_BYTES as u64) as usize;
+        state.restore_from(&mut BufReader::with_capacity(piece_bytes, source))
     }
 
     /// Opens and checks the files of a snapshot.
-    pub(super) fn open(&self, position: Position, files: &[StateFile]) -> io::Result<Vec<File>> {
+    pub(super) fn open(
+        &self,
+        position: Position,
+        files: &[StateFile],
+    ) -> io::Result<Vec<Box<dyn OpenFile>>> {
         let folder = self.of(position);
-        if !folder.exists() {
+        if !self.exists(&folder)? {
             incoming::unpack(self, position, files)?;
         }
         if let Some(first) = files.first() {
-            incoming::cut(&folder, first)?;
+            incoming::cut(self, &folder, first)?;
         }
         let open = |expected: &StateFile| {
             let path = folder.join(&expected.name);
-            let file = File::open(&path).and_then(|mut file| {
-                check(&file, expected)?;
-                file.seek(SeekFrom::Start(0))?;
+            let file = self.files().open(&path, Mode::Read).and_then(|file| {
+                check(&*file, 0, expected)?;
                 Ok(file)
             });
             file.map_err(about(&path))
@@ -89,14 +104,14 @@ impl Folder {
     /// The directory of a state that began empty.
     pub(crate) fn new_state(&self) -> io::Result<PathBuf> {
         let place = self.states().join(name(Position::ZERO));
-        create_directory(&place)?;
+        self.files().establish(&place)?;
         Ok(place)
     }
 
     /// The directory of a state that began from the snapshot at `origin`.
     pub(crate) fn state(&self, origin: Position) -> io::Result<PathBuf> {
         let place = self.states().join(name(origin));
-        if place.is_dir() {
+        if self.files().kind(&place)? == Some(Kind::Directory) {
             return Ok(place);
         }
         let what = format!(
@@ -109,22 +124,21 @@ impl Folder {
     /// Turns the files of a snapshot into the directory of a state, unless that has happened.
     pub(crate) fn adopt(&self, position: Position, files: &[StateFile]) -> io::Result<PathBuf> {
         let place = self.states().join(name(position));
-        if !place.exists() {
+        if !self.exists(&place)? {
             self.open(position, files)?;
-            create_directory(&self.states())?;
-            fs::rename(self.of(position), &place)?;
-            sync_directory(&self.states())?;
-            sync_directory(&self.path)?;
+            self.files().establish(&self.states())?;
+            self.files().rename(&self.of(position), &place)?;
+            self.files().sync_directory(&self.states())?;
+            self.files().sync_directory(&self.path)?;
         }
         Ok(place)
     }
 
     pub(crate) fn remove_other_states(&self, origin: Position) -> io::Result<()> {
         let kept = name(origin);
-        for entry in fs::read_dir(self.states())? {
-            let entry = entry?;
-            if entry.file_name() != kept.as_str() {
-                remove(&entry.path())?;
+        for name in self.files().list(&self.states())? {
+            if name != kept.as_str() {
+                self.remove(&self.states().join(name))?;
             }
         }
         Ok(())
@@ -141,41 +155,41 @@ impl Folder {
     /// Creates an empty folder for the files of a snapshot.
     pub(crate) fn begin(&self, position: Position) -> io::Result<PathBuf> {
         let unfinished = self.unfinished(position);
-        remove(&unfinished)?;
-        create_directory(&unfinished)?;
+        self.remove(&unfinished)?;
+        self.files().establish(&unfinished)?;
         Ok(unfinished)
     }
 
     /// Durably moves a folder to the place of the snapshot at `position`. Its files are synced.
     pub(super) fn finish(&self, unfinished: &Path, position: Position) -> io::Result<()> {
-        sync_directory(unfinished)?;
+        self.files().sync_directory(unfinished)?;
         let place = self.of(position);
-        remove(&place)?;
-        fs::rename(unfinished, &place)?;
-        sync_directory(&self.path)
+        self.remove(&place)?;
+        self.files().rename(unfinished, &place)?;
+        self.files().sync_directory(&self.path)
     }
 
     /// Like [`finish`](Self::finish), for a copy by a durable state machine.
     pub(super) fn finish_copy(&self, position: Position) -> io::Result<Vec<StateFile>> {
         let unfinished = self.unfinished(position);
         let mut files = Vec::new();
-        for entry in fs::read_dir(&unfinished)? {
-            let path = entry?.path();
-            let name = path.file_name().and_then(|name| name.to_str());
-            let Some(name) = name.filter(|name| path.is_file() && is_plain(name)) else {
+        for name in self.files().list(&unfinished)? {
+            let path = unfinished.join(&name);
+            let is_file = self.files().kind(&path)? == Some(Kind::File);
+            let Some(name) = name.to_str().filter(|name| is_file && is_plain(name)) else {
                 let what = format!(
                     "{} is not a file with a name in UTF-8 without backslashes. A copy can contain nothing else",
                     path.display()
                 );
                 return Err(io::Error::other(what));
             };
-            let mut file = File::open(&path)?;
-            file.sync_all()?;
-            let (bytes, crc) = hash(&mut file, u64::MAX)?;
+            let file = self.files().open(&path, Mode::Read)?;
+            file.sync()?;
+            let source = Source::new(&*file, 0, u64::MAX)?;
             files.push(StateFile {
                 name: name.to_owned(),
-                bytes,
-                crc,
+                bytes: source.left(),
+                crc: source.crc()?,
             });
         }
         // The receiver copies all but the first.
@@ -187,14 +201,14 @@ impl Folder {
     /// Removes what was written since [`begin`](Self::begin).
     pub(super) fn abandon(&self, position: Position) {
         // If this fails, the next start removes it.
-        let _ = remove(&self.unfinished(position));
+        let _ = self.remove(&self.unfinished(position));
     }
 
     /// Creates the folder of a transfer, if it does not exist.
     pub(super) fn incoming(&self, index: Index, checksum: u64) -> io::Result<PathBuf> {
         let name = format!("{INCOMING}{:020}-{checksum:08x}", index.0);
         let folder = self.path.join(name);
-        create_directory(&folder)?;
+        self.files().establish(&folder)?;
         Ok(folder)
     }
 
@@ -219,7 +233,7 @@ impl Folder {
     /// Removes everything that no record of the log names. Transfers can go on.
     pub(crate) fn clean_at_start(&self, newest: Position) -> io::Result<()> {
         // The node may have ended before the received file was unpacked.
-        let is_unpacked = self.of(newest).exists();
+        let is_unpacked = self.exists(&self.of(newest))?;
         self.remove_if(|of| match of {
             Content::Whole(position) => position != newest,
             Content::Unfinished(_) => true,
@@ -232,24 +246,31 @@ impl Folder {
     fn remove_if(&self, is_obsolete: impl Fn(Content) -> bool) -> io::Result<()> {
         for name in self.names()? {
             if Content::of(&name).is_some_and(&is_obsolete) {
-                remove(&self.path.join(name))?;
+                self.remove(&self.path.join(name))?;
             }
         }
         Ok(())
     }
 
     fn names(&self) -> io::Result<Vec<String>> {
-        let entries = match fs::read_dir(&self.path) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(about(&self.path)(error)),
+        let names = match self.files().list(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            names => names.map_err(about(&self.path))?,
         };
-        let mut names = Vec::new();
-        for entry in entries {
-            // All names are in UTF-8.
-            names.extend(entry?.file_name().into_string());
+        // All names are in UTF-8.
+        Ok(names.into_iter().flat_map(OsString::into_string).collect())
+    }
+
+    pub(super) fn exists(&self, path: &Path) -> io::Result<bool> {
+        Ok(self.files().kind(path).map_err(about(path))?.is_some())
+    }
+
+    /// Removes a file or a folder, if it exists.
+    pub(super) fn remove(&self, path: &Path) -> io::Result<()> {
+        match self.files().remove(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(about(path)),
         }
-        Ok(names)
     }
 }
 
@@ -285,47 +306,18 @@ fn position(name: &str) -> Option<Position> {
     })
 }
 
-/// Fails if the next bytes of `file` are not what the record says.
-pub(super) fn check(file: impl Read, expected: &StateFile) -> io::Result<()> {
-    let (found, crc) = hash(file, expected.bytes)?;
-    let what = if found < expected.bytes {
-        let (missing, bytes) = (expected.bytes - found, expected.bytes);
+/// Fails if the bytes of `file` from `offset` on are not what the record says.
+pub(super) fn check(file: &dyn OpenFile, offset: u64, expected: &StateFile) -> io::Result<()> {
+    let source = Source::new(file, offset, expected.bytes)?;
+    let what = if source.left() < expected.bytes {
+        let (missing, bytes) = (expected.bytes - source.left(), expected.bytes);
         format!("{missing} of {bytes} bytes are missing")
-    } else if crc != expected.crc {
+    } else if source.crc()? != expected.crc {
         "the content does not match its checksum".to_owned()
     } else {
         return Ok(());
     };
     Err(io::Error::new(io::ErrorKind::InvalidData, what))
-}
-
-/// The number of bytes that were read, at most `limit`, and their CRC-32.
-fn hash(file: impl Read, limit: u64) -> io::Result<(u64, u32)> {
-    let mut file = file.take(limit);
-    let mut crc = crc32fast::Hasher::new();
-    let mut piece = vec![0; PIECE_BYTES];
-    let mut bytes = 0;
-    loop {
-        let read = file.read(&mut piece)?;
-        if read == 0 {
-            return Ok((bytes, crc.finalize()));
-        }
-        crc.update(piece.get(..read).unwrap_or_default());
-        bytes += read as u64;
-    }
-}
-
-/// Removes a file or a folder, if it exists.
-pub(super) fn remove(path: &Path) -> io::Result<()> {
-    let removed = if path.is_dir() {
-        fs::remove_dir_all(path)
-    } else {
-        fs::remove_file(path)
-    };
-    match removed {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed.map_err(about(path)),
-    }
 }
 
 /// Adds the path to an error.

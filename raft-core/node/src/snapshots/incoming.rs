@@ -2,17 +2,17 @@
 //!
 //! All of it goes to one file. When the log has the record of the snapshot, this file becomes the first one of the snapshot.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use quorate_raft_core::{Index, Position, Snapshot};
-use quorate_raft_log::files::{read_exact_at, sync_directory, write_all_at};
+use quorate_raft_log::files::{Mode, OpenFile};
 use quorate_transport::bulk::Manifest;
 
 use super::Folder;
-use super::folder::{check, remove};
+use super::folder::check;
 use super::outgoing::{LENGTH_BYTES, read_description};
+use super::source::Source;
 use super::stored::{StateFile, Stored};
 
 /// The file with everything that has arrived. The backslash makes it different from all files of a state.
@@ -20,7 +20,7 @@ pub(super) const RECEIVED: &str = "received\\";
 
 #[derive(Debug)]
 pub(super) struct Incoming {
-    file: File,
+    file: Box<dyn OpenFile>,
     /// The folder of the file.
     path: PathBuf,
     unsynced: u64,
@@ -36,19 +36,14 @@ impl Incoming {
         window: u64,
     ) -> io::Result<(Self, u64)> {
         let path = folder.incoming(Index(manifest.id.0), manifest.tag)?;
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(path.join(RECEIVED))?;
-        sync_directory(&path)?;
+        let file = folder.files().open(&path.join(RECEIVED), Mode::Continue)?;
+        folder.files().sync_directory(&path)?;
         let incoming = Self {
             file,
             path,
             unsynced: 0,
         };
-        let length = incoming.file.metadata()?.len();
+        let length = incoming.file.size()?;
         let have = if length == manifest.length && incoming.finish().is_ok() {
             length
         } else {
@@ -59,7 +54,7 @@ impl Incoming {
 
     pub(super) fn write(&mut self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.unsynced += bytes.len() as u64;
-        write_all_at(&self.file, bytes, offset)
+        self.file.write_all_at(bytes, offset)
     }
 
     /// The number of bytes since the last sync.
@@ -69,37 +64,36 @@ impl Incoming {
 
     pub(super) fn sync(&mut self) -> io::Result<()> {
         self.unsynced = 0;
-        self.file.sync_data()
+        self.file.sync()
     }
 
     /// Checks everything, and returns the record for the log.
     pub(super) fn finish(&self) -> io::Result<Snapshot> {
-        let mut file = &self.file;
-        let (snapshot, files) = describe(file)?;
-        file.seek(SeekFrom::Start(0))?;
+        let (snapshot, files) = describe(&*self.file)?;
+        let mut offset = 0;
         for expected in &files {
-            check(file, expected)?;
+            check(&*self.file, offset, expected)?;
+            offset += expected.bytes;
         }
         Ok(snapshot)
     }
 
-    pub(super) fn remove(self) -> io::Result<()> {
-        remove(&self.path)
+    pub(super) fn remove(self, folder: &Folder) -> io::Result<()> {
+        folder.remove(&self.path)
     }
 }
 
 /// Reads the description at the end of a received file.
-fn describe(mut file: &File) -> io::Result<(Snapshot, Vec<StateFile>)> {
+fn describe(file: &dyn OpenFile) -> io::Result<(Snapshot, Vec<StateFile>)> {
     let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the description is damaged");
-    let end = file.metadata()?.len();
+    let end = file.size()?;
     let end = end.checked_sub(LENGTH_BYTES).ok_or_else(damaged)?;
     let mut length = [0; LENGTH_BYTES as usize];
-    read_exact_at(file, &mut length, end)?;
+    file.read_exact_at(&mut length, end)?;
     let length = u32::from_le_bytes(length);
     let begin = end.checked_sub(length.into()).ok_or_else(damaged)?;
-    file.seek(SeekFrom::Start(begin))?;
     let mut description = Vec::new();
-    file.take(length.into()).read_to_end(&mut description)?;
+    Source::new(file, begin, length.into())?.read_to_end(&mut description)?;
     let snapshot = read_description(description)?;
     let Stored::Files(files) = Stored::decode(&snapshot.data).map_err(io::Error::other)? else {
         return Err(damaged());
@@ -116,12 +110,12 @@ fn describe(mut file: &File) -> io::Result<(Snapshot, Vec<StateFile>)> {
 /// Moves a received snapshot to its final place. The log has its record, so it was checked.
 pub(super) fn unpack(folder: &Folder, position: Position, files: &[StateFile]) -> io::Result<()> {
     for arrived in folder.all_incoming(position.index)? {
-        let received = File::open(arrived.join(RECEIVED))?;
+        let received = folder.files().open(&arrived.join(RECEIVED), Mode::Read)?;
         let is_wanted = |(found, listed): &(Snapshot, Vec<StateFile>)| {
             found.position == position && *listed == files
         };
-        if describe(&received).as_ref().is_ok_and(is_wanted) {
-            copy_all_but_first(&received, files, &arrived)?;
+        if describe(&*received).as_ref().is_ok_and(is_wanted) {
+            copy_all_but_first(folder, &*received, files, &arrived)?;
             return folder.finish(&arrived, position);
         }
     }
@@ -129,27 +123,37 @@ pub(super) fn unpack(folder: &Folder, position: Position, files: &[StateFile]) -
     Err(io::Error::new(io::ErrorKind::NotFound, what))
 }
 
-fn copy_all_but_first(mut received: &File, files: &[StateFile], folder: &Path) -> io::Result<()> {
-    let first = files.first().map_or(0, |first| first.bytes);
-    received.seek(SeekFrom::Start(first))?;
+fn copy_all_but_first(
+    folder: &Folder,
+    received: &dyn OpenFile,
+    files: &[StateFile],
+    to: &Path,
+) -> io::Result<()> {
+    let mut offset = files.first().map_or(0, |first| first.bytes);
     for file in files.iter().skip(1) {
-        let mut copy = File::create(folder.join(&file.name))?;
-        io::copy(&mut received.take(file.bytes), &mut copy)?;
-        copy.sync_all()?;
+        let copy = folder.files().open(&to.join(&file.name), Mode::Create)?;
+        let mut copied = 0;
+        Source::new(received, offset, file.bytes)?.each_piece(|piece| {
+            copy.write_all_at(piece, copied)?;
+            copied += piece.len() as u64;
+            Ok(())
+        })?;
+        copy.sync()?;
+        offset += file.bytes;
     }
     Ok(())
 }
 
-/// Turns the received file into the first file of the snapshot. Until then, a crash loses nothing.
-pub(super) fn cut(folder: &Path, first: &StateFile) -> io::Result<()> {
-    let received = folder.join(RECEIVED);
-    let place = folder.join(&first.name);
-    if place.exists() || !received.exists() {
+/// Turns the received file in `path` into the first file of the snapshot. Until then, a crash loses nothing.
+pub(super) fn cut(folder: &Folder, path: &Path, first: &StateFile) -> io::Result<()> {
+    let received = path.join(RECEIVED);
+    let place = path.join(&first.name);
+    if folder.exists(&place)? || !folder.exists(&received)? {
         return Ok(());
     }
-    let file = OpenOptions::new().write(true).open(&received)?;
-    file.set_len(first.bytes)?;
-    file.sync_all()?;
-    fs::rename(&received, &place)?;
-    sync_directory(folder)
+    let file = folder.files().open(&received, Mode::Write)?;
+    file.set_size(first.bytes)?;
+    file.sync()?;
+    folder.files().rename(&received, &place)?;
+    folder.files().sync_directory(path)
 }

@@ -17,6 +17,7 @@ mod outgoing;
 mod pace;
 mod save;
 mod slots;
+mod source;
 mod stored;
 #[cfg(test)]
 mod tests;

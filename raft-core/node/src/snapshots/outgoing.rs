@@ -10,14 +10,13 @@
 //!
 //! The description comes last, so that a received file needs no copy: its end is cut off.
 
-use std::fs::File;
 use std::io;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::codec::Reader;
 use quorate_raft_core::wire::{decode_membership, encode_membership};
 use quorate_raft_core::{Index, Position, Snapshot, Term};
-use quorate_raft_log::files::read_exact_at;
+use quorate_raft_log::files::OpenFile;
 use quorate_transport::bulk::{Manifest, TransferId};
 
 use super::Folder;
@@ -28,7 +27,7 @@ pub(super) const LENGTH_BYTES: u64 = 4;
 #[derive(Debug)]
 pub(super) struct Outgoing {
     /// Each file, and where it ends in the sequence.
-    files: Vec<(u64, File)>,
+    files: Vec<(u64, Box<dyn OpenFile>)>,
     description: Bytes,
     pub(super) manifest: Manifest,
 }
@@ -68,7 +67,7 @@ impl Outgoing {
             if offset < *end && !rest.is_empty() {
                 let here = usize::try_from(*end - offset).unwrap_or(usize::MAX);
                 let (part, after) = rest.split_at_mut(here.min(rest.len()));
-                read_exact_at(file, part, offset - begin)?;
+                file.read_exact_at(part, offset - begin)?;
                 offset += part.len() as u64;
                 rest = after;
             }

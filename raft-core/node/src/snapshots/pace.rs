@@ -1,8 +1,11 @@
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
+use quorate_clocks::Instant;
+
+use crate::env::{Env, Stop, System};
 use crate::work::lock;
 
 /// Limits how fast a node writes snapshots, so that the log's syncs on the same disk stay short. See
@@ -10,32 +13,35 @@ use crate::work::lock;
 #[derive(Debug)]
 pub struct Pace {
     limit: Arc<Limit>,
-    /// Changed under the lock of the limit, so that no waiting thread misses it.
-    is_stopped: AtomicBool,
+    stop: Stop,
 }
 
 /// The groups of a host share it.
 #[derive(Debug)]
 struct Limit {
+    env: AssertUnwindSafe<Arc<dyn Env>>,
     /// Without a limit, 0.
     bytes_per_second: u64,
     /// When everything that was written so far would be written at the limit.
     free_at: Mutex<Instant>,
-    stopped: Condvar,
     fastest_sync: Mutex<Option<Duration>>,
 }
 
 impl Pace {
     /// A limit for tests of your state machine. 0 is none.
     pub fn new(bytes_per_second: u64) -> Self {
+        Self::new_in(System::without_runtime(), bytes_per_second)
+    }
+
+    pub(crate) fn new_in(env: Arc<dyn Env>, bytes_per_second: u64) -> Self {
         Self {
             limit: Arc::new(Limit {
                 bytes_per_second,
-                free_at: Mutex::new(Instant::now()),
-                stopped: Condvar::new(),
+                free_at: Mutex::new(env.now()),
+                env: AssertUnwindSafe(env),
                 fastest_sync: Mutex::new(None),
             }),
-            is_stopped: AtomicBool::new(false),
+            stop: Stop::default(),
         }
     }
 
@@ -43,24 +49,18 @@ impl Pace {
     pub(crate) fn share(&self) -> Self {
         Self {
             limit: Arc::clone(&self.limit),
-            is_stopped: AtomicBool::new(false),
+            stop: Stop::default(),
         }
     }
 
     /// Waits after `bytes` were written. Fails if the node stops.
     pub fn wrote(&self, bytes: u64) -> io::Result<()> {
-        let until = self.count(bytes);
-        let mut free_at = lock(&self.limit.free_at);
-        while !self.is_stopped() {
-            let left = until.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                return Ok(());
-            }
-            let waited = self.limit.stopped.wait_timeout(free_at, left);
-            free_at = waited.unwrap_or_else(PoisonError::into_inner).0;
+        self.limit.env.wait(self.count(bytes), &self.stop);
+        if self.is_stopped() {
+            // `Write::write_all` would try again after `ErrorKind::Interrupted`.
+            return Err(io::Error::other("the node is stopping"));
         }
-        // `Write::write_all` would try again after `ErrorKind::Interrupted`.
-        Err(io::Error::other("the node is stopping"))
+        Ok(())
     }
 
     /// The bytes to write between two syncs, from 64 KiB to 4 MiB.
@@ -68,23 +68,23 @@ impl Pace {
     /// A sync of the log on the same disk can wait for all these bytes. So the limit allows them in 2.5 ms. A slow disk gets the bytes of
     /// two of its fastest syncs, or it could not reach the limit.
     pub(super) fn sync_bytes(&self) -> usize {
-        const FEWEST: u64 = 64 << 10;
-        const MOST: u64 = 4 << 20;
+        let fewest = self.limit.env.limits().sync_step_bytes;
+        let most = 64 * fewest;
         let fastest = lock(&self.limit.fastest_sync).unwrap_or_default();
         let time = (2 * fastest).max(Duration::from_micros(2_500));
         let bytes = match self.limit.bytes_per_second {
-            0 => MOST,
+            0 => most,
             limit => (limit as f64 * time.as_secs_f64()) as u64,
         };
         // Whole pages, so that none is written twice.
-        bytes.clamp(FEWEST, MOST).next_multiple_of(FEWEST) as usize
+        bytes.clamp(fewest, most).next_multiple_of(fewest) as usize
     }
 
     /// Runs a sync, and notes its time for [`sync_bytes`](Self::sync_bytes).
     pub(super) fn time_sync(&self, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        let begin = Instant::now();
+        let begin = self.limit.env.now();
         sync()?;
-        let took = begin.elapsed();
+        let took = self.limit.env.now().since(begin);
         let mut fastest = lock(&self.limit.fastest_sync);
         *fastest = Some(fastest.map_or(took, |fastest| fastest.min(took)));
         Ok(())
@@ -98,33 +98,32 @@ impl Pace {
             .unwrap_or(0);
         let took = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
         let mut free_at = lock(&self.limit.free_at);
-        let now = Instant::now();
+        let now = self.limit.env.now();
         // The time that the writing took counts towards the wait.
-        let begin = now.checked_sub(took).unwrap_or(now);
-        *free_at = (*free_at).max(begin).checked_add(took).unwrap_or(now);
+        let begin = now.saturating_sub(took);
+        *free_at = (*free_at).max(begin).saturating_add(took);
         *free_at
     }
 
     /// Whether the counted bytes are more than a second ahead of the limit.
     pub(crate) fn is_ahead(&self) -> bool {
-        self.count(0) > Instant::now() + Duration::from_secs(1)
+        self.count(0) > self.limit.env.now() + Duration::from_secs(1)
     }
 
     pub(super) fn is_stopped(&self) -> bool {
-        self.is_stopped.load(Ordering::Relaxed)
+        self.stop.is_set()
     }
 
     /// Ends all writing, so that a shutdown does not wait for it.
     pub(crate) fn stop(&self) {
-        let _free_at = lock(&self.limit.free_at);
-        self.is_stopped.store(true, Ordering::Relaxed);
-        self.limit.stopped.notify_all();
+        self.stop.set();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::thread;
+    use std::time::Instant;
 
     use super::*;
 
@@ -166,7 +165,7 @@ mod tests {
     fn a_slow_write_is_not_delayed_further() {
         let pace = Pace::new(1_000_000);
         thread::sleep(Duration::from_millis(10));
-        assert!(pace.count(10_000) <= Instant::now());
+        assert!(pace.count(10_000) <= pace.limit.env.now());
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! The worker that writes this node's own snapshots.
 
 use std::any::Any;
-use std::fs::File;
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,15 +9,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_raft_core::{Membership, Position, Snapshot};
+use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 
 use super::stored::{StateFile, Stored};
 use super::{Folder, Pace};
 use crate::inbox::Reports;
 use crate::work::Work;
 use crate::{Fault, Frozen, Rest};
-
-/// A state up to this size is stored in its record in the log.
-const MAX_HERE_BYTES: usize = 1 << 20;
 
 const STATE: &str = "state";
 
@@ -150,7 +147,10 @@ impl Output<'_> {
     fn write_buffer(&mut self) -> io::Result<()> {
         let file = match &mut self.file {
             Some(file) => file,
-            none => none.insert(StateWriter::create(self.folder.begin(self.position)?)?),
+            none => none.insert(StateWriter::create(
+                self.folder.files(),
+                self.folder.begin(self.position)?,
+            )?),
         };
         file.write(&self.buffer, self.pace)?;
         self.buffer.clear();
@@ -173,10 +173,11 @@ impl Output<'_> {
 
 impl Write for Output<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.buffer.len() + bytes.len() > MAX_HERE_BYTES && !self.buffer.is_empty() {
+        let most = self.folder.env().limits().max_here_bytes;
+        if self.buffer.len() + bytes.len() > most && !self.buffer.is_empty() {
             self.write_buffer()?;
         }
-        let taken = bytes.get(..MAX_HERE_BYTES).unwrap_or(bytes);
+        let taken = bytes.get(..most).unwrap_or(bytes);
         self.buffer.extend_from_slice(taken);
         Ok(taken.len())
     }
@@ -189,16 +190,16 @@ impl Write for Output<'_> {
 
 struct StateWriter {
     folder: PathBuf,
-    file: File,
+    file: Box<dyn OpenFile>,
     crc: crc32fast::Hasher,
     bytes: u64,
     unsynced_bytes: usize,
 }
 
 impl StateWriter {
-    fn create(folder: PathBuf) -> io::Result<Self> {
+    fn create(files: &dyn FileSystem, folder: PathBuf) -> io::Result<Self> {
         Ok(Self {
-            file: File::create(folder.join(STATE))?,
+            file: files.open(&folder.join(STATE), Mode::Create)?,
             folder,
             crc: crc32fast::Hasher::new(),
             bytes: 0,
@@ -208,23 +209,28 @@ impl StateWriter {
 
     fn write(&mut self, mut bytes: &[u8], pace: &Pace) -> io::Result<()> {
         self.crc.update(bytes);
-        self.bytes += bytes.len() as u64;
         loop {
             let room = pace.sync_bytes().saturating_sub(self.unsynced_bytes);
             let Some((piece, rest)) = bytes.split_at_checked(room) else {
-                self.unsynced_bytes += bytes.len();
-                return self.file.write_all(bytes);
+                return self.append(bytes);
             };
-            self.file.write_all(piece)?;
-            pace.time_sync(|| self.file.sync_data())?;
-            pace.wrote((self.unsynced_bytes + piece.len()) as u64)?;
+            self.append(piece)?;
+            pace.time_sync(|| self.file.sync())?;
+            pace.wrote(self.unsynced_bytes as u64)?;
             (bytes, self.unsynced_bytes) = (rest, 0);
         }
     }
 
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_all_at(bytes, self.bytes)?;
+        self.bytes += bytes.len() as u64;
+        self.unsynced_bytes += bytes.len();
+        Ok(())
+    }
+
     /// Also returns the folder of the file.
     fn finish(self, pace: &Pace) -> io::Result<(PathBuf, StateFile)> {
-        self.file.sync_all()?;
+        self.file.sync()?;
         pace.wrote(self.unsynced_bytes as u64)?;
         let written = StateFile {
             name: STATE.to_owned(),

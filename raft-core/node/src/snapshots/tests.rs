@@ -14,6 +14,7 @@ use super::Folder;
 use super::incoming::{Incoming, RECEIVED};
 use super::outgoing::Outgoing;
 use super::stored::{StateFile, Stored};
+use crate::env::System;
 
 const AT: Position = Position {
     term: Term(3),
@@ -45,7 +46,7 @@ fn read(directory: &Path) -> BTreeMap<String, Vec<u8>> {
 /// What a leader sends, the list of the files, and how the transfer is announced.
 fn send() -> (Bytes, Vec<StateFile>, Manifest) {
     let directory = tempfile::tempdir().unwrap();
-    let folder = Folder::in_directory(directory.path());
+    let folder = Folder::in_directory(System::without_runtime(), directory.path());
     let unfinished = folder.begin(AT).unwrap();
     for (name, content) in state() {
         fs::write(unfinished.join(name), content).unwrap();
@@ -66,7 +67,7 @@ fn send() -> (Bytes, Vec<StateFile>, Manifest) {
 fn received() -> (TempDir, Vec<StateFile>) {
     let directory = tempfile::tempdir().unwrap();
     let (bytes, files, manifest) = send();
-    let folder = Folder::in_directory(directory.path());
+    let folder = Folder::in_directory(System::without_runtime(), directory.path());
     let (mut incoming, _) = Incoming::begin(&folder, manifest, WINDOW as u64).unwrap();
     incoming.write(&bytes, 0).unwrap();
     incoming.sync().unwrap();
@@ -79,7 +80,7 @@ fn a_transfer_continues_before_the_chunks_that_a_crash_may_have_lost() {
     let (bytes, _, manifest) = send();
     for received in (0..bytes.len()).step_by(97) {
         let directory = tempfile::tempdir().unwrap();
-        let folder = Folder::in_directory(directory.path());
+        let folder = Folder::in_directory(System::without_runtime(), directory.path());
         let begin = || Incoming::begin(&folder, manifest, WINDOW as u64).unwrap();
         let (mut incoming, have) = begin();
         assert_eq!(have, 0);
@@ -119,7 +120,7 @@ const STEPS: [fn(&Folder, &Path) -> io::Result<()>; 8] = [
 fn a_received_state_is_complete_after_a_crash_at_any_step() {
     for steps in 0..=STEPS.len() {
         let (directory, files) = received();
-        let folder = Folder::in_directory(directory.path());
+        let folder = Folder::in_directory(System::without_runtime(), directory.path());
         let arrived = folder.all_incoming(AT.index).unwrap().remove(0);
         for step in &STEPS[..steps] {
             step(&folder, &arrived).unwrap();

@@ -17,9 +17,6 @@ use super::{Folder, Pace};
 use crate::inbox::Reports;
 use crate::work::Work;
 
-/// This much room is left for the log.
-const RESERVED_BYTES: u64 = 64 << 20;
-
 #[derive(Debug)]
 pub(crate) enum TransferJob {
     /// Open the files of a snapshot for a follower.
@@ -172,7 +169,7 @@ impl TransferFiles {
                 };
                 let snapshot = self.noted(incoming.finish());
                 if snapshot.is_none() {
-                    self.noted(incoming.remove());
+                    self.noted(incoming.remove(&self.folder));
                 }
                 self.done.report(TransferReport::Checked { from, snapshot });
             }
@@ -197,10 +194,11 @@ impl TransferFiles {
     fn receive(&mut self, from: NodeId, manifest: Manifest) -> io::Result<u64> {
         let (incoming, have) = Incoming::begin(&self.folder, manifest, self.window)?;
         let missing = manifest.length - have;
-        let free = fs4::available_space(self.folder.path())?;
-        if missing.saturating_add(RESERVED_BYTES) > free {
+        let free = self.folder.files().free_bytes(self.folder.path())?;
+        let reserved = self.folder.env().limits().reserved_bytes;
+        if missing.saturating_add(reserved) > free {
             let what = format!(
-                "a snapshot from {from} needs {missing} more bytes, and {free} are free, of which {RESERVED_BYTES} are for the log"
+                "a snapshot from {from} needs {missing} more bytes, and {free} are free, of which {reserved} are for the log"
             );
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }

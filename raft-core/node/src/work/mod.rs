@@ -8,13 +8,12 @@ mod pool;
 mod tests;
 mod worker;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-use tokio::runtime::Handle as Runtime;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub(crate) use pool::Pool;
 pub(crate) use worker::{Ended, Jobs, Work, Worker};
 
+use crate::env::Env;
 use crate::snapshots::{Pace, TransferSlots};
 use crate::{NodeOptions, StartError};
 
@@ -23,6 +22,7 @@ const SENT_BYTES_PER_SECOND: u64 = 100_000_000;
 
 /// The threads and the limits that the workers of a node use.
 pub(crate) struct Crew {
+    pub(crate) env: Arc<dyn Env>,
     pub(crate) disk: Pool,
     pub(crate) apply: Pool,
     pub(crate) save: Pool,
@@ -38,22 +38,23 @@ impl Crew {
     /// Starts one thread for the log, and `snapshot_threads` each for writing and for transferring snapshots.
     pub(crate) fn start(
         options: &NodeOptions,
-        runtime: &Runtime,
+        env: &Arc<dyn Env>,
         apply_threads: usize,
         snapshot_threads: usize,
     ) -> Result<Self, StartError> {
-        let pool = |name, threads| Pool::start(name, options.raft.id.0, threads);
+        let pool = |name, threads| Pool::start(&**env, name, options.raft.id.0, threads);
         Ok(Self {
+            env: Arc::clone(env),
             disk: pool("disk", 1)?,
             apply: if options.apply_on_runtime {
-                Pool::on_runtime(runtime.clone())
+                Pool::of_tasks(Arc::clone(env))
             } else {
                 pool("apply", apply_threads)?
             },
             save: pool("snapshot", snapshot_threads)?,
             transfer: pool("transfer", snapshot_threads)?,
-            pace: Pace::new(options.snapshot_bytes_per_second),
-            sends: Pace::new(SENT_BYTES_PER_SECOND),
+            pace: Pace::new_in(Arc::clone(env), options.snapshot_bytes_per_second),
+            sends: Pace::new_in(Arc::clone(env), SENT_BYTES_PER_SECOND),
             slots: TransferSlots::default(),
         })
     }

@@ -4,6 +4,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use super::{Ended, Pool, Work, Worker};
 use crate::Fault;
+use crate::env::System;
 
 enum Job {
     Say(&'static str),
@@ -37,6 +38,10 @@ impl Work for Speaker {
     }
 }
 
+fn threads(count: usize) -> Pool {
+    Pool::start(&*System::without_runtime(), "test", 1, count).unwrap()
+}
+
 /// Workers, what they say, and their ends.
 fn speakers<const N: usize>(
     pool: &Pool,
@@ -56,7 +61,7 @@ fn block(worker: &Worker<Job>, said: &Receiver<&'static str>) -> Sender<()> {
 
 #[test]
 fn a_single_thread_lets_all_work_before_one_finishes() {
-    let ([slow, one, two], said, _) = speakers(&Pool::start("test", 1, 1).unwrap());
+    let ([slow, one, two], said, _) = speakers(&threads(1));
     let gate = block(&slow, &said);
     one.send(Job::Say("a"));
     two.send(Job::Say("b"));
@@ -68,7 +73,7 @@ fn a_single_thread_lets_all_work_before_one_finishes() {
 
 #[test]
 fn held_workers_begin_together_and_the_others_go_on() {
-    let pool = Pool::start("test", 1, 1).unwrap();
+    let pool = threads(1);
     let ([running, one, two], said, _) = speakers(&pool);
     let gate = block(&running, &said);
     let held = pool.hold();
@@ -85,7 +90,7 @@ fn held_workers_begin_together_and_the_others_go_on() {
 
 #[test]
 fn a_slow_worker_delays_only_its_own_jobs() {
-    let ([slow, other], said, _) = speakers(&Pool::start("test", 1, 2).unwrap());
+    let ([slow, other], said, _) = speakers(&threads(2));
     let gate = block(&slow, &said);
     slow.send(Job::Say("late"));
     other.send(Job::Say("soon"));
@@ -97,7 +102,7 @@ fn a_slow_worker_delays_only_its_own_jobs() {
 
 #[test]
 fn an_idle_worker_ends_while_its_pool_is_busy() {
-    let ([slow, idle], said, ended) = speakers(&Pool::start("test", 1, 1).unwrap());
+    let ([slow, idle], said, ended) = speakers(&threads(1));
     let _gate = block(&slow, &said);
     drop(idle);
     assert!(ended.try_recv().is_ok());
@@ -105,7 +110,7 @@ fn an_idle_worker_ends_while_its_pool_is_busy() {
 
 #[test]
 fn a_panic_ends_its_worker_and_not_the_thread() {
-    let ([failing, other], said, ended) = speakers(&Pool::start("test", 1, 1).unwrap());
+    let ([failing, other], said, ended) = speakers(&threads(1));
     failing.send(Job::Panic);
     failing.send(Job::Say("never"));
     let Ended { name, panic } = ended.recv().unwrap();
@@ -123,7 +128,8 @@ fn a_worker_ends_with_its_runtime() {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .build()
         .unwrap();
-    let ([queued, idle], said, ended) = speakers(&Pool::on_runtime(runtime.handle().clone()));
+    let env = runtime.block_on(async { System::current().unwrap() });
+    let ([queued, idle], said, ended) = speakers(&Pool::of_tasks(env));
     queued.send(Job::Say("never"));
     drop(runtime);
     idle.send(Job::Say("never"));

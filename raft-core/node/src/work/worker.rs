@@ -4,9 +4,9 @@ use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 
-use super::pool::Run;
 use super::{Pool, lock};
 use crate::Fault;
+use crate::env::Run;
 use crate::inbox::Reports;
 
 /// What a [`Worker`] does. After a `Break` or a panic, it is dropped with all further jobs.

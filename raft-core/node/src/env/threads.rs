@@ -1,0 +1,110 @@
+//! Threads that run the workers that have jobs.
+#![allow(clippy::disallowed_types, reason = "starts threads")]
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread::Builder;
+
+use super::{Run, Schedule};
+use crate::work::lock;
+
+/// The threads end when this is dropped, after the workers that are ready.
+pub(super) struct Threads(Arc<Queue>);
+
+#[derive(Default)]
+struct Queue {
+    state: Mutex<State>,
+    filled: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    ready: VecDeque<Arc<dyn Run>>,
+    /// Workers that become ready when the hold ends. `None` without one.
+    held: Option<Vec<Arc<dyn Run>>>,
+    idle_threads: usize,
+    /// An idle thread was notified, and does not run yet. It will wake the next one if necessary.
+    is_waking: bool,
+    is_closed: bool,
+}
+
+impl Threads {
+    pub(super) fn start(name: &str, threads: usize) -> io::Result<Self> {
+        let started = Self(Arc::default());
+        let at_once = if threads == 1 { usize::MAX } else { 1 };
+        for _ in 0..threads {
+            let queue = Arc::clone(&started.0);
+            let builder = Builder::new().name(name.to_owned());
+            builder.spawn(move || queue.run(at_once))?;
+        }
+        Ok(started)
+    }
+}
+
+impl Schedule for Threads {
+    fn schedule(&self, worker: Arc<dyn Run>) {
+        let mut state = lock(&self.0.state);
+        if let Some(held) = &mut state.held {
+            return held.push(worker);
+        }
+        state.ready.push_back(worker);
+        self.0.wake_one(state);
+    }
+
+    fn hold(&self) {
+        lock(&self.0.state).held.get_or_insert_default();
+    }
+
+    fn release(&self) {
+        let mut state = lock(&self.0.state);
+        let held = state.held.take();
+        state.ready.extend(held.into_iter().flatten());
+        self.0.wake_one(state);
+    }
+}
+
+impl Drop for Threads {
+    fn drop(&mut self) {
+        lock(&self.0.state).is_closed = true;
+        self.0.filled.notify_all();
+    }
+}
+
+impl Queue {
+    fn wake_one(&self, mut state: MutexGuard<'_, State>) {
+        if state.idle_threads > 0 && !state.is_waking && !state.ready.is_empty() {
+            state.is_waking = true;
+            drop(state);
+            self.filled.notify_one();
+        }
+    }
+
+    fn run(&self, at_once: usize) {
+        let mut workers = Vec::new();
+        while self.exchange(&mut workers, at_once) {
+            workers.iter().for_each(|worker| worker.work());
+            workers.retain(|worker| worker.finish());
+        }
+    }
+
+    /// Puts `workers` at the end of the queue, and replaces them by the first ones. Returns false if the pool is closed.
+    fn exchange(&self, workers: &mut Vec<Arc<dyn Run>>, at_once: usize) -> bool {
+        let mut state = lock(&self.state);
+        state.ready.extend(workers.drain(..));
+        while state.ready.is_empty() {
+            if state.is_closed {
+                return false;
+            }
+            state.idle_threads += 1;
+            let waited = self.filled.wait(state);
+            state = waited.unwrap_or_else(PoisonError::into_inner);
+            state.idle_threads -= 1;
+            state.is_waking = false;
+        }
+        let count = state.ready.len().min(at_once);
+        workers.extend(state.ready.drain(..count));
+        self.wake_one(state);
+        true
+    }
+}

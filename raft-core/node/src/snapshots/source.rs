@@ -1,0 +1,62 @@
+//! Reading a file in pieces.
+
+use std::io::{self, Read};
+
+use quorate_raft_log::files::OpenFile;
+
+/// The size of reads and writes.
+pub(super) const PIECE_BYTES: usize = 256 << 10;
+
+/// A part of a file.
+pub(super) struct Source<'a> {
+    file: &'a dyn OpenFile,
+    at: u64,
+    end: u64,
+}
+
+impl<'a> Source<'a> {
+    /// The `bytes` from `offset` on, or fewer if the file ends before.
+    pub(super) fn new(file: &'a dyn OpenFile, offset: u64, bytes: u64) -> io::Result<Self> {
+        let end = offset.saturating_add(bytes).min(file.size()?);
+        let at = offset.min(end);
+        Ok(Self { file, at, end })
+    }
+
+    /// The number of bytes that are not read yet.
+    pub(super) const fn left(&self) -> u64 {
+        self.end - self.at
+    }
+
+    /// Passes each piece to `take`.
+    pub(super) fn each_piece(
+        mut self,
+        mut take: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut piece = vec![0; self.left().min(PIECE_BYTES as u64) as usize];
+        while self.left() > 0 {
+            let read = self.read(&mut piece)?;
+            take(piece.split_at(read).0)?;
+        }
+        Ok(())
+    }
+
+    /// The CRC-32 of the bytes.
+    pub(super) fn crc(self) -> io::Result<u32> {
+        let mut crc = crc32fast::Hasher::new();
+        self.each_piece(|piece| {
+            crc.update(piece);
+            Ok(())
+        })?;
+        Ok(crc.finalize())
+    }
+}
+
+impl Read for Source<'_> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let count = self.left().min(bytes.len() as u64);
+        let piece = bytes.split_at_mut(count as usize).0;
+        self.file.read_exact_at(piece, self.at)?;
+        self.at += count;
+        Ok(piece.len())
+    }
+}
