@@ -1,56 +1,35 @@
 //! Creating the directory of a log durably.
 
-use std::fs;
 use std::io;
 use std::path::Path;
 
+use crate::OpenError;
 use crate::disk::LOCK;
-use crate::{OpenError, files};
+use crate::files::{FileSystem, Kind};
 
 /// Creates the directory and its parents if they do not exist, and makes them durable. Synced files are lost if a directory above
 /// them is not durable.
 ///
 /// Each directory is synced before another is created in it. So after a crash, only the entry of the last existing directory may
 /// not be durable, and it is synced first.
-pub(crate) fn establish(path: &Path) -> Result<(), OpenError> {
-    establish_in(&FileSystem, path)
-}
-
-/// Whether the directory does not exist, or contains only a lock file. Other errors are reported when the log is opened.
-pub(crate) fn is_bare(path: &Path) -> bool {
-    match fs::read_dir(path) {
-        Ok(mut entries) => entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == LOCK)),
-        Err(error) => error.kind() == io::ErrorKind::NotFound,
-    }
-}
-
-/// The operations on directories, so that tests can record them.
-trait Directories {
-    /// Returns `false` for a file, and an error if nothing exists.
-    fn is_directory(&self, path: &Path) -> io::Result<bool>;
-    /// Creates a directory. Its parent exists.
-    fn create(&self, path: &Path) -> io::Result<()>;
-    fn sync(&self, path: &Path) -> io::Result<()>;
-}
-
-fn establish_in(directories: &impl Directories, path: &Path) -> Result<(), OpenError> {
+pub(crate) fn establish(files: &dyn FileSystem, path: &Path) -> Result<(), OpenError> {
     let mut missing = Vec::new();
     let mut at = Some(path);
     while let Some(directory) = at {
-        match directories.is_directory(directory) {
-            Ok(true) => break,
-            Ok(false) => {
+        match files.kind(directory) {
+            Ok(Some(Kind::Directory)) => break,
+            Ok(Some(Kind::File)) => {
                 return Err(OpenError::NotADirectory {
                     path: directory.to_path_buf(),
                 });
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => missing.push(directory),
+            Ok(None) => missing.push(directory),
             Err(source) => return Err(failed("look at", directory)(source)),
         }
         at = parent(directory);
     }
     if let Some(parent) = at.and_then(parent) {
-        match directories.sync(parent) {
+        match files.sync_directory(parent) {
             // If the parent cannot be read or synced, this process did not create the directory. It may be a mount point.
             Err(error) if !is_not_ours(&error) => {
                 return Err(failed("sync the directory", parent)(error));
@@ -59,16 +38,35 @@ fn establish_in(directories: &impl Directories, path: &Path) -> Result<(), OpenE
         }
     }
     for directory in missing.into_iter().rev() {
-        directories
-            .create(directory)
-            .map_err(failed("create the directory", directory))?;
+        create(files, directory).map_err(failed("create the directory", directory))?;
         if let Some(parent) = parent(directory) {
-            directories
-                .sync(parent)
+            files
+                .sync_directory(parent)
                 .map_err(failed("sync the directory", parent))?;
         }
     }
     Ok(())
+}
+
+/// Whether the directory does not exist, or contains only a lock file. Other errors are reported when the log is opened.
+pub(crate) fn is_bare(files: &dyn FileSystem, path: &Path) -> bool {
+    match files.list(path) {
+        Ok(names) => names.iter().all(|name| name == LOCK),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
+}
+
+fn create(files: &dyn FileSystem, path: &Path) -> io::Result<()> {
+    match files.create_directory(path) {
+        // Another process has created it, or the path ends with "..".
+        Err(error)
+            if error.kind() == io::ErrorKind::AlreadyExists
+                && files.kind(path)? == Some(Kind::Directory) =>
+        {
+            Ok(())
+        }
+        result => result,
+    }
 }
 
 /// The parent directory. `None` for the root and for the current directory, which existed before this process.
@@ -97,125 +95,69 @@ pub(crate) fn failed(
     }
 }
 
-struct FileSystem;
-
-impl Directories for FileSystem {
-    fn is_directory(&self, path: &Path) -> io::Result<bool> {
-        Ok(fs::metadata(path)?.is_dir())
-    }
-
-    fn create(&self, path: &Path) -> io::Result<()> {
-        match fs::create_dir(path) {
-            // Another process has created it, or the path ends with "..".
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
-            result => result,
-        }
-    }
-
-    fn sync(&self, path: &Path) -> io::Result<()> {
-        files::sync_directory(path)
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use std::cell::RefCell;
-    use std::path::PathBuf;
+    use std::sync::mpsc;
 
     use super::*;
+    use crate::files::{Fate, Operation, Simulated};
 
-    /// Simulated directories that record all changes.
-    struct Recorded {
-        there: RefCell<Vec<PathBuf>>,
-        done: RefCell<Vec<String>>,
-        /// Syncing this directory fails with this error.
-        refused: Option<(&'static str, io::ErrorKind)>,
-    }
-
-    impl Recorded {
-        fn new(there: &[&str]) -> Self {
-            Self {
-                there: RefCell::new(there.iter().map(PathBuf::from).collect()),
-                done: RefCell::default(),
-                refused: None,
+    /// The changes and syncs that establish `path` on a disk that has the directory `/a`.
+    fn steps(path: &str, sync_error: Option<io::ErrorKind>) -> Result<Vec<String>, OpenError> {
+        let disk = Simulated::new(0);
+        disk.set_error_kind(sync_error.unwrap_or(io::ErrorKind::Other));
+        let first = disk.start(|_, _| Fate::Succeeds);
+        first.create_directory(Path::new("/a")).unwrap();
+        let (done, steps) = mpsc::channel();
+        let files = disk.start(move |operation, path| {
+            if operation != Operation::Look {
+                let step = format!("{operation:?} {}", path.display());
+                done.send(step).unwrap();
             }
-        }
-    }
-
-    impl Directories for Recorded {
-        fn is_directory(&self, path: &Path) -> io::Result<bool> {
-            if self.there.borrow().iter().any(|there| there == path) {
-                Ok(true)
+            if sync_error.is_some() && operation == Operation::SyncDirectory {
+                Fate::Fails
             } else {
-                Err(io::ErrorKind::NotFound.into())
+                Fate::Succeeds
             }
-        }
-
-        fn create(&self, path: &Path) -> io::Result<()> {
-            self.there.borrow_mut().push(path.to_path_buf());
-            let done = format!("create {}", path.display());
-            self.done.borrow_mut().push(done);
-            Ok(())
-        }
-
-        fn sync(&self, path: &Path) -> io::Result<()> {
-            if let Some((refused, kind)) = self.refused
-                && path == Path::new(refused)
-            {
-                return Err(kind.into());
-            }
-            let done = format!("sync {}", path.display());
-            self.done.borrow_mut().push(done);
-            Ok(())
-        }
+        });
+        establish(&*files, Path::new(path))?;
+        Ok(steps.try_iter().collect())
     }
 
     #[test]
     fn each_directory_is_durable_before_another_is_created_in_it() {
-        let cases: [(&[&str], &str, &[&str]); 6] = [
-            // The directory exists, but after a crash it may not be durable.
-            (&["/", "/a"], "/a", &["sync /"]),
-            (&["."], "a", &["create a", "sync ."]),
-            (&[".", "a"], "a/", &["sync ."]),
-            (&["/"], "/", &[]),
-            (
-                &["/", "/a"],
-                "/a/b/c",
-                &[
-                    "sync /",
-                    "create /a/b",
-                    "sync /a",
-                    "create /a/b/c",
-                    "sync /a/b",
-                ],
-            ),
-            (
-                &["."],
-                "a/b",
-                &["create a", "sync .", "create a/b", "sync a"],
-            ),
+        assert_eq!(steps("/", None).unwrap(), [""; 0]);
+        // The directory exists, but a killed process may have created it.
+        assert_eq!(steps("/a/", None).unwrap(), ["SyncDirectory /"]);
+        let expected = [
+            "SyncDirectory /",
+            "Create /a/b",
+            "SyncDirectory /a",
+            "Create /a/b/c",
+            "SyncDirectory /a/b",
         ];
-        for (there, path, expected) in cases {
-            let recorded = Recorded::new(there);
-            establish_in(&recorded, Path::new(path)).unwrap();
-            assert_eq!(*recorded.done.borrow(), expected, "{path} in {there:?}");
-        }
+        assert_eq!(steps("/a/b/c", None).unwrap(), expected);
+    }
+
+    #[test]
+    fn the_parents_of_a_relative_path_end_at_the_current_directory() {
+        let parents = |path| std::iter::successors(parent(Path::new(path)), |at| parent(at));
+        assert!(parents("a/b").eq(["a", "."].map(Path::new)));
+        assert!(parents("a/").eq([Path::new(".")]));
     }
 
     #[test]
     fn a_parent_without_permission_is_skipped_and_a_failing_disk_is_an_error() {
-        let opened = |path: &str, kind| {
-            let mut recorded = Recorded::new(&["/", "/a"]);
-            recorded.refused = Some(("/", kind));
-            establish_in(&recorded, Path::new(path)).map_err(|error| error.to_string())
-        };
-        assert_eq!(opened("/a", io::ErrorKind::PermissionDenied), Ok(()));
-        let error = opened("/a", io::ErrorKind::Other).unwrap_err();
+        let denied = Some(io::ErrorKind::PermissionDenied);
+        steps("/a", denied).unwrap();
+        let error = steps("/a", Some(io::ErrorKind::Other))
+            .unwrap_err()
+            .to_string();
         assert!(
             error.starts_with("cannot sync the directory /: "),
             "{error}"
         );
         // A directory that is created here must be made durable.
-        assert!(opened("/b", io::ErrorKind::PermissionDenied).is_err());
+        steps("/b", denied).unwrap_err();
     }
 }

@@ -117,7 +117,7 @@ impl dyn LogStore {
         identity.owner = Some(Owner::new(id, founders));
         let disk = identity
             .disk
-            .get_or_insert_with(|| DiskRecord::new(new_disk()));
+            .get_or_insert_with(|| DiskRecord::new(new_disk(|| self.random_for_disk_id())));
         let disk = disk.clone();
         self.save_identity(&identity.encode())?;
         Ok(disk)

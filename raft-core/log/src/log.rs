@@ -11,6 +11,7 @@ use quorate_raft_core::{DiskRecord, HardState, Index, Persist, Position, Recover
 
 use crate::directories;
 use crate::disk::{Disk, LockedDirectory};
+use crate::files::{FileSystem, System};
 use crate::format::{UNFINISHED_SUFFIX, segment_name, spare_name};
 use crate::index::{LogIndex, SPAN_BYTES, follow};
 use crate::owner::Owner;
@@ -38,7 +39,7 @@ const KEPT_BUFFER_BYTES: usize = 4 << 20;
 pub struct Log {
     pub(crate) disk: Arc<dyn Disk>,
     snapshot_writer: SnapshotWriter,
-    options: LogOptions,
+    pub(crate) options: LogOptions,
     /// `None` until a member claims the log.
     pub(crate) owner: Option<Owner>,
     /// `None` until [`disk_record`](Self::disk_record) has made it.
@@ -87,16 +88,30 @@ impl Log {
     /// Reads and checks the whole log. A torn end is removed and reported. Damage before the end is an error, and leaves the
     /// files unchanged.
     pub fn open(directory: &Path, options: LogOptions) -> Result<(Self, Opened), OpenError> {
-        Self::open_on(Self::lock(directory, &options)?, options)
+        Self::open_in(Arc::new(System), directory, options)
     }
 
-    pub(crate) fn lock(directory: &Path, options: &LogOptions) -> Result<Box<dyn Disk>, OpenError> {
-        if options.must_exist && directories::is_bare(directory) {
+    /// Like [`open`](Self::open), on the given file system.
+    #[doc(hidden)]
+    pub fn open_in(
+        files: Arc<dyn FileSystem>,
+        directory: &Path,
+        options: LogOptions,
+    ) -> Result<(Self, Opened), OpenError> {
+        Self::open_on(Self::lock(files, directory, &options)?, options)
+    }
+
+    pub(crate) fn lock(
+        files: Arc<dyn FileSystem>,
+        directory: &Path,
+        options: &LogOptions,
+    ) -> Result<Box<dyn Disk>, OpenError> {
+        if options.must_exist && directories::is_bare(&*files, directory) {
             // Check this before the directory and its lock file are created.
             let path = directory.to_path_buf();
             return Err(OpenError::Missing { path });
         }
-        Ok(Box::new(LockedDirectory::open(directory)?))
+        Ok(Box::new(LockedDirectory::open(files, directory)?))
     }
 
     pub(crate) fn open_on(
@@ -113,7 +128,7 @@ impl Log {
         span_bytes: u64,
     ) -> Result<(Self, Opened), OpenError> {
         let options = options.bounded();
-        let recovery = recover(&*disk, &options, span_bytes)?;
+        let recovery = recover(&*disk, &options, options.scaled(span_bytes))?;
         let snapshot = recovery.snapshot.as_ref().map(|found| found.position);
         let opened = Opened {
             recovered: recovered(
@@ -203,7 +218,7 @@ impl Log {
         let end = segment.end + batch_bytes as u64;
         if end > self.active.room {
             // Fill the space for the next batches with zeros in the same write.
-            let room = end.next_multiple_of(ZERO_STEP_BYTES);
+            let room = end.next_multiple_of(self.options.scaled(ZERO_STEP_BYTES));
             let room = room.min(self.options.segment_bytes.max(end));
             let ahead = usize::try_from(room - end).unwrap_or(0);
             self.buffer.resize(batch_bytes + ahead, 0);

@@ -42,4 +42,9 @@ impl LogOptions {
         self.max_record_bytes = self.max_record_bytes.min(1 << 30);
         self
     }
+
+    /// Lowers an internal limit for small segments, so that a small log takes the same paths as a large one.
+    pub(crate) fn scaled(&self, limit_bytes: u64) -> u64 {
+        limit_bytes.min(self.segment_bytes / 4)
+    }
 }

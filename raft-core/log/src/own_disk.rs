@@ -3,8 +3,6 @@
 //! It contains a [`DiskRecord`]. **Leave it out of backups**: an old copy of a directory has forgotten votes and
 //! acknowledged entries, but nobody can tell it from the real one. Without this file, it counts as a lost disk.
 
-use std::hash::{BuildHasher, Hasher, RandomState};
-
 use quorate_raft_core::{DiskId, DiskRecord, Position};
 
 use crate::disk::Disk;
@@ -42,7 +40,7 @@ impl Log {
     /// If the disk fails.
     pub fn disk_record(&mut self) -> Result<DiskRecord, WriteError> {
         let record = self.known_disk();
-        let record = record.unwrap_or_else(|| DiskRecord::new(new_disk()));
+        let record = record.unwrap_or_else(|| DiskRecord::new(new_disk(|| self.disk.random())));
         self.save_identity_files(Identity {
             owner: self.owner.clone().map(Owner::with_disk_record),
             disk: Some(record.clone()),
@@ -87,7 +85,7 @@ impl Log {
 
     /// The record of a disk on which a member has taken part.
     fn known_disk(&self) -> Option<DiskRecord> {
-        let of_member = || DiskRecord::of_member(new_disk());
+        let of_member = || DiskRecord::of_member(new_disk(|| self.disk.random()));
         let record = self.disk_record.clone();
         record.or_else(|| self.is_of_member().then(of_member))
     }
@@ -102,7 +100,6 @@ impl Log {
 }
 
 /// A random id.
-pub(crate) fn new_disk() -> DiskId {
-    let random = || u128::from(RandomState::new().build_hasher().finish());
-    DiskId(random() << 64 | random())
+pub(crate) fn new_disk(random: impl Fn() -> u64) -> DiskId {
+    DiskId(u128::from(random()) << 64 | u128::from(random()))
 }

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_raft_core::{Position, Snapshot};
 
-use crate::disk::{Disk, DiskFile};
+use crate::disk::Disk;
+use crate::files::OpenFile;
 use crate::format::UNFINISHED_SUFFIX;
 use crate::snapshot::{self, Origin};
 use crate::{ReadError, WriteError};
@@ -112,7 +113,7 @@ impl Drop for PreparedSnapshot {
 /// The open file of a snapshot. It can be read on any thread, even after a newer snapshot has replaced it.
 #[derive(Debug)]
 pub struct SnapshotFile {
-    pub(crate) file: Box<dyn DiskFile>,
+    pub(crate) file: Box<dyn OpenFile>,
     pub(crate) path: PathBuf,
     pub(crate) position: Position,
 }

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use quorate_raft_core::{DiskRecord, Entries, HardState, Index, Position, Snapshot};
 
-use crate::disk::{Disk, DiskFile};
+use crate::disk::Disk;
+use crate::files::OpenFile;
 use crate::format::{
     BadSegment, SEGMENT_HEADER_BYTES, SegmentHeader, VERSION, is_spare, is_unfinished,
     segment_name, segment_number,
@@ -121,7 +122,7 @@ const PIECE_BYTES: usize = 64 << 10;
 ///
 /// If it was never synced, or its sync failed, it may exist only in the operating system's cache, marked as written. From now
 /// on the member relies on it, so it must reach the disk.
-fn rewrite(file: &dyn DiskFile, from: u64, to: u64) -> io::Result<()> {
+fn rewrite(file: &dyn OpenFile, from: u64, to: u64) -> io::Result<()> {
     let mut piece = vec![0; PIECE_BYTES];
     in_pieces(from, to, |at, count| {
         let piece = piece.get_mut(..count).unwrap_or_default();
@@ -133,7 +134,7 @@ fn rewrite(file: &dyn DiskFile, from: u64, to: u64) -> io::Result<()> {
 /// Overwrites a torn end with zeros, so that it is never read as a record later.
 ///
 /// Writes zeros over zeros, too: an earlier attempt may have reached only the operating system's cache.
-fn erase(file: &dyn DiskFile, from: u64, to: u64) -> io::Result<()> {
+fn erase(file: &dyn OpenFile, from: u64, to: u64) -> io::Result<()> {
     let zeros = vec![0; PIECE_BYTES];
     in_pieces(from, to, |at, count| {
         file.write_all_at(zeros.get(..count).unwrap_or_default(), at)
@@ -155,7 +156,7 @@ fn in_pieces(
 
 /// The end of the last segment.
 struct LastSegment {
-    file: Box<dyn DiskFile>,
+    file: Box<dyn OpenFile>,
     /// Offset of the last batch.
     batch_at: u64,
     /// Bytes of torn records.
@@ -298,7 +299,7 @@ impl Reader<'_> {
         let name = segment_name(number);
         let corrupt = |what| Err(self.corrupt(&name, 0, what, Index::ZERO));
         let file = self.disk.open(&name).map_err(self.failed("open", &name))?;
-        let len = file.len().map_err(self.failed("read", &name))?;
+        let len = file.size().map_err(self.failed("read", &name))?;
         if len < SEGMENT_HEADER_BYTES as u64 {
             return corrupt("the file is shorter than its header".to_owned());
         }

@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 
-use crate::disk::DiskFile;
+use crate::files::OpenFile;
 use crate::format::{RECORD_FIRST_BYTE, RECORD_HEADER_BYTES, RecordHeader};
 
 const WINDOW_BYTES: usize = 64 << 10;
@@ -12,7 +12,7 @@ const WINDOW_BYTES: usize = 64 << 10;
 /// Reads a file from front to back through a buffer. Never allocates more than the length of the file.
 #[derive(Debug)]
 pub(crate) struct Scanner<'a> {
-    file: &'a dyn DiskFile,
+    file: &'a dyn OpenFile,
     len: u64,
     window: Vec<u8>,
     window_at: u64,
@@ -31,10 +31,10 @@ pub(crate) enum Found {
 
 impl<'a> Scanner<'a> {
     /// Reads at most `len` bytes of `file`.
-    pub(crate) fn new(file: &'a dyn DiskFile, len: u64) -> io::Result<Self> {
+    pub(crate) fn new(file: &'a dyn OpenFile, len: u64) -> io::Result<Self> {
         Ok(Self {
             file,
-            len: file.len()?.min(len),
+            len: file.size()?.min(len),
             window: Vec::new(),
             window_at: 0,
             window_bytes: WINDOW_BYTES,

@@ -1,16 +1,16 @@
 //! Creating a segment.
 
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
 
 use bytes::BytesMut;
 use quorate_raft_core::{Entries, HardState, Position};
 
-use crate::disk::{Disk, DiskFile};
+use crate::disk::Disk;
+use crate::files::OpenFile;
 use crate::format::{SEGMENT_HEADER_BYTES, SegmentHeader, UNFINISHED_SUFFIX, segment_name};
 use crate::record::Draft;
 
-/// The file grows in steps of this many bytes, which are filled with zeros. A sync is faster if the length of the file has
+/// The file grows in steps of at most this many bytes, which are filled with zeros. A sync is faster if the length of the file has
 /// not changed.
 pub(crate) const ZERO_STEP_BYTES: u64 = 256 << 10;
 
@@ -25,7 +25,7 @@ pub(crate) struct Segment {
 /// The file of the last segment, which new records are written to.
 #[derive(Debug)]
 pub(crate) struct Active {
-    pub(crate) file: Box<dyn DiskFile>,
+    pub(crate) file: Box<dyn OpenFile>,
     /// The length of the file.
     pub(crate) room: u64,
 }
@@ -57,7 +57,8 @@ pub(crate) fn begin(
         opened => Some(opened.map(|file| (file, spare.to_owned()))),
     });
     let spare = spare.transpose()?;
-    let salt = salt();
+    // The salt tells the records of this segment from earlier ones in the same file.
+    let salt = disk.random();
     let header = SegmentHeader {
         number: opening.number,
         salt,
@@ -86,16 +87,11 @@ pub(crate) fn begin(
     file.sync()?;
     disk.rename(&unfinished, &name)?;
     disk.sync_names()?;
-    let room = file.len()?;
+    let room = file.size()?;
     let segment = Segment {
         number: opening.number,
         salt,
         end,
     };
     Ok((segment, Active { file, room }))
-}
-
-/// A random number, to tell the records of this segment from earlier ones in the same file.
-fn salt() -> u64 {
-    RandomState::new().build_hasher().finish()
 }

@@ -56,7 +56,7 @@ impl SmallFile {
     /// Returns the version and the content.
     pub(crate) fn read(self, disk: &dyn Disk) -> Result<(u32, Bytes), BadFile> {
         let file = disk.open(self.name).map_err(BadFile::Io)?;
-        let len = file.len().map_err(BadFile::Io)?;
+        let len = file.size().map_err(BadFile::Io)?;
         let mut bytes = vec![0; usize::try_from(len.min(MAX_BYTES)).unwrap_or(0)];
         file.read_exact_at(&mut bytes, 0).map_err(BadFile::Io)?;
         let damaged = |what: String| BadFile::Damaged(what);

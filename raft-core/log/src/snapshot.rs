@@ -25,7 +25,8 @@ use quorate_raft_core::wire::{decode_membership, encode_membership, membership_l
 use quorate_raft_core::{Index, Membership, Position, Snapshot, Term};
 
 use crate::ReadError;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::Disk;
+use crate::files::OpenFile;
 use crate::format::VERSION;
 
 pub(crate) const PREFIX: &str = "snapshot-";
@@ -137,7 +138,7 @@ pub(crate) fn read(disk: &dyn Disk, position: Position) -> Result<Snapshot, BadS
 }
 
 /// Like [`read`], for an open file.
-pub(crate) fn read_file(file: &dyn DiskFile, position: Position) -> Result<Snapshot, BadSnapshot> {
+pub(crate) fn read_file(file: &dyn OpenFile, position: Position) -> Result<Snapshot, BadSnapshot> {
     let header = read_header(file, position)?;
     let crcs = header
         .data_len
@@ -148,7 +149,7 @@ pub(crate) fn read_file(file: &dyn DiskFile, position: Position) -> Result<Snaps
         .saturating_add(crcs)
         .saturating_add(header.data_at());
     // Check this before allocating memory for the data.
-    let len = file.len()?;
+    let len = file.size()?;
     if announced != len {
         let what = format!("the file has {len} bytes, but its header says {announced}");
         return Err(damaged(0, &what));
@@ -183,8 +184,8 @@ impl Header {
     }
 }
 
-fn read_header(file: &dyn DiskFile, position: Position) -> Result<Header, BadSnapshot> {
-    if file.len()? < HEADER_BYTES as u64 {
+fn read_header(file: &dyn OpenFile, position: Position) -> Result<Header, BadSnapshot> {
+    if file.size()? < HEADER_BYTES as u64 {
         return Err(damaged(0, "the file is shorter than its header"));
     }
     let mut bytes = [0; HEADER_BYTES];
@@ -233,7 +234,7 @@ fn read_header(file: &dyn DiskFile, position: Position) -> Result<Header, BadSna
 }
 
 /// The caller has checked the header against the length of the file.
-fn read_membership(file: &dyn DiskFile, header: &Header) -> Result<Membership, BadSnapshot> {
+fn read_membership(file: &dyn OpenFile, header: &Header) -> Result<Membership, BadSnapshot> {
     let at = HEADER_BYTES as u64;
     let mut bytes = vec![0; header.membership_len as usize + CRC_BYTES];
     file.read_exact_at(&mut bytes, at)?;
@@ -251,7 +252,7 @@ fn read_membership(file: &dyn DiskFile, header: &Header) -> Result<Membership, B
     }
 }
 
-fn read_chunks(file: &dyn DiskFile, header: &Header) -> Result<Bytes, BadSnapshot> {
+fn read_chunks(file: &dyn OpenFile, header: &Header) -> Result<Bytes, BadSnapshot> {
     let too_long = |_| damaged(0, "the snapshot does not fit into memory");
     let mut data = vec![0; usize::try_from(header.data_len).map_err(too_long)?];
     let chunk_len = usize::try_from(header.chunk_bytes).map_err(too_long)?;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use quorate_raft_core::{Entry, HardState, Index, Persist, Snapshot};
 
+use crate::files::{FileSystem, System};
 use crate::identity::Identity;
 use crate::{Log, StoreError, WriteError};
 
@@ -96,6 +97,12 @@ pub trait LogStore: Send + 'static {
     fn location(&self) -> PathBuf {
         PathBuf::from("the log")
     }
+
+    /// Random bits for the id of a new disk. A store on a simulated disk takes them from its seed.
+    #[doc(hidden)]
+    fn random_for_disk_id(&self) -> u64 {
+        System.random()
+    }
 }
 
 // The inherent methods of `Log` have the same names, so call them as `Self::write(self, …)`. `self.write(…)` can be the trait's.
@@ -164,6 +171,10 @@ impl LogStore for Log {
 
     fn location(&self) -> PathBuf {
         self.directory()
+    }
+
+    fn random_for_disk_id(&self) -> u64 {
+        self.disk.random()
     }
 }
 

@@ -1,5 +1,6 @@
 //! The seam between the drivers and their files: the real [`System`], or a simulated disk that loses power.
 
+mod simulated;
 mod system;
 
 use std::ffi::OsString;
@@ -7,6 +8,7 @@ use std::fmt::Debug;
 use std::io;
 use std::path::Path;
 
+pub use simulated::{Fate, Operation, Simulated};
 pub use system::{System, create_directory, read_exact_at, sync_directory, write_all_at};
 
 /// Files and directories. A change of a name is durable only after [`sync_directory`](Self::sync_directory).
@@ -37,7 +39,7 @@ pub trait FileSystem: Debug + Send + Sync {
 impl dyn FileSystem {
     /// Creates a directory and its parents if they do not exist, and makes them durable. An error names the path.
     pub fn establish(&self, path: &Path) -> io::Result<()> {
-        create_directory(path)
+        crate::directories::establish(self, path).map_err(io::Error::other)
     }
 }
 

@@ -173,7 +173,7 @@ pub fn write_all_at(file: &File, mut bytes: &[u8], mut offset: u64) -> io::Resul
 
 /// Creates a directory and its parents if they do not exist, and makes them durable. An error names the path.
 pub fn create_directory(path: &Path) -> io::Result<()> {
-    crate::directories::establish(path).map_err(io::Error::other)
+    <dyn FileSystem>::establish(&System, path)
 }
 
 /// Makes creations, renames and removals in a directory durable. Windows has no such call, so there a crash can undo the newest of them.
@@ -182,4 +182,20 @@ pub fn sync_directory(path: &Path) -> io::Result<()> {
         File::open(path)?.sync_all()?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The clone stands for a child process, which has copies of all descriptors between `fork` and `exec`.
+    #[test]
+    fn a_drop_unlocks_the_file_although_a_copy_of_the_descriptor_exists() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("lock");
+        let lock = Lock::take(&path).unwrap();
+        let _copy = lock.0.try_clone().unwrap();
+        drop(lock);
+        Lock::take(&path).unwrap();
+    }
 }

@@ -23,8 +23,7 @@ const EVERY_SEGMENTS: u64 = 2;
 const MAX_COPIED_SEGMENTS: u64 = 4;
 
 /// A step copies this much, or as much as the groups have written since the last step.
-// Unit tests use a small limit, to reach it.
-const STEP_BYTES: u64 = if cfg!(test) { 1 << 10 } else { 64 << 10 };
+const STEP_BYTES: u64 = 64 << 10;
 
 /// The remaining steps of a compaction. Dropping them is safe.
 #[derive(Debug)]
@@ -104,7 +103,11 @@ impl Shared {
 
     fn copy_some(&self, back: &mut Back, copying: &mut Copying) -> Result<(), StoreError> {
         let written_bytes = self.front().written_bytes;
-        let step_bytes = STEP_BYTES.max(written_bytes - copying.written_bytes);
+        let step_bytes = back
+            .log
+            .options
+            .scaled(STEP_BYTES)
+            .max(written_bytes - copying.written_bytes);
         let mut copied_bytes = 0;
         while copied_bytes < step_bytes
             && let Some(&group) = copying.groups.last()

@@ -202,6 +202,10 @@ impl LogStore for GroupLog {
     }
 
     fn location(&self) -> PathBuf {
-        self.shared.directory.clone()
+        self.shared.disk.path("")
+    }
+
+    fn random_for_disk_id(&self) -> u64 {
+        self.shared.disk.random()
     }
 }

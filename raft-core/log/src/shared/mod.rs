@@ -7,7 +7,7 @@ mod group;
 mod preloaded;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -17,6 +17,7 @@ use quorate_raft_core::{Entry, Membership, Payload, Persist, Position, Term};
 use thiserror::Error;
 
 use crate::disk::Disk;
+use crate::files::{FileSystem, System};
 use crate::{ClaimError, Log, LogOptions, OpenError, StoreError};
 use content::{Content, Place};
 use frame::{Frame, put_bytes, take_bytes};
@@ -56,7 +57,7 @@ pub use group::GroupLog;
 ///
 /// * After a failed write or sync, all groups refuse to sync until the whole log is opened again.
 /// * Snapshots are small: a node keeps the bytes of large ones in files of its own.
-/// * After [`open`](Self::open), the newest 256 KiB of each group stay in memory until its log is first synced or dropped.
+/// * After [`open`](Self::open), up to 256 KiB of the newest writes of each group stay in memory until its log is first synced or dropped.
 /// * While one group reads old entries, or takes a step in [freeing space](crate::LogStore::free_space), the others cannot sync.
 #[derive(Clone, Debug)]
 pub struct SharedLog(Arc<Shared>);
@@ -68,7 +69,7 @@ struct Shared {
     back: Mutex<Back>,
     /// Held while waiting for `back`. So a thread that compacts cannot take `back` again before the waiting one.
     turn: Mutex<()>,
-    directory: PathBuf,
+    disk: Arc<dyn Disk>,
     max_frame_bytes: usize,
 }
 
@@ -115,9 +116,8 @@ const RECORD_BYTES: usize = 2 << 10;
 /// The frames of a group are far apart, so the log must find almost every record without reading others.
 const SPAN_BYTES: u64 = 1 << 10;
 
-/// Frames that are read at once at the start.
-// Unit tests use a small limit, to reach it.
-const PIECE_BYTES: usize = if cfg!(test) { 2 << 10 } else { 4 << 20 };
+/// At the start, half a segment of frames is read at once, but at most this much.
+const PIECE_BYTES: u64 = 4 << 20;
 
 impl SharedLog {
     /// Opens the shared log in `directory`, or creates one if there is none. Refuses the log of a single member.
@@ -126,7 +126,17 @@ impl SharedLog {
     ///
     /// Those of [`Log::open`]. Like there, damage before the end leaves the files unchanged.
     pub fn open(directory: &Path, options: LogOptions) -> Result<Self, OpenError> {
-        Self::open_on(Log::lock(directory, &options)?, options)
+        Self::open_in(Arc::new(System), directory, options)
+    }
+
+    /// Like [`open`](Self::open), on the given file system.
+    #[doc(hidden)]
+    pub fn open_in(
+        files: Arc<dyn FileSystem>,
+        directory: &Path,
+        options: LogOptions,
+    ) -> Result<Self, OpenError> {
+        Self::open_on(Log::lock(files, directory, &options)?, options)
     }
 
     pub(crate) fn open_on(disk: Box<dyn Disk>, options: LogOptions) -> Result<Self, OpenError> {
@@ -156,8 +166,10 @@ impl SharedLog {
         };
         let last = log.last().index;
         let mut next = log.start().index.next();
+        let piece_bytes = PIECE_BYTES.min(log.options.segment_bytes / 2) as usize;
+        let preloaded_bytes = log.options.scaled(preloaded::MAX_BYTES);
         while next <= last {
-            let frames = log.entries(next, last, PIECE_BYTES)?;
+            let frames = log.entries(next, last, piece_bytes)?;
             if frames.is_empty() {
                 Err(format!("the shared log lacks entry {next}"))?;
             }
@@ -167,7 +179,7 @@ impl SharedLog {
                 let slot: &mut Slot = groups.entry(group).or_default();
                 slot.content.add(&frame, place, encoded.len());
                 if frame.snapshot.is_some() || !frame.entries.is_empty() {
-                    slot.preloaded.push(place, encoded);
+                    slot.preloaded.push(place, encoded, preloaded_bytes);
                 }
                 if frame.is_removed {
                     groups.remove(&group);
@@ -176,7 +188,7 @@ impl SharedLog {
             }
         }
         Ok(Self(Arc::new(Shared {
-            directory: log.directory(),
+            disk: Arc::clone(&log.disk),
             // The wire format of an entry takes less than 64 bytes besides its payload.
             max_frame_bytes: log.max_record_bytes().saturating_sub(64),
             front: Mutex::new(Front {

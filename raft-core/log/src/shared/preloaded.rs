@@ -9,24 +9,24 @@ use bytes::Bytes;
 
 use super::content::Place;
 
-const MAX_BYTES: usize = 256 << 10;
+pub(super) const MAX_BYTES: u64 = 256 << 10;
 
 #[derive(Debug, Default)]
 pub(super) struct Preloaded {
     /// Ascending.
     frames: VecDeque<(Place, Bytes)>,
-    bytes: usize,
+    bytes: u64,
 }
 
 impl Preloaded {
-    /// Adds the next frame, and drops the oldest ones above the limit.
-    pub(super) fn push(&mut self, place: Place, frame: Bytes) {
-        self.bytes += frame.len();
+    /// Adds the next frame, and drops the oldest ones above `max_bytes`.
+    pub(super) fn push(&mut self, place: Place, frame: Bytes, max_bytes: u64) {
+        self.bytes += frame.len() as u64;
         self.frames.push_back((place, frame));
-        while self.bytes > MAX_BYTES
+        while self.bytes > max_bytes
             && let Some((_, oldest)) = self.frames.pop_front()
         {
-            self.bytes -= oldest.len();
+            self.bytes -= oldest.len() as u64;
         }
     }
 

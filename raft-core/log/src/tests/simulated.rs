@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorate_clocks::SplitMix64;
 
-use crate::disk::{Disk, DiskFile};
+use crate::disk::Disk;
+use crate::files::OpenFile;
 
 /// The largest write that no crash can tear.
 const SECTOR_BYTES: usize = 512;
@@ -177,7 +178,7 @@ impl SimulatedDisk {
         change(&mut state)
     }
 
-    fn file(&self, inode: usize) -> Box<dyn DiskFile> {
+    fn file(&self, inode: usize) -> Box<dyn OpenFile> {
         let disk = self.clone();
         Box::new(SimulatedFile { disk, inode })
     }
@@ -204,12 +205,12 @@ impl Disk for SimulatedDisk {
         Ok(self.state().names.keys().cloned().collect())
     }
 
-    fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
+    fn open(&self, name: &str) -> io::Result<Box<dyn OpenFile>> {
         let inode = self.state().names.get(name).copied();
         Ok(self.file(inode.ok_or_else(not_found)?))
     }
 
-    fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
+    fn create(&self, name: &str) -> io::Result<Box<dyn OpenFile>> {
         let inode = self.change(|state| {
             let inode = state.inodes.len();
             state.inodes.push(Inode::default());
@@ -245,6 +246,10 @@ impl Disk for SimulatedDisk {
         })
     }
 
+    fn random(&self) -> u64 {
+        crate::files::FileSystem::random(&crate::files::System)
+    }
+
     fn sync_names(&self) -> io::Result<()> {
         self.change(|state| {
             state.durable_names.clone_from(&state.names);
@@ -260,8 +265,12 @@ struct SimulatedFile {
     inode: usize,
 }
 
-impl DiskFile for SimulatedFile {
-    fn len(&self) -> io::Result<u64> {
+impl OpenFile for SimulatedFile {
+    fn set_size(&self, _: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn size(&self) -> io::Result<u64> {
         Ok(self.disk.state().inodes[self.inode].current.len() as u64)
     }
 
