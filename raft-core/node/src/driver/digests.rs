@@ -48,11 +48,6 @@ enum Found {
 }
 
 impl Digests {
-    pub(super) fn diverged(&self) -> Vec<(NodeId, Index)> {
-        let diverged = self.diverged.iter();
-        diverged.map(|(id, index)| (*id, *index)).collect()
-    }
-
     pub(super) fn versions(&self) -> Vec<(NodeId, u32)> {
         let versions = self.versions.iter();
         versions.map(|(id, version)| (*id, *version)).collect()
@@ -92,6 +87,15 @@ where
     S: Replicated,
     T: Transport<Message = Message>,
 {
+    /// Only a leader lists members, and only current ones. So the alarm ends when the member is replaced.
+    pub(super) fn diverged(&self) -> Vec<(NodeId, Index)> {
+        let is_listed =
+            |id| self.raft.role() == Role::Leader && self.raft.membership().contains(id);
+        let diverged = self.digests.diverged.iter();
+        let diverged = diverged.map(|(id, index)| (*id, *index));
+        diverged.filter(|(id, _)| is_listed(*id)).collect()
+    }
+
     /// Sends the digest of this member to the leader, or compares it as the leader.
     pub(super) fn tell_digest(&mut self, index: Index, digest: u64) {
         let own = StateDigest {

@@ -85,7 +85,7 @@ where
                 ..self.counters
             },
             times: self.times.clone(),
-            diverged: self.digests.diverged(),
+            diverged: self.diverged(),
             state_versions: self.digests.versions(),
             stopped: false,
         }
