@@ -115,6 +115,7 @@ fn state(member: &Member, leader: Option<u64>) -> String {
     match member.progress {
         _ if leader == Some(member.id) => "leads".to_owned(),
         None => "-".to_owned(),
+        Some(progress) if progress.diverged_at.is_some() => "has different data".to_owned(),
         Some(progress) if !progress.active => "does not answer".to_owned(),
         Some(progress) if progress.behind == 0 => "has all entries".to_owned(),
         Some(progress) if progress.behind == 1 => "1 entry behind".to_owned(),

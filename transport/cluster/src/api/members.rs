@@ -60,6 +60,9 @@ pub struct MemberProgress {
     pub active: bool,
     /// How many entries of the log the member still lacks.
     pub behind: u64,
+    /// If the member's state differs from the leader's: the index of the log at which the leader first found that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub diverged_at: Option<u64>,
 }
 
 /// A request to add a member.

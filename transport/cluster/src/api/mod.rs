@@ -17,7 +17,7 @@
 //! | `DELETE /v1/leases/{name}` | [`ReleaseLease`] | [`LeaseReleased`] |
 //! | `DELETE /v1/leases/{name}?token=N` | | [`LeaseReleased`] |
 //! | `GET /v1/status` | | [`Status`] |
-//! | `GET /v1/explain` | | why there is no leader, what the next commit waits for, and who lags, as text for people |
+//! | `GET /v1/explain` | | why there is no leader, what the next commit waits for, who lags, and whose state differs, as text for people |
 //! | `GET /v1/members` | | [`Members`], as this node knows them |
 //! | `POST /v1/members` | [`AddMember`] | [`Members`] |
 //! | `POST /v1/members/{id}` | [`PromoteMember`], or none | [`Members`], when the member has caught up and votes |

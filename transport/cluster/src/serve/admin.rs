@@ -78,14 +78,21 @@ pub(super) fn status_of(app: &App, node: &NodeStatus, sizes: &Sizes) -> Status {
     }
 }
 
-/// Why there is no leader, what the next commit waits for, and who lags.
 pub(super) async fn explain(State(app): State<Arc<App>>) -> Answered {
-    let explanation = app.node.explain().await;
-    let explanation = explanation.map_err(|_| Failure::stopped())?;
-    Ok(typed(
-        "text/plain; charset=utf-8",
-        format!("{explanation}\n"),
-    ))
+    Ok(typed("text/plain; charset=utf-8", explanation(&app).await?))
+}
+
+/// Why there is no leader, what the next commit waits for, who lags, and whose state differs. Each fact has a line.
+pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
+    let of_raft = app.node.explain().await.map_err(|_| Failure::stopped())?;
+    let mut text = format!("{of_raft}\n");
+    for (member, index) in app.node.status().diverged {
+        text += &format!(
+            "the state of {member} differs from the leader's, found at index {}; replace {member}, or the leader if most members differ\n",
+            index.0
+        );
+    }
+    Ok(text)
 }
 
 pub(super) async fn health(State(app): State<Arc<App>>) -> Answered {

@@ -37,11 +37,12 @@ enum Next {
 pub(super) async fn list(State(app): State<Arc<App>>) -> Answered {
     let node = app.node.fresh_status().await;
     let node = node.map_err(|_| Failure::stopped())?;
-    Ok(json(&members(&app, &node.raft)))
+    Ok(json(&members(&app, &node)))
 }
 
 /// The members, as this node knows them.
-pub(super) fn members(app: &App, raft: &Status) -> Members {
+pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
+    let raft = &node.raft;
     let mut members = raft.membership.members().to_vec();
     members.sort_unstable();
     let members = members.into_iter().map(|id| Member {
@@ -53,7 +54,7 @@ pub(super) fn members(app: &App, raft: &Status) -> Members {
         },
         address: app.addresses.raft(&raft.membership, id),
         http: app.addresses.http(&raft.membership, id),
-        progress: progress(raft, id),
+        progress: progress(node, id),
     });
     Members {
         cluster: app.cluster.clone(),
@@ -66,7 +67,8 @@ pub(super) fn members(app: &App, raft: &Status) -> Members {
     }
 }
 
-fn progress(raft: &Status, id: NodeId) -> Option<MemberProgress> {
+fn progress(node: &NodeStatus, id: NodeId) -> Option<MemberProgress> {
+    let raft = &node.raft;
     if raft.role != Role::Leader {
         return None;
     }
@@ -76,9 +78,11 @@ fn progress(raft: &Status, id: NodeId) -> Option<MemberProgress> {
         let peer = raft.peers.iter().find(|peer| peer.id == id)?;
         (peer.active, peer.matched)
     };
+    let diverged = node.diverged.iter().find(|(member, _)| *member == id);
     Some(MemberProgress {
         active,
         behind: raft.last.index.0.saturating_sub(matched.0),
+        diverged_at: diverged.map(|(_, index)| index.0),
     })
 }
 

@@ -140,6 +140,11 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
             counters.reads_confirmed,
         ),
         (
+            "quorate_digests_compared_total",
+            "On the leader, how often the state of another member was compared with its own.",
+            counters.digests_compared,
+        ),
+        (
             "quorate_snapshots_saved_total",
             "Snapshots that this node has saved.",
             counters.snapshots_saved,

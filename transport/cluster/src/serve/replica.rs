@@ -79,4 +79,8 @@ impl StateMachine for Replica {
         self.changes().clear();
         Ok(())
     }
+
+    fn digest(&self) -> Option<u64> {
+        Some(self.service.digest())
+    }
 }

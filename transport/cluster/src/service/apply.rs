@@ -7,6 +7,7 @@ use quorate_idempotency::{Claim, ClaimError, Class, Fingerprint, Key, Request};
 use quorate_leases::{AcquireError, FencingToken};
 
 use super::command::Decoded;
+use super::digest::Hash;
 use super::fencing::Space;
 use super::state::{Counter, Service, Value, entry_bytes, millis_up};
 use super::{Answer, CodecError, Command, Condition, Guard, Operation, Outcome};
@@ -40,6 +41,8 @@ impl Service {
         // The stamp of an old leader may come after one of its successor. Time does not go back.
         self.now = self.now.max(command.stamp);
         for lease in self.leases.expire(self.now) {
+            let held = Hash::of_lease(&lease.name, &lease.owner, lease.token, lease.expired_at);
+            self.sum.replace(Some(held), None);
             self.held_leases.remove(&lease.name);
             self.ended_leases.insert(lease.name, lease.token);
         }
@@ -181,7 +184,7 @@ impl Service {
         };
         self.make_room(freed, value.size(&key) + fence_bytes(&key, new_fence))?;
         self.pin_fence(Space::Value, &key, new_fence);
-        self.values.insert(key, value);
+        self.set_value(key, value);
         Ok(Outcome::Written { revision: index })
     }
 
@@ -196,11 +199,11 @@ impl Service {
         self.check_condition(key, condition)?;
         let freed = self.values.get(key).map_or(0, |old| old.size(key));
         self.make_room(freed, fence_bytes(key, new_fence))?;
-        let removed = self.values.remove(key);
+        let existed = self.remove_value(key);
         self.unpin_fence(Space::Value, key, new_fence);
         Ok(Outcome::Deleted {
             revision: index,
-            existed: removed.is_some(),
+            existed,
         })
     }
 
@@ -224,7 +227,7 @@ impl Service {
             revision: index,
             sum,
         };
-        self.counters.insert(name, counter);
+        self.set_counter(name, counter);
         Ok(Outcome::Added {
             value: sum,
             revision: index,
@@ -239,7 +242,7 @@ impl Service {
         ttl_ms: u64,
     ) -> Result<Outcome, Outcome> {
         let ttl = Duration::from_millis(ttl_ms);
-        match self.leases.acquire(self.now, &name, &owner, ttl) {
+        match self.change_lease(&name, |leases, now| leases.acquire(now, &name, &owner, ttl)) {
             Ok(grant) => {
                 self.ended_leases.remove(&name);
                 self.held_leases.insert(name.clone());
@@ -269,8 +272,9 @@ impl Service {
     ) -> Result<Outcome, Outcome> {
         let ttl = Duration::from_millis(ttl_ms);
         let grant = self
-            .leases
-            .renew(self.now, &name, FencingToken(token), ttl)
+            .change_lease(&name, |leases, now| {
+                leases.renew(now, &name, FencingToken(token), ttl)
+            })
             .map_err(|_| Outcome::Lost)?;
         let lease = self.leases.get(self.now, &name);
         let owner = lease.map_or_else(String::new, |lease| lease.owner.to_owned());
@@ -285,9 +289,10 @@ impl Service {
     }
 
     fn release(&mut self, index: u64, name: String, token: u64) -> Result<Outcome, Outcome> {
-        self.leases
-            .release(self.now, &name, FencingToken(token))
-            .map_err(|_| Outcome::Lost)?;
+        self.change_lease(&name, |leases, now| {
+            leases.release(now, &name, FencingToken(token))
+        })
+        .map_err(|_| Outcome::Lost)?;
         self.held_leases.remove(&name);
         self.ended_leases.insert(name.clone(), FencingToken(token));
         Ok(Outcome::Released {

@@ -68,7 +68,7 @@ impl Service {
             ));
         }
         self.add_bytes(&entry.key, value.size(&entry.key))?;
-        self.values.insert(entry.key, value);
+        self.set_value(entry.key, value);
         Ok(())
     }
 
@@ -79,7 +79,7 @@ impl Service {
             revision: entry.revision,
             sum: entry.value,
         };
-        self.counters.insert(entry.name, counter);
+        self.set_counter(entry.name, counter);
         Ok(())
     }
 

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use imbl::{OrdMap, OrdSet};
 use quorate_leases::FencingToken;
 
+use super::digest::{Hash, Sum};
+
 /// Must be equal on all replicas.
 // Unit tests use a small limit, so that random commands reach it.
 pub(super) const MAX_ENDED_LEASES: usize = if cfg!(test) { 4 } else { 65_536 };
@@ -16,12 +18,16 @@ pub(super) const MAX_ENDED_LEASES: usize = if cfg!(test) { 4 } else { 65_536 };
 pub(super) struct EndedLeases {
     by_name: OrdMap<String, FencingToken>,
     by_token: OrdSet<(FencingToken, String)>,
+    sum: Sum,
 }
 
 impl EndedLeases {
     pub(super) fn restore(by_name: BTreeMap<String, FencingToken>) -> Self {
         let by_token = by_name.iter().map(|(name, token)| (*token, name.clone()));
+        let hashes = by_name.iter();
+        let hashes = hashes.map(|(name, token)| Hash::of_ended_lease(name, *token));
         Self {
+            sum: hashes.collect(),
             by_token: by_token.collect(),
             by_name: by_name.into(),
         }
@@ -29,24 +35,31 @@ impl EndedLeases {
 
     pub(super) fn insert(&mut self, name: String, token: FencingToken) {
         self.remove(&name);
+        self.sum
+            .replace(None, Some(Hash::of_ended_lease(&name, token)));
         self.by_token.insert((token, name.clone()));
         self.by_name.insert(name, token);
         if self.by_name.len() > MAX_ENDED_LEASES
-            && let Some(oldest) = self.by_token.get_min().cloned()
+            && let Some((_, oldest)) = self.by_token.get_min().cloned()
         {
-            self.by_token.remove(&oldest);
-            self.by_name.remove(&oldest.1);
+            self.remove(&oldest);
         }
     }
 
     pub(super) fn remove(&mut self, name: &str) {
         if let Some((name, token)) = self.by_name.remove_with_key(name) {
+            self.sum
+                .replace(Some(Hash::of_ended_lease(&name, token)), None);
             self.by_token.remove(&(token, name));
         }
     }
 
     pub(super) fn get(&self, name: &str) -> Option<FencingToken> {
         self.by_name.get(name).copied()
+    }
+
+    pub(super) fn sum(&self) -> Sum {
+        self.sum
     }
 
     pub(super) fn by_name(&self) -> &OrdMap<String, FencingToken> {

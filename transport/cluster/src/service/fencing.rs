@@ -59,7 +59,7 @@ impl Service {
             }
             return Ok(Some(token));
         };
-        match self.fences.check_and_raise(&name, token) {
+        match self.change_fence(&name, |fences| fences.check_and_raise(&name, token)) {
             Ok(()) => Ok(None),
             Err(_) => Err(Outcome::StaleToken { newest: newest.0 }),
         }
@@ -78,7 +78,9 @@ impl Service {
         let name = fence_name(space, name);
         if let Some(token) = new.or_else(|| self.fences.get(&name).map(Fence::newest)) {
             // Cannot fail: `check_guard` has checked the token.
-            let _ = self.fences.raise_pinned(&name, token, Mode::Exclusive);
+            let _ = self.change_fence(&name, |fences| {
+                fences.raise_pinned(&name, token, Mode::Exclusive)
+            });
         }
     }
 
@@ -89,7 +91,8 @@ impl Service {
             self.pin_fence(space, name, new);
         }
         // One more fence is unpinned, so at most one is forgotten.
-        if let Some(forgotten) = self.fences.unpin(&fence_name(space, name)) {
+        let name = fence_name(space, name);
+        if let Some(forgotten) = self.change_fence(&name, |fences| fences.unpin(&name)) {
             self.held_bytes = self.held_bytes.saturating_sub(entry_bytes(&forgotten[1..]));
         }
     }

@@ -30,6 +30,23 @@
 //! # Ok::<(), quorate::service::CodecError>(())
 //! ```
 //!
+//! # Replicas that differ
+//!
+//! After every 4,096 entries of the log, the leader compares a digest of each member's state with its own. Each command updates the
+//! digest, so a comparison reads no data. A restored snapshot has the same digest as its original.
+//!
+//! | part of the state | the digest covers |
+//! |---|---|
+//! | keys and counters | names, values, revisions and fences |
+//! | leases that are held | names, owners, tokens and expiries |
+//! | leases that have ended | names and tokens |
+//! | fences of deleted keys | their number, and the newest token of the forgotten ones |
+//! | the log's time, the newest token, the limits | all |
+//! | idempotency keys | nothing, because replicas free expired keys at different times. A difference shows when a retry runs on only some replicas |
+//!
+//! The digest finds commands that had different results. It does not read old values again, so it finds a flipped bit in memory only
+//! when the value is overwritten or the node restarts from a snapshot.
+//!
 //! # Limits
 //!
 //! | limit | beyond it |
@@ -44,6 +61,7 @@ mod backup;
 mod clock;
 mod codec;
 mod command;
+mod digest;
 mod ended_leases;
 mod fencing;
 mod limits;

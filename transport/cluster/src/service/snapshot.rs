@@ -28,6 +28,7 @@ use quorate_leases::{Fence, FenceSet, FencingToken, LeaseTable, Mode};
 
 use super::Limits;
 use super::codec::{CodecError, finish, put_bytes, put_text, read_bytes, read_name, read_version};
+use super::digest::Sum;
 use super::ended_leases::{EndedLeases, MAX_ENDED_LEASES};
 use super::fencing::{Space, fence_name};
 use super::state::{Counter, Service, Value, entry_bytes, fence_limits, key_policy};
@@ -182,7 +183,7 @@ impl Service {
         }
         let leases = LeaseTable::restore(limits.of_leases(), leases)
             .map_err(|error| CodecError::invalid(format!("the lease table: {error}")))?;
-        let service = Self {
+        let mut service = Self {
             limits,
             now,
             values: values.into(),
@@ -198,8 +199,10 @@ impl Service {
             keys: KeyStore::restore(&bytes.slice_ref(keys))
                 .map_err(|error| CodecError::invalid(format!("the key store: {error}")))?,
             held_bytes,
+            sum: Sum::default(),
         };
         service.check_parts()?;
+        service.sum = service.sum_of_entries();
         Ok(service)
     }
 

@@ -10,6 +10,7 @@ use quorate_idempotency::{KeyStore, Policy, Pressure, Remember};
 use quorate_leases::{FenceSet, FenceSetLimits, LeaseTable};
 
 use super::Limits;
+use super::digest::{Hash, Sum};
 use super::ended_leases::EndedLeases;
 use crate::api::MAX_NAME_BYTES;
 
@@ -54,6 +55,8 @@ pub struct Service {
     pub(super) keys: KeyStore,
     /// The size of `values`, `counters` and `fences`, as [`Limits::bytes`] counts it.
     pub(super) held_bytes: u64,
+    /// Of `values`, `counters`, `leases` and the pinned `fences`. Every change of them updates it.
+    pub(super) sum: Sum,
 }
 
 /// `revision` is the index of the command that wrote the value.
@@ -110,6 +113,7 @@ impl Service {
             ended_leases: EndedLeases::default(),
             keys,
             held_bytes: 0,
+            sum: Sum::default(),
         }
     }
 
@@ -125,6 +129,53 @@ impl Service {
             self.leases = leases;
         }
         self.limits = limits;
+    }
+
+    pub(super) fn set_value(&mut self, key: String, value: Value) {
+        let name = Hash::of_key(&key);
+        let new = name.with_value(&value);
+        let old = self.values.insert(key, value);
+        self.sum
+            .replace(old.map(|old| name.with_value(&old)), Some(new));
+    }
+
+    /// Returns whether the key existed.
+    pub(super) fn remove_value(&mut self, key: &str) -> bool {
+        let old = self.values.remove(key);
+        let old = old.map(|old| Hash::of_key(key).with_value(&old));
+        self.sum.replace(old, None);
+        old.is_some()
+    }
+
+    pub(super) fn set_counter(&mut self, name: String, counter: Counter) {
+        let named = Hash::of_counter(&name);
+        let old = self.counters.insert(name, counter);
+        let old = old.map(|old| named.with_count(old));
+        self.sum.replace(old, Some(named.with_count(counter)));
+    }
+
+    /// `change` may change only the lease `name`.
+    pub(super) fn change_lease<R>(
+        &mut self,
+        name: &str,
+        change: impl FnOnce(&mut LeaseTable, Instant) -> R,
+    ) -> R {
+        let old = self.hash_of_lease(name);
+        let result = change(&mut self.leases, self.now);
+        self.sum.replace(old, self.hash_of_lease(name));
+        result
+    }
+
+    /// Of the pinned fences, `change` may change only that of `name`.
+    pub(super) fn change_fence<R>(
+        &mut self,
+        name: &str,
+        change: impl FnOnce(&mut FenceSet) -> R,
+    ) -> R {
+        let old = self.hash_of_fence(name);
+        let result = change(&mut self.fences);
+        self.sum.replace(old, self.hash_of_fence(name));
+        result
     }
 
     /// The log's time: the newest stamp that was applied.

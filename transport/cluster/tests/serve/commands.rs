@@ -32,7 +32,7 @@ async fn run(node: &Running, arguments: &[&str]) -> Output {
 }
 
 /// The output of a command that must succeed.
-async fn done(node: &Running, arguments: &[&str]) -> String {
+pub(super) async fn done(node: &Running, arguments: &[&str]) -> String {
     let output = run(node, arguments).await;
     assert!(output.status.success(), "{arguments:?}: {output:?}");
     assert!(output.stderr.is_empty(), "{output:?}");

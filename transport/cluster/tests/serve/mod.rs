@@ -6,6 +6,7 @@ mod cells;
 mod cluster;
 mod commands;
 mod connections;
+mod digests;
 mod errors;
 mod formats;
 mod idempotency;

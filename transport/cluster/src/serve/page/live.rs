@@ -72,12 +72,12 @@ impl Cache {
 
 async fn live(app: &App, faults: Option<Faults>) -> Result<Live, Failure> {
     let (node, sizes) = admin::inspect(app).await?;
-    let explanation = app.node.explain().await.map_err(|_| Failure::stopped())?;
+    let explanation = admin::explanation(app).await?;
     Ok(Live {
         version: env!("CARGO_PKG_VERSION"),
         status: admin::status_of(app, &node, &sizes),
-        members: members::members(app, &node.raft),
-        explanation: explanation.to_string().lines().map(str::to_owned).collect(),
+        members: members::members(app, &node),
+        explanation: explanation.lines().map(str::to_owned).collect(),
         leases: leases(app).await?,
         faults,
         requests: app.metrics.durations(),

@@ -202,6 +202,8 @@ proptest! {
         prop_assert_eq!(other.snapshot(), snapshot);
         prop_assert_eq!(replay(&mut one, next, after), replay(&mut other, next, after));
         prop_assert_eq!(one.snapshot(), other.snapshot());
+        let restored = Service::restore(&other.snapshot()).unwrap();
+        prop_assert_eq!(restored.digest(), one.digest());
     }
 
     /// Lists have the same entries as a filter over everything, in the order of the names.
@@ -287,6 +289,8 @@ proptest! {
             }
         }
         prop_assert_eq!(one.snapshot(), other.snapshot());
+        let restored = Service::restore(&other.snapshot()).unwrap();
+        prop_assert_eq!(restored.digest(), one.digest());
         let gone = one.fences.iter().filter(|(name, _)| !one.fences.is_pinned(name));
         prop_assert!(gone.count() <= MAX_GONE_FENCES);
     }

@@ -1,0 +1,128 @@
+//! A number for the state, by which the leader finds replicas that differ.
+//!
+//! Nodes of different versions compare these numbers. So a change of this file needs a higher
+//! [`state_version`](quorate_raft_node::NodeOptions::state_version).
+
+use quorate_clocks::Instant;
+use quorate_leases::FencingToken;
+
+use super::state::{Counter, Service, Value};
+
+/// The hash of one entry of the state. Every platform and every process computes the same.
+///
+/// It finds mistakes, not attacks: a text counts with its length and its CRC-32.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Hash(u64);
+
+impl Hash {
+    pub(super) fn of_key(key: &str) -> Self {
+        Self(1).text(key)
+    }
+
+    pub(super) fn with_value(self, value: &Value) -> Self {
+        self.number(value.revision).text(&value.bytes)
+    }
+
+    pub(super) fn of_counter(name: &str) -> Self {
+        Self(2).text(name)
+    }
+
+    pub(super) fn with_count(self, counter: Counter) -> Self {
+        self.number(counter.revision)
+            .number(counter.sum.cast_unsigned())
+    }
+
+    pub(super) fn of_lease(name: &str, owner: &str, token: FencingToken, expiry: Instant) -> Self {
+        let held = Self(3).text(name).text(owner).number(token.0);
+        held.number(expiry.as_nanos())
+    }
+
+    pub(super) fn of_ended_lease(name: &str, token: FencingToken) -> Self {
+        Self(4).text(name).number(token.0)
+    }
+
+    pub(super) fn of_fence(name: &str, newest: FencingToken) -> Self {
+        Self(5).text(name).number(newest.0)
+    }
+
+    /// Mixes with the finalizer of SplitMix64, so each bit of `number` changes about half of the bits.
+    fn number(self, number: u64) -> Self {
+        let mut bits = self.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ number;
+        bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
+        Self(bits ^ (bits >> 31))
+    }
+
+    fn text(self, text: impl AsRef<[u8]>) -> Self {
+        let bytes = text.as_ref();
+        self.number((bytes.len() as u64) << 32 | u64::from(crc32fast::hash(bytes)))
+    }
+}
+
+/// The sum of the hashes of some entries. It does not depend on the order in which they came and went.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub(super) struct Sum(u64);
+
+impl Sum {
+    /// Follows the change of an entry. `None` means that the entry does not exist.
+    pub(super) fn replace(&mut self, old: Option<Hash>, new: Option<Hash>) {
+        let bits = |hash: Option<Hash>| hash.map_or(0, |hash| hash.0);
+        self.0 = self.0.wrapping_sub(bits(old)).wrapping_add(bits(new));
+    }
+}
+
+impl FromIterator<Hash> for Sum {
+    fn from_iter<I: IntoIterator<Item = Hash>>(hashes: I) -> Self {
+        let hashes = hashes.into_iter();
+        Self(hashes.fold(0, |sum, hash| sum.wrapping_add(hash.0)))
+    }
+}
+
+impl Service {
+    /// Takes constant time. The docs of the module [`service`](super) say what it covers.
+    pub(crate) fn digest(&self) -> u64 {
+        let numbers = [
+            self.sum.0,
+            self.ended_leases.sum().0,
+            self.now.as_nanos(),
+            self.leases.last_token().0,
+            self.fences.len() as u64,
+            self.fences.floor().newest().0,
+            self.held_bytes,
+            self.limits.bytes,
+            self.limits.leases.into(),
+            self.limits.idempotency_keys.into(),
+        ];
+        numbers.into_iter().fold(Hash(6), Hash::number).0
+    }
+
+    /// Computes [`Service::sum`] from all entries.
+    pub(super) fn sum_of_entries(&self) -> Sum {
+        let values = self.values.iter();
+        let values = values.map(|(key, value)| Hash::of_key(key).with_value(value));
+        let counters = self.counters.iter();
+        let counters = counters.map(|(name, counter)| Hash::of_counter(name).with_count(*counter));
+        let leases = self.held_leases.iter();
+        let leases = leases.filter_map(|name| self.hash_of_lease(name));
+        let fences = self.fences.iter();
+        let fences = fences.filter_map(|(name, _)| self.hash_of_fence(name));
+        values.chain(counters).chain(leases).chain(fences).collect()
+    }
+
+    /// `None` if nobody holds the lease.
+    pub(super) fn hash_of_lease(&self, name: &str) -> Option<Hash> {
+        let held = self.leases.get(self.now, name)?;
+        Some(Hash::of_lease(
+            name,
+            held.owner,
+            held.token,
+            held.expires_at,
+        ))
+    }
+
+    /// `None` unless the fence is pinned. The set forgets other fences without telling their tokens.
+    pub(super) fn hash_of_fence(&self, name: &str) -> Option<Hash> {
+        let is_pinned = self.fences.is_pinned(name);
+        is_pinned.then(|| Hash::of_fence(name, self.fences.fence(name).newest()))
+    }
+}

@@ -1,0 +1,97 @@
+//! A member whose state differs from the leader's.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use axum::http::Method;
+use futures_util::future::try_join_all;
+use quorate::api::{Members, Status};
+use quorate::serve::Server;
+use quorate::service::{Command, Operation};
+use quorate_clocks::Instant;
+use quorate_raft_core::{Index, Payload, Persist};
+use quorate_raft_log::{Log, LogOptions};
+use quorate_test_kit::eventually;
+
+use super::commands::done;
+use super::support::{Running, directory, three};
+
+/// Gives the write at `revision` another value, with valid checksums.
+fn falsify(data: &Path, revision: u64) {
+    let (mut log, _) = Log::open(&data.join("log"), LogOptions::default()).unwrap();
+    let entries = log.entries(Index(revision), log.last().index, usize::MAX);
+    let mut entries = entries.unwrap();
+    let Payload::Command(bytes) = &mut entries[0].payload else {
+        panic!("{entries:?}");
+    };
+    let mut command = Command::decode(bytes).unwrap();
+    let Operation::Put { value, .. } = &mut command.operation else {
+        panic!("{command:?}");
+    };
+    *value = "blue".into();
+    *bytes = command.encode();
+    let persist = Persist {
+        entries: entries.into(),
+        ..Persist::default()
+    };
+    log.write(&persist).unwrap();
+    log.sync().unwrap();
+}
+
+async fn has_metric(node: &Running, line: &str) {
+    eventually(line, async || {
+        let metrics = node.http.get("/metrics").await;
+        metrics
+            .text()
+            .lines()
+            .find(|found| *found == line)
+            .map(drop)
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_member_that_differs_is_named_until_it_is_removed() {
+    let dir = directory();
+    let options = RefCell::new(BTreeMap::new());
+    let mut nodes = three(dir.path(), |own| {
+        options.borrow_mut().insert(own.id, own.clone());
+    })
+    .await;
+    let (wrong, leader) = (nodes.remove(2), &nodes[0]);
+    let revision = leader.http.put("/v1/kv/a", "cyan").await.ok().revision();
+    let has_it = |status: &Status| status.durable >= revision;
+    wrong.wait_for("the write", has_it).await;
+
+    let id = wrong.id();
+    let mut options = options.borrow()[&wrong.server.id()].clone();
+    options.listen = wrong.server.raft_address();
+    options.http = wrong.server.http_address();
+    wrong.server.shutdown().await.unwrap();
+    falsify(&options.data, revision);
+    let wrong = Server::start(options).await.unwrap();
+    wrong.node().leader().await.unwrap();
+
+    let tick = Command {
+        stamp: Instant::ORIGIN,
+        idempotency_key: None,
+        operation: Operation::Tick,
+    };
+    let ticks = (0..4_096).map(|_| leader.server.node().propose(tick.encode()));
+    try_join_all(ticks).await.unwrap();
+    has_metric(leader, "quorate_digests_compared_total 2").await;
+    has_metric(leader, "quorate_diverged_members 1").await;
+    let members: Members = leader.http.get("/v1/members").await.json();
+    for member in members.members {
+        let expected = (member.id == id).then_some(4_096);
+        assert_eq!(member.progress.unwrap().diverged_at, expected);
+    }
+    let status = done(leader, &["status"]).await;
+    let line = format!("the state of n{id} differs from the leader's, found at index 4096");
+    assert!(status.contains(&line), "{status}");
+
+    let path = format!("/v1/members/{id}");
+    leader.http.send(Method::DELETE, &path, &[], "").await.ok();
+    has_metric(leader, "quorate_diverged_members 0").await;
+}
