@@ -245,10 +245,23 @@ pub enum ReadError {
 /// }
 /// assert!(size().unwrap_err().to_string().contains("No such file"));
 /// ```
+///
+/// That conversion keeps `StoreError` from being an [`Error`](trait@Error) itself. To pass it on as a `Box<dyn Error>`, or to find its cause, call
+/// [`into_inner`](Self::into_inner):
+///
+/// ```
+/// use std::error::Error;
+///
+/// use quorate_raft_log::{LogStore, StoreError};
+///
+/// fn flush(store: &mut dyn LogStore) -> Result<(), Box<dyn Error + Send + Sync>> {
+///     store.sync().map_err(StoreError::into_inner)
+/// }
+/// ```
 pub struct StoreError(Box<dyn Error + Send + Sync>);
 
 impl StoreError {
-    /// The cause.
+    /// The cause, which is an [`Error`](trait@Error).
     pub fn into_inner(self) -> Box<dyn Error + Send + Sync> {
         self.0
     }

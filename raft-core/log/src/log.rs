@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use quorate_raft_core::{DiskRecord, HardState, Index, Persist, Position, Recovered, Snapshot};
 
 use crate::directories;
-use crate::disk::{Disk, LockedDirectory};
+use crate::disk::LockedDirectory;
 use crate::files::{FileSystem, System};
 use crate::format::{UNFINISHED_SUFFIX, segment_name, spare_name};
 use crate::index::{LogIndex, SPAN_BYTES, follow};
@@ -37,7 +37,7 @@ const KEPT_BUFFER_BYTES: usize = 4 << 20;
 ///
 /// The [crate docs](crate) have an example.
 pub struct Log {
-    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) disk: Arc<LockedDirectory>,
     snapshot_writer: SnapshotWriter,
     pub(crate) options: LogOptions,
     /// `None` until a member claims the log.
@@ -98,37 +98,24 @@ impl Log {
         directory: &Path,
         options: LogOptions,
     ) -> Result<(Self, Opened), OpenError> {
-        Self::open_on(Self::lock(files, directory, &options)?, options)
+        Self::open_with_spans(files, directory, options, SPAN_BYTES)
     }
 
-    pub(crate) fn lock(
+    /// `span_bytes` replaces [`SPAN_BYTES`].
+    pub(crate) fn open_with_spans(
         files: Arc<dyn FileSystem>,
         directory: &Path,
-        options: &LogOptions,
-    ) -> Result<Box<dyn Disk>, OpenError> {
+        options: LogOptions,
+        span_bytes: u64,
+    ) -> Result<(Self, Opened), OpenError> {
         if options.must_exist && directories::is_bare(&*files, directory) {
             // Check this before the directory and its lock file are created.
             let path = directory.to_path_buf();
             return Err(OpenError::Missing { path });
         }
-        Ok(Box::new(LockedDirectory::open(files, directory)?))
-    }
-
-    pub(crate) fn open_on(
-        disk: Box<dyn Disk>,
-        options: LogOptions,
-    ) -> Result<(Self, Opened), OpenError> {
-        Self::open_with_spans(disk, options, SPAN_BYTES)
-    }
-
-    /// `span_bytes` replaces [`SPAN_BYTES`].
-    pub(crate) fn open_with_spans(
-        disk: Box<dyn Disk>,
-        options: LogOptions,
-        span_bytes: u64,
-    ) -> Result<(Self, Opened), OpenError> {
+        let disk = Arc::new(LockedDirectory::lock(files, directory)?);
         let options = options.bounded();
-        let recovery = recover(&*disk, &options, options.scaled(span_bytes))?;
+        let recovery = recover(&disk, &options, options.scaled(span_bytes))?;
         let snapshot = recovery.snapshot.as_ref().map(|found| found.position);
         let opened = Opened {
             recovered: recovered(
@@ -141,7 +128,6 @@ impl Log {
             torn_bytes: recovery.torn_bytes,
             damaged_snapshots: recovery.damaged_snapshots,
         };
-        let disk: Arc<dyn Disk> = disk.into();
         let log = Self {
             snapshot_writer: SnapshotWriter::new(Arc::clone(&disk)),
             disk,
@@ -195,6 +181,7 @@ impl Log {
             self.index.restart(taken.position);
         }
         let segment = self.segment();
+        debug_assert_eq!(self.buffer.is_empty(), self.batch == self.sequence);
         let offset = segment.end + self.buffer.len() as u64;
         draft.encode(segment.salt, self.sequence, self.batch, &mut self.buffer);
         self.sequence = self.sequence.saturating_add(1);
@@ -214,6 +201,8 @@ impl Log {
             return Ok(());
         }
         let segment = self.segment();
+        debug_assert!(self.batch < self.sequence, "the buffer has no record");
+        debug_assert!(segment.end <= self.active.room);
         let batch_bytes = self.buffer.len();
         let end = segment.end + batch_bytes as u64;
         if end > self.active.room {
@@ -277,7 +266,7 @@ impl Log {
         if !self.lacks_snapshot(position)? {
             return Ok(());
         }
-        let finished = snapshot::finish(&*self.disk, &prepared.unfinished, position);
+        let finished = snapshot::finish(&self.disk, &prepared.unfinished, position);
         self.done("finish", &snapshot::name(position), finished)?;
         self.note_snapshot(position, prepared.bytes());
         self.snapshot = Some(position);
@@ -349,6 +338,7 @@ impl Log {
 
     /// Removes the oldest segment. Returns false if it is in use, or has entries after `through` or after the newest durable snapshot.
     pub(crate) fn remove_oldest_segment(&mut self, through: Index) -> Result<bool, WriteError> {
+        debug_assert!(self.poison.is_none() && self.buffered_snapshot.is_none());
         let through = through.min(self.snapshot.unwrap_or_default().index);
         let oldest = self.segments.front().copied();
         let Some(oldest) = oldest.filter(|_| self.segments.len() > 1) else {
@@ -374,6 +364,10 @@ impl Log {
         self.done("sync the directory of", &name, synced)?;
         self.index.forget(oldest.number);
         self.segments.pop_front();
+        debug_assert!(
+            self.index.start().index <= self.snapshot_index(),
+            "no snapshot has the removed entries"
+        );
         Ok(true)
     }
 
@@ -416,7 +410,13 @@ impl Log {
         }
     }
 
+    /// Whether every write is durable.
+    fn is_synced(&self) -> bool {
+        self.poison.is_none() && self.buffer.is_empty() && self.buffered_snapshot.is_none()
+    }
+
     fn segment(&self) -> Segment {
+        debug_assert!(!self.segments.is_empty());
         self.segments.back().copied().unwrap_or(Segment {
             number: 0,
             salt: 0,
@@ -455,16 +455,20 @@ impl Log {
         self.index.check(&persist.entries).map_err(refuse)
     }
 
-    /// Begins the next segment. The buffer must be empty.
     fn begin_segment(&mut self) -> Result<(), WriteError> {
+        debug_assert!(
+            self.is_synced(),
+            "only the last segment may have a torn end"
+        );
         let opening = Opening {
             number: self.segment().number.saturating_add(1),
             sequence: self.sequence,
             hard_state: self.hard_state,
             last: self.index.last(),
         };
+        debug_assert!(self.spares.len() <= MAX_SPARES);
         let spare = self.spares.pop();
-        let begun = begin(&*self.disk, opening, spare.as_deref());
+        let begun = begin(&self.disk, opening, spare.as_deref());
         let (segment, active) = self.done("begin", &segment_name(opening.number), begun)?;
         self.segments.push_back(segment);
         self.active = active;
@@ -475,6 +479,10 @@ impl Log {
 
     /// Whether a snapshot at `position` is newer than all others. Fails if the log does not have that position.
     fn lacks_snapshot(&self, position: Position) -> Result<bool, WriteError> {
+        debug_assert!(
+            self.is_synced(),
+            "an own snapshot proves that its entries are durable"
+        );
         if position.index <= self.snapshot_index() {
             return Ok(false);
         }
@@ -496,8 +504,8 @@ impl Log {
     fn write_snapshot(&mut self, taken: &Snapshot, origin: Origin) -> Result<(), WriteError> {
         let name = snapshot::name(taken.position);
         let unfinished = format!("{name}{UNFINISHED_SUFFIX}");
-        let written = snapshot::write(&*self.disk, &unfinished, taken, origin)
-            .and_then(|()| snapshot::finish(&*self.disk, &unfinished, taken.position));
+        let written = snapshot::write(&self.disk, &unfinished, taken, origin)
+            .and_then(|()| snapshot::finish(&self.disk, &unfinished, taken.position));
         self.done("write", &name, written)?;
         self.note_snapshot(taken.position, taken.data.len() as u64);
         Ok(())
@@ -512,6 +520,8 @@ impl Log {
 
     /// Does not sync the directory: if a removed file reappears after a crash, opening the log removes it.
     fn remove_old_snapshots(&mut self, newest: Position) -> Result<(), WriteError> {
+        debug_assert!(self.is_synced() && self.snapshot == Some(newest));
+        debug_assert!(self.snapshots.contains(&newest), "{newest} has no file");
         for old in std::mem::replace(&mut self.snapshots, vec![newest]) {
             if old != newest {
                 let name = snapshot::name(old);

@@ -5,7 +5,7 @@
 
 use quorate_raft_core::{DiskId, DiskRecord, Position};
 
-use crate::disk::Disk;
+use crate::disk::LockedDirectory;
 use crate::identity::Identity;
 use crate::owner::Owner;
 use crate::small_file::{BadFile, SmallFile};
@@ -17,7 +17,7 @@ pub(crate) const FILE: SmallFile = SmallFile {
     version: 1,
 };
 
-pub(crate) fn read(disk: &dyn Disk) -> Result<DiskRecord, BadFile> {
+pub(crate) fn read(disk: &LockedDirectory) -> Result<DiskRecord, BadFile> {
     let (_, mut content) = FILE.read(disk)?;
     let record =
         DiskRecord::decode(&mut content).map_err(|error| BadFile::Damaged(error.to_string()))?;
@@ -55,7 +55,7 @@ impl Log {
     /// If the disk fails.
     pub fn remember(&mut self, record: &DiskRecord) -> Result<(), WriteError> {
         self.check_health()?;
-        let written = FILE.write(&*self.disk, |out| record.encode(out));
+        let written = FILE.write(&self.disk, |out| record.encode(out));
         self.done("write", FILE.name, written)?;
         self.disk_record = Some(record.clone());
         Ok(())

@@ -16,7 +16,7 @@ use quorate_raft_core::Membership;
 use quorate_raft_core::wire::{decode_membership, encode_membership};
 use thiserror::Error;
 
-use crate::disk::Disk;
+use crate::disk::LockedDirectory;
 use crate::small_file::{BadFile, SmallFile};
 use crate::{Log, StoreError, WriteError};
 
@@ -179,7 +179,7 @@ impl Log {
 
     pub(crate) fn save_owner(&mut self, owner: Owner) -> Result<(), WriteError> {
         self.check_health()?;
-        let written = owner.write(&*self.disk);
+        let written = owner.write(&self.disk);
         self.done("write", FILE.name, written)?;
         self.owner = Some(owner);
         Ok(())
@@ -200,14 +200,14 @@ impl Owner {
         Self::new(self.id, self.founders)
     }
 
-    fn write(&self, disk: &dyn Disk) -> io::Result<()> {
+    fn write(&self, disk: &LockedDirectory) -> io::Result<()> {
         FILE.write(disk, |out| {
             out.put_u64_le(self.id.0);
             encode_membership(&self.founders, out);
         })
     }
 
-    pub(crate) fn read(disk: &dyn Disk) -> Result<Self, BadFile> {
+    pub(crate) fn read(disk: &LockedDirectory) -> Result<Self, BadFile> {
         let (version, mut fields) = FILE.read(disk)?;
         let damaged = |what: &str| BadFile::Damaged(what.to_owned());
         if fields.len() < 8 {

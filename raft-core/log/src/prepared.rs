@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_raft_core::{Position, Snapshot};
 
-use crate::disk::Disk;
+use crate::disk::LockedDirectory;
 use crate::files::OpenFile;
 use crate::format::UNFINISHED_SUFFIX;
 use crate::snapshot::{self, Origin};
@@ -42,13 +42,13 @@ use crate::{ReadError, WriteError};
 /// ```
 #[derive(Clone, Debug)]
 pub struct SnapshotWriter {
-    disk: Arc<dyn Disk>,
+    disk: Arc<LockedDirectory>,
     /// Number of snapshots begun. It makes the names of unfinished files unique.
     begun: Arc<AtomicU64>,
 }
 
 impl SnapshotWriter {
-    pub(crate) fn new(disk: Arc<dyn Disk>) -> Self {
+    pub(crate) fn new(disk: Arc<LockedDirectory>) -> Self {
         Self {
             disk,
             begun: Arc::default(),
@@ -69,7 +69,7 @@ impl SnapshotWriter {
             position: snapshot.position,
             bytes: snapshot.data.len() as u64,
         };
-        match snapshot::write(&*self.disk, &prepared.unfinished, snapshot, Origin::Own) {
+        match snapshot::write(&self.disk, &prepared.unfinished, snapshot, Origin::Own) {
             Ok(()) => Ok(prepared),
             Err(source) => Err(WriteError::Io {
                 doing: "write",
@@ -85,7 +85,7 @@ impl SnapshotWriter {
 /// Dropping it removes the file. So does opening the log after a crash.
 #[derive(Debug)]
 pub struct PreparedSnapshot {
-    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) disk: Arc<LockedDirectory>,
     pub(crate) unfinished: String,
     position: Position,
     bytes: u64,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use quorate_raft_core::{DiskRecord, Entries, HardState, Index, Position, Snapshot};
 
-use crate::disk::Disk;
+use crate::disk::LockedDirectory;
 use crate::files::OpenFile;
 use crate::format::{
     BadSegment, SEGMENT_HEADER_BYTES, SegmentHeader, VERSION, is_spare, is_unfinished,
@@ -42,7 +42,7 @@ pub(crate) struct Recovery {
 }
 
 pub(crate) fn recover(
-    disk: &dyn Disk,
+    disk: &LockedDirectory,
     options: &LogOptions,
     span_bytes: u64,
 ) -> Result<Recovery, OpenError> {
@@ -79,6 +79,7 @@ pub(crate) fn recover(
     // There is no damage. Only from here on, files are changed.
     let end = segments.back().map_or(0, |segment| segment.end);
     let name = segment_name(segments.back().map_or(0, |segment| segment.number));
+    debug_assert!(batch_at < end && end <= room);
     rewrite(&*file, batch_at, end)
         .and_then(|()| erase(&*file, end, room))
         .and_then(|()| file.sync())
@@ -93,12 +94,19 @@ pub(crate) fn recover(
         .cloned()
         .chain(obsolete)
         .collect();
+    let sync_names = || {
+        disk.sync_names()
+            .map_err(reader.failed("sync the directory", ""))
+    };
+    // A killed process may have left names that are not durable. The newest snapshot must have its name before an older one is removed.
+    sync_names()?;
     for name in &removed {
         disk.remove(name).map_err(reader.failed("remove", name))?;
     }
-    // The files may not be durable yet, and the removed ones must not reappear later.
-    disk.sync_names()
-        .map_err(reader.failed("sync the directory", ""))?;
+    if !removed.is_empty() {
+        // A removed snapshot must not come back when the log has grown to its position.
+        sync_names()?;
+    }
     Ok(Recovery {
         owner,
         disk_record,
@@ -173,7 +181,7 @@ struct Snapshots {
 }
 
 struct Reader<'a> {
-    disk: &'a dyn Disk,
+    disk: &'a LockedDirectory,
 }
 
 impl Reader<'_> {
@@ -256,7 +264,7 @@ impl Reader<'_> {
         &self,
         names: &[String],
         file: SmallFile,
-        read: impl FnOnce(&dyn Disk) -> Result<T, BadFile>,
+        read: impl FnOnce(&LockedDirectory) -> Result<T, BadFile>,
         intact: Index,
     ) -> Result<Option<T>, OpenError> {
         if !names.iter().any(|name| name == file.name) {
@@ -497,8 +505,13 @@ impl Reader<'_> {
             Err(BadSnapshot::Io(source)) => {
                 Err(self.failed("read", &snapshot::name(position))(source))
             }
+            Err(BadSnapshot::Version(version)) => Err(OpenError::UnknownVersion {
+                path: self.disk.path(&snapshot::name(position)),
+                version,
+                newest: VERSION,
+            }),
             // A damaged snapshot proves nothing.
-            Ok(Origin::Installed) | Err(_) => Ok(()),
+            Ok(Origin::Installed) | Err(BadSnapshot::Damaged { .. }) => Ok(()),
         }
     }
 }

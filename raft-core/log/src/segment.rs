@@ -5,7 +5,7 @@ use std::io;
 use bytes::BytesMut;
 use quorate_raft_core::{Entries, HardState, Position};
 
-use crate::disk::Disk;
+use crate::disk::LockedDirectory;
 use crate::files::OpenFile;
 use crate::format::{SEGMENT_HEADER_BYTES, SegmentHeader, UNFINISHED_SUFFIX, segment_name};
 use crate::record::Draft;
@@ -46,7 +46,7 @@ pub(crate) struct Opening {
 /// The segment gets its name when its header and first record are durable. So if these are unreadable, the segment is damaged,
 /// not unfinished.
 pub(crate) fn begin(
-    disk: &dyn Disk,
+    disk: &LockedDirectory,
     opening: Opening,
     spare: Option<&str>,
 ) -> io::Result<(Segment, Active)> {

@@ -12,7 +12,7 @@ use std::io;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::disk::Disk;
+use crate::disk::LockedDirectory;
 use crate::format::UNFINISHED_SUFFIX;
 
 /// Maximum size of a file. Even 1,024 members in nested groups need less.
@@ -38,7 +38,7 @@ impl SmallFile {
     /// Writes a temporary file and renames it, so that a crash leaves the old or the new file.
     pub(crate) fn write(
         self,
-        disk: &dyn Disk,
+        disk: &LockedDirectory,
         content: impl FnOnce(&mut BytesMut),
     ) -> io::Result<()> {
         let mut bytes = BytesMut::from(&self.magic[..]);
@@ -54,7 +54,7 @@ impl SmallFile {
     }
 
     /// Returns the version and the content.
-    pub(crate) fn read(self, disk: &dyn Disk) -> Result<(u32, Bytes), BadFile> {
+    pub(crate) fn read(self, disk: &LockedDirectory) -> Result<(u32, Bytes), BadFile> {
         let file = disk.open(self.name).map_err(BadFile::Io)?;
         let len = file.size().map_err(BadFile::Io)?;
         let mut bytes = vec![0; usize::try_from(len.min(MAX_BYTES)).unwrap_or(0)];

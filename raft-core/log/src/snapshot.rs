@@ -25,7 +25,7 @@ use quorate_raft_core::wire::{decode_membership, encode_membership, membership_l
 use quorate_raft_core::{Index, Membership, Position, Snapshot, Term};
 
 use crate::ReadError;
-use crate::disk::Disk;
+use crate::disk::LockedDirectory;
 use crate::files::OpenFile;
 use crate::format::VERSION;
 
@@ -98,7 +98,7 @@ pub(crate) fn position(file: &str) -> Option<Position> {
 
 /// Writes and syncs a snapshot under a temporary name.
 pub(crate) fn write(
-    disk: &dyn Disk,
+    disk: &LockedDirectory,
     unfinished: &str,
     snapshot: &Snapshot,
     origin: Origin,
@@ -127,13 +127,17 @@ pub(crate) fn write(
 }
 
 /// Durably renames a file that [`write`] has written to its final name.
-pub(crate) fn finish(disk: &dyn Disk, unfinished: &str, position: Position) -> io::Result<()> {
+pub(crate) fn finish(
+    disk: &LockedDirectory,
+    unfinished: &str,
+    position: Position,
+) -> io::Result<()> {
     disk.rename(unfinished, &name(position))?;
     disk.sync_names()
 }
 
 /// Reads and checks the snapshot at `position`.
-pub(crate) fn read(disk: &dyn Disk, position: Position) -> Result<Snapshot, BadSnapshot> {
+pub(crate) fn read(disk: &LockedDirectory, position: Position) -> Result<Snapshot, BadSnapshot> {
     read_file(&*disk.open(&name(position))?, position)
 }
 
@@ -164,7 +168,7 @@ pub(crate) fn read_file(file: &dyn OpenFile, position: Position) -> Result<Snaps
 }
 
 /// Reads only the header of the snapshot at `position`.
-pub(crate) fn origin(disk: &dyn Disk, position: Position) -> Result<Origin, BadSnapshot> {
+pub(crate) fn origin(disk: &LockedDirectory, position: Position) -> Result<Origin, BadSnapshot> {
     let file = disk.open(&name(position))?;
     Ok(read_header(&*file, position)?.origin)
 }

@@ -25,12 +25,11 @@ const MAX_COPIED_SEGMENTS: u64 = 4;
 /// A step copies this much, or as much as the groups have written since the last step.
 const STEP_BYTES: u64 = 64 << 10;
 
-/// The remaining steps of a compaction. Dropping them is safe.
+/// The remaining steps of a compaction. Dropping them is safe, and lets the next compaction begin.
 #[derive(Debug)]
 pub(super) struct Compaction {
+    shared: Arc<Shared>,
     phase: Phase,
-    /// See [`Back::compaction`].
-    _running: Arc<()>,
 }
 
 #[derive(Debug)]
@@ -51,54 +50,66 @@ struct Copying {
     written_bytes: u64,
 }
 
-impl Shared {
+impl Drop for Compaction {
+    fn drop(&mut self) {
+        self.shared.front().is_compacting = false;
+    }
+}
+
+impl Compaction {
     /// Begins a compaction if one is due, and no other one runs.
-    pub(super) fn compaction_if_due(&self) -> Option<Compaction> {
-        let mut back = self.back();
-        let mut front = self.front();
+    pub(super) fn begin_if_due(shared: &Arc<Shared>) -> Option<Self> {
+        let back = shared.back();
+        let mut front = shared.front();
         let stats = back.log.stats();
         let segment_bytes = stats.log_bytes / stats.segments.max(1);
         let is_due = front.changed_bytes >= EVERY_SEGMENTS * segment_bytes
             && stats.segments > EVERY_SEGMENTS;
-        if !is_due || back.compaction.strong_count() > 0 {
+        if !is_due || front.is_compacting {
             return None;
         }
         let changed_bytes = std::mem::take(&mut front.changed_bytes);
-        let running = Arc::new(());
-        back.compaction = Arc::downgrade(&running);
+        front.is_compacting = true;
         let copying = Copying {
             groups: groups_to_copy(&front, &back),
             through: back.log.last().index,
             left_bytes: changed_bytes.min(MAX_COPIED_SEGMENTS * segment_bytes),
             written_bytes: front.written_bytes,
         };
-        Some(Compaction {
+        Some(Self {
+            shared: Arc::clone(shared),
             phase: Phase::Copy(copying),
-            _running: running,
         })
     }
 
     /// Does one step, and returns the remaining ones.
-    pub(super) fn step(
-        &self,
-        mut compaction: Compaction,
-    ) -> Result<Option<Compaction>, StoreError> {
+    pub(super) fn step(mut self) -> Result<Option<Self>, StoreError> {
+        Ok(self.shared.step(&mut self.phase)?.then_some(self))
+    }
+}
+
+impl Shared {
+    /// Returns whether more steps follow.
+    fn step(&self, phase: &mut Phase) -> Result<bool, StoreError> {
         let back = &mut *self.back();
-        back.check()?;
-        match &mut compaction.phase {
+        back.log.check_health()?;
+        match phase {
             Phase::Copy(copying) if !copying.groups.is_empty() => self.copy_some(back, copying)?,
             // The log would keep the older heads, which lack the latest purges. A group would then find a gap in its entries.
             Phase::Copy(_) if back.log.snapshot == Some(position(self.front().last)) => {
-                return Ok(None);
+                return Ok(false);
             }
-            Phase::Copy(_) => compaction.phase = Phase::Remove(self.save_heads(back)?),
+            Phase::Copy(_) => *phase = Phase::Remove(self.save_heads(back)?),
             Phase::Remove(through) => {
-                if !back.log.remove_oldest_segment(*through)? {
-                    return Ok(None);
-                }
+                debug_assert!(*through <= back.synced, "the copies must be durable");
+                debug_assert!(
+                    self.front().oldest().is_none_or(|oldest| oldest > *through),
+                    "a group needs a frame up to {through}"
+                );
+                return Ok(back.log.remove_oldest_segment(*through)?);
             }
         }
-        Ok(Some(compaction))
+        Ok(true)
     }
 
     fn copy_some(&self, back: &mut Back, copying: &mut Copying) -> Result<(), StoreError> {
@@ -163,6 +174,14 @@ impl Shared {
                         |entry: &Entry| (span.first..=span.last).contains(&entry.position.index);
                     entries.extend(frame.entries.into_iter().filter(is_needed));
                 }
+                debug_assert_eq!(
+                    entries.len() as u64,
+                    spans
+                        .iter()
+                        .map(|span| span.last.0 - span.first.0 + 1)
+                        .sum::<u64>(),
+                    "a copy must have every entry of its spans"
+                );
                 (copy.entries, copy.is_copy) = (entries.into(), true);
             }
         }
@@ -174,8 +193,7 @@ impl Shared {
         // A head must not contain a part of a frame that could still be lost.
         let (pending, heads, oldest) = {
             let mut front = self.front();
-            let places = front.groups.values();
-            let oldest = places.filter_map(|slot| slot.content.oldest()).min();
+            let oldest = front.oldest();
             let heads = encode_heads(&front.groups);
             (std::mem::take(&mut front.pending), heads, oldest)
         };
@@ -187,7 +205,20 @@ impl Shared {
             membership: Membership::default(),
             data: heads,
         })?;
+        debug_assert_eq!(
+            back.log.snapshot,
+            Some(last),
+            "the log has kept older heads"
+        );
         Ok(oldest.map_or(last.index, Index::prev))
+    }
+}
+
+impl Front {
+    /// The oldest frame that a group needs.
+    fn oldest(&self) -> Option<Place> {
+        let slots = self.groups.values();
+        slots.filter_map(|slot| slot.content.oldest()).min()
     }
 }
 

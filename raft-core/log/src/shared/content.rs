@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_raft_core::{HardState, Index};
 
+use super::error::Malformed;
 use super::frame::{Frame, put_bytes, put_hard_state, take_bytes, take_hard_state};
-use crate::StoreError;
 
 /// The place of a [`Frame`]: its index in the shared log.
 pub(super) type Place = Index;
@@ -52,6 +52,10 @@ pub(super) struct Content {
 impl Content {
     /// Adds what a frame of `bytes` at `place` contains. Frames must be added in order.
     pub(super) fn add(&mut self, frame: &Frame, place: Place, bytes: usize) {
+        debug_assert!(
+            self.snapshot.max(self.spans.back().map(|span| span.place)) < Some(place),
+            "frame {place} is out of order"
+        );
         if frame.is_removed {
             *self = Self::default();
             return;
@@ -167,7 +171,7 @@ impl Content {
         put_bytes(&self.identity, out);
     }
 
-    pub(super) fn decode_head(bytes: &mut Bytes) -> Result<Self, StoreError> {
+    pub(super) fn decode_head(bytes: &mut Bytes) -> Result<Self, Malformed> {
         Ok(Self {
             hard_state: take_hard_state(bytes)?,
             purged: Index(bytes.try_get_u64_le()?),

@@ -9,7 +9,7 @@
 //! | flag 4: term, index, members as on the wire, length, data | 8, 8, variable, 4, variable |
 //! | the entries as on the wire, if there are any | variable |
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::wire::{
@@ -18,7 +18,7 @@ use quorate_raft_core::wire::{
 };
 use quorate_raft_core::{Entries, HardState, Index, Position, Snapshot, Term};
 
-use crate::StoreError;
+use super::error::Malformed;
 
 const HARD_STATE: u8 = 1;
 const IDENTITY: u8 = 2;
@@ -79,13 +79,11 @@ impl Frame {
     }
 
     /// Payloads are slices of `bytes`, not copies.
-    pub(super) fn decode(mut bytes: Bytes) -> Result<(GroupId, Self), StoreError> {
+    pub(super) fn decode(mut bytes: Bytes) -> Result<(GroupId, Self), Malformed> {
         let group = GroupId(bytes.try_get_u64_le()?);
         let flags = bytes.try_get_u8()?;
         if flags >= COPY << 1 {
-            Err(format!(
-                "a write of {group} has unknown flags: {flags:#04x}"
-            ))?;
+            return Err(Malformed::UnknownFlags { group, flags });
         }
         let mut frame = Self {
             replaces: flags & REPLACES != 0,
@@ -104,12 +102,14 @@ impl Frame {
             let index = Index(bytes.try_get_u64_le()?);
             frame.snapshot = Some(Snapshot {
                 position: Position { term, index },
-                membership: decode_membership(&mut bytes)?,
+                membership: decode_membership(&mut bytes)
+                    .map_err(|error| Malformed::Wire(error.into()))?,
                 data: take_bytes(&mut bytes)?,
             });
         }
         if !bytes.is_empty() {
-            frame.entries = decode_entries(&mut bytes)?;
+            frame.entries =
+                decode_entries(&mut bytes).map_err(|error| Malformed::Wire(error.into()))?;
         }
         Ok((group, frame))
     }
@@ -121,7 +121,7 @@ pub(super) fn put_hard_state(HardState { term, vote }: HardState, out: &mut Byte
     out.put_u64_le(vote.map_or(0, |vote| vote.0));
 }
 
-pub(super) fn take_hard_state(from: &mut Bytes) -> Result<HardState, StoreError> {
+pub(super) fn take_hard_state(from: &mut Bytes) -> Result<HardState, Malformed> {
     let term = Term(from.try_get_u64_le()?);
     let has_vote = from.try_get_u8()? != 0;
     let vote = NodeId(from.try_get_u64_le()?);
@@ -135,11 +135,13 @@ pub(super) fn put_bytes(bytes: &Bytes, out: &mut BytesMut) {
     out.put_slice(bytes);
 }
 
-pub(super) fn take_bytes(from: &mut Bytes) -> Result<Bytes, StoreError> {
+pub(super) fn take_bytes(from: &mut Bytes) -> Result<Bytes, Malformed> {
     let length = from.try_get_u32_le()? as usize;
     if length > from.len() {
-        let left = from.len();
-        Err(format!("{length} bytes should follow, and {left} do"))?;
+        return Err(Malformed::Short(TryGetError {
+            requested: length,
+            available: from.len(),
+        }));
     }
     Ok(from.split_to(length))
 }

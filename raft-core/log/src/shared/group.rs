@@ -49,9 +49,14 @@ impl GroupLog {
     }
 
     fn content<T>(&self, read: impl FnOnce(&Content) -> T) -> T {
-        match self.shared.front().groups.get(&self.group) {
+        let front = self.shared.front();
+        let slot = front.groups.get(&self.group);
+        debug_assert!(
+            slot.is_some_and(|slot| slot.is_open),
+            "an open group cannot be removed"
+        );
+        match slot {
             Some(slot) => read(&slot.content),
-            // Never happens, as an open group cannot be removed.
             None => read(&Content::default()),
         }
     }
@@ -183,10 +188,10 @@ impl LogStore for GroupLog {
     /// A purge alone removes no file, so make this call after it.
     fn free_space(&mut self) -> Result<bool, StoreError> {
         if let Some(compaction) = self.compaction.take() {
-            self.compaction = self.shared.step(compaction)?;
+            self.compaction = compaction.step()?;
         }
         if self.compaction.is_none() {
-            self.compaction = self.shared.compaction_if_due();
+            self.compaction = Compaction::begin_if_due(&self.shared);
         }
         Ok(self.compaction.is_some())
     }

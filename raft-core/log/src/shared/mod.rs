@@ -2,13 +2,14 @@
 
 mod compaction;
 mod content;
+mod error;
 mod frame;
 mod group;
 mod preloaded;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Buf, Bytes, BytesMut};
 use quorate_clocks::NodeId;
@@ -16,10 +17,12 @@ use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, Membership, Payload, Persist, Position, Term};
 use thiserror::Error;
 
-use crate::disk::Disk;
+use crate::disk::LockedDirectory;
 use crate::files::{FileSystem, System};
-use crate::{ClaimError, Log, LogOptions, OpenError, StoreError};
+use crate::{Log, LogOptions, OpenError, StoreError};
+use compaction::Compaction;
 use content::{Content, Place};
+use error::{LoadError, Malformed};
 use frame::{Frame, put_bytes, take_bytes};
 use preloaded::Preloaded;
 
@@ -69,7 +72,7 @@ struct Shared {
     back: Mutex<Back>,
     /// Held while waiting for `back`. So a thread that compacts cannot take `back` again before the waiting one.
     turn: Mutex<()>,
-    disk: Arc<dyn Disk>,
+    disk: Arc<LockedDirectory>,
     max_frame_bytes: usize,
 }
 
@@ -85,6 +88,8 @@ struct Front {
     written_bytes: u64,
     /// The size of the frames that the groups have written or removed since the last compaction began. At the start, the whole log.
     changed_bytes: u64,
+    /// A [`Compaction`] exists. Only that type changes this.
+    is_compacting: bool,
 }
 
 #[derive(Debug, Default)]
@@ -101,10 +106,6 @@ struct Back {
     log: Log,
     /// The frames up to this one are durable.
     synced: Place,
-    /// Alive while a compaction has further steps.
-    compaction: Weak<()>,
-    /// Frames that were to be written are lost.
-    failure: Option<String>,
 }
 
 /// The owner of a shared log, so that no single member starts on it.
@@ -136,30 +137,17 @@ impl SharedLog {
         directory: &Path,
         options: LogOptions,
     ) -> Result<Self, OpenError> {
-        Self::open_on(Log::lock(files, directory, &options)?, options)
-    }
-
-    pub(crate) fn open_on(disk: Box<dyn Disk>, options: LogOptions) -> Result<Self, OpenError> {
         // Each group recovers its own newest entries.
         let options = LogOptions {
             tail_bytes: 0,
             ..options
         };
-        let (log, _) = Log::open_with_spans(disk, options, SPAN_BYTES)?;
-        let path = log.directory();
-        Self::read(log).map_err(|error| OpenError::NotShared {
-            path,
-            what: error.to_string(),
-        })
+        let (log, _) = Log::open_with_spans(files, directory, options, SPAN_BYTES)?;
+        Self::load(log).map_err(|error| error.in_directory(directory.to_path_buf()))
     }
 
-    fn read(mut log: Log) -> Result<Self, StoreError> {
-        match log.claim(OWNER, &Membership::default()) {
-            Err(ClaimError::OtherMember { found, .. }) => Err(format!(
-                "it belongs to the single member {found}. Give the shared log its own directory"
-            ))?,
-            claimed => claimed?,
-        };
+    fn load(mut log: Log) -> Result<Self, LoadError> {
+        log.claim(OWNER, &Membership::default())?;
         let mut groups = match log.latest_snapshot()? {
             Some(heads) => decode_heads(heads.data)?,
             None => BTreeMap::new(),
@@ -171,7 +159,7 @@ impl SharedLog {
         while next <= last {
             let frames = log.entries(next, last, piece_bytes)?;
             if frames.is_empty() {
-                Err(format!("the shared log lacks entry {next}"))?;
+                return Err(Malformed::MissingEntry(next).into());
             }
             for frame in frames {
                 let (place, encoded) = (frame.position.index, frame_of(frame)?);
@@ -197,14 +185,10 @@ impl SharedLog {
                 last,
                 written_bytes: 0,
                 changed_bytes: log.stats().log_bytes,
+                is_compacting: false,
             }),
             turn: Mutex::new(()),
-            back: Mutex::new(Back {
-                compaction: Weak::new(),
-                log,
-                synced: last,
-                failure: None,
-            }),
+            back: Mutex::new(Back { log, synced: last }),
         })))
     }
 
@@ -257,9 +241,9 @@ impl SharedLog {
             front.last
         };
         self.0.sync(place).map_err(RemoveError::Store)?;
-        let mut compaction = self.0.compaction_if_due();
+        let mut compaction = Compaction::begin_if_due(&self.0);
         while let Some(next) = compaction {
-            compaction = self.0.step(next).map_err(RemoveError::Store)?;
+            compaction = next.step().map_err(RemoveError::Store)?;
         }
         Ok(())
     }
@@ -296,6 +280,10 @@ impl Front {
 
     /// Like `push`, but does not count the frame as written by its group. Returns its size.
     fn push_copy(&mut self, group: GroupId, frame: &Frame) -> u64 {
+        debug_assert!(
+            self.groups.contains_key(&group) != frame.is_removed,
+            "only a removal may be written for a group without a slot"
+        );
         let place = self.last.next();
         self.last = place;
         let encoded = frame.encode(group);
@@ -324,11 +312,12 @@ impl Shared {
     /// Makes all frames up to `place` durable. While one thread syncs, the others wait here, and the next one syncs for all of them.
     fn sync(&self, place: Place) -> Result<(), StoreError> {
         let mut back = self.back();
-        back.check()?;
+        back.log.check_health()?;
         if back.synced < place {
             self.flush(&mut back)?;
             back.sync()?;
         }
+        debug_assert!(back.synced >= place, "frame {place} was never pushed");
         Ok(())
     }
 
@@ -343,26 +332,26 @@ impl Shared {
         if back.log.last().index < place {
             self.flush(back)?;
         }
+        debug_assert!(
+            place > back.log.start().index,
+            "a compaction has removed frame {place}"
+        );
         let found = back.log.entries(place, place, usize::MAX)?;
         let frame = found.into_iter().next();
-        let frame = frame.ok_or_else(|| format!("the shared log lacks entry {place}"))?;
+        let frame = frame.ok_or(Malformed::MissingEntry(place))?;
         Ok(Frame::decode(frame_of(frame)?)?.1)
     }
 }
 
 impl Back {
-    fn check(&self) -> Result<(), StoreError> {
-        self.log.check_health()?;
-        match &self.failure {
-            Some(first) => Err(format!(
-                "the shared log refuses writes after an earlier failure: {first}"
-            ))?,
-            None => Ok(()),
-        }
-    }
-
     fn write(&mut self, frames: Vec<Entry>) -> Result<(), StoreError> {
-        self.check()?;
+        self.log.check_health()?;
+        debug_assert!(
+            frames
+                .first()
+                .is_none_or(|first| first.position.index == self.log.last().index.next()),
+            "frames must reach the log in the order of their places"
+        );
         let mut frames = frames.into_iter().peekable();
         while frames.peek().is_some() {
             let mut bytes = 0;
@@ -378,8 +367,8 @@ impl Back {
                 ..Persist::default()
             });
             if let Err(error) = written {
-                // The frames are lost, although the log may still work.
-                self.failure = Some(error.to_string());
+                // The frames are lost, although the log may still work. No later frame may take their places.
+                self.log.poison = Some(error.to_string());
                 return Err(error.into());
             }
         }
@@ -401,15 +390,13 @@ const fn position(place: Place) -> Position {
     }
 }
 
-fn frame_of(entry: Entry) -> Result<Bytes, StoreError> {
+fn frame_of(entry: Entry) -> Result<Bytes, Malformed> {
     let place = entry.position.index;
     match entry.payload {
         // A slice of the record would keep the frames of other groups in memory.
         Payload::Command(frame) if frame.len() < RECORD_BYTES => Ok(Bytes::copy_from_slice(&frame)),
         Payload::Command(frame) => Ok(frame),
-        _ => Err(format!(
-            "entry {place} is not of a shared log. The directory may contain the log of a single member: open it with `Log`"
-        ))?,
+        _ => Err(Malformed::NoFrame(place)),
     }
 }
 
@@ -428,12 +415,10 @@ fn encode_heads(groups: &BTreeMap<GroupId, Slot>) -> Bytes {
     out.freeze()
 }
 
-fn decode_heads(mut bytes: Bytes) -> Result<BTreeMap<GroupId, Slot>, StoreError> {
+fn decode_heads(mut bytes: Bytes) -> Result<BTreeMap<GroupId, Slot>, Malformed> {
     let version = bytes.try_get_u8()?;
     if version != HEADS_VERSION {
-        Err(format!(
-            "the shared log has version {version}, and this program reads version {HEADS_VERSION}. Start the program that wrote it"
-        ))?;
+        return Err(Malformed::UnknownVersion(version));
     }
     let mut groups = BTreeMap::new();
     while !bytes.is_empty() {

@@ -5,17 +5,17 @@ use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, Index, Snapshot};
 
 use super::shared::{all_of, interleave, open_shared};
-use super::{SimulatedDisk, at, entries, snapshot};
+use super::{TestDisk, at, entries, snapshot};
 use crate::format::segment_name;
 use crate::{GroupLog, LogStore};
 
-fn segments(disk: &SimulatedDisk) -> usize {
+fn segments(disk: &TestDisk) -> usize {
     let names = disk.files().into_keys();
     names.filter(|name| name.starts_with("segment-")).count()
 }
 
 /// A shared log with two groups. The first has `needed` entries. Behind them are many segments with `purged` entries of the second.
-fn quiet_and_busy(disk: &SimulatedDisk, needed: u64, purged: u64) -> (GroupLog, GroupLog) {
+fn quiet_and_busy(disk: &TestDisk, needed: u64, purged: u64) -> (GroupLog, GroupLog) {
     let log = open_shared(disk).unwrap();
     let quiet = interleave(&log, 1, needed).remove(0);
     let mut busy = log.group(GroupId(9)).unwrap();
@@ -30,7 +30,7 @@ fn quiet_and_busy(disk: &SimulatedDisk, needed: u64, purged: u64) -> (GroupLog, 
 
 #[test]
 fn a_step_reads_little_and_removes_one_file() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut quiet, mut busy) = quiet_and_busy(&disk, 200, 2_000);
     let mut has_more = true;
     while has_more {
@@ -49,7 +49,7 @@ fn a_step_reads_little_and_removes_one_file() {
 
 #[test]
 fn steps_keep_up_with_large_writes() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (_quiet, mut busy) = quiet_and_busy(&disk, 200, 2_000);
     let mut last = 2_000;
     while busy.free_space().unwrap() && disk.files().contains_key(&segment_name(1)) {
@@ -62,7 +62,7 @@ fn steps_keep_up_with_large_writes() {
 
 #[test]
 fn no_file_goes_for_a_purge_that_is_not_saved() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut group, mut busy) = quiet_and_busy(&disk, 10, 400);
     // The copy of the first entries goes to a later file than entries 11 to 130.
     assert!(busy.free_space().unwrap());
@@ -144,7 +144,7 @@ impl Model {
 #[test]
 fn compactions_between_writes_and_crashes_lose_nothing() {
     for seed in 0..12 {
-        let (disk, mut random) = (SimulatedDisk::default(), SplitMix64::new(seed));
+        let (disk, mut random) = (TestDisk::default(), SplitMix64::new(seed));
         let log = open_shared(&disk).unwrap();
         let model = |id| Model {
             log: log.group(GroupId(id)).unwrap(),

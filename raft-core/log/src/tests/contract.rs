@@ -2,19 +2,19 @@
 
 use std::cell::{Cell, RefCell};
 
-use super::{SimulatedDisk, open};
+use super::{TestDisk, open};
 use crate::contract::{check, check_failures};
 
 #[test]
 fn the_log_keeps_the_rules_of_a_store() {
     for seed in 0..10 {
-        let disk = RefCell::new(SimulatedDisk::default());
+        let disk = RefCell::new(TestDisk::default());
         let starts = Cell::new(seed);
         let open = || {
             starts.set(starts.get() + 1);
             let crashed = disk.borrow().crash(starts.get());
-            disk.replace(crashed.clone());
-            open(&crashed).map(|(log, _)| log)
+            disk.replace(crashed);
+            open(&disk.borrow()).map(|(log, _)| log)
         };
         check(seed, open).unwrap();
         check_failures(seed, open, |fails| {

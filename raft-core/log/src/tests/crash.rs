@@ -2,14 +2,14 @@
 
 use quorate_raft_core::{Index, Persist};
 
-use super::{SimulatedDisk, all, at, entries, hard_state, open, snapshot};
+use super::{TestDisk, all, at, entries, hard_state, open, snapshot};
 use crate::WriteError;
 use crate::format::segment_name;
 
 /// Writes that fill segments, replace entries, save and install snapshots, and purge.
 ///
 /// Stops when the disk fails. Returns the last acknowledged index.
-fn workload(disk: &SimulatedDisk) -> u64 {
+fn workload(disk: &TestDisk) -> u64 {
     let mut acknowledged = 0;
     let mut run = || -> Result<(), Box<dyn std::error::Error>> {
         let (mut log, _) = open(disk)?;
@@ -47,13 +47,13 @@ fn workload(disk: &SimulatedDisk) -> u64 {
 
 #[test]
 fn acknowledged_entries_survive_a_crash_at_any_operation() {
-    let healthy = SimulatedDisk::default();
+    let healthy = TestDisk::default();
     assert_eq!(workload(&healthy), 96);
     let operations = healthy.operations();
     assert!(operations > 60, "{operations}");
     for at in 0..operations {
         for seed in 0..8 {
-            let disk = SimulatedDisk::default();
+            let disk = TestDisk::new(seed);
             disk.fail_after(at);
             let acknowledged = workload(&disk);
             let (log, opened) = open(&disk.crash(at * 8 + seed)).unwrap();
@@ -72,7 +72,7 @@ fn acknowledged_entries_survive_a_crash_at_any_operation() {
 
 #[test]
 fn a_batch_that_is_cut_at_any_byte_keeps_its_complete_records() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=5)).unwrap();
     log.sync().unwrap();
@@ -117,7 +117,7 @@ fn a_batch_that_is_cut_at_any_byte_keeps_its_complete_records() {
 /// Two records in one batch: the second reaches the disk and the first does not.
 #[test]
 fn a_record_after_a_torn_one_is_removed_and_never_comes_back() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=1)).unwrap();
     log.sync().unwrap();
@@ -141,7 +141,7 @@ fn a_record_after_a_torn_one_is_removed_and_never_comes_back() {
 
 #[test]
 fn all_waiting_records_need_one_write_and_one_sync() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     for round in 0..5 {
         let before = disk.writes_and_syncs();
@@ -159,7 +159,7 @@ fn all_waiting_records_need_one_write_and_one_sync() {
 
 #[test]
 fn after_a_failed_sync_the_log_refuses_all_calls() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=1)).unwrap();
     log.sync().unwrap();
@@ -190,26 +190,27 @@ fn after_a_failed_sync_the_log_refuses_all_calls() {
 /// Opening the log must make them durable.
 #[test]
 fn entries_that_a_restarted_process_finds_survive_a_power_failure() {
-    let disk = SimulatedDisk::default();
-    disk.forget_failed_syncs();
-    let (mut log, _) = open(&disk).unwrap();
-    log.write(&entries(1, 1..=2)).unwrap();
-    log.sync().unwrap();
-    log.write(&entries(1, 3..=5)).unwrap();
-    log.write(&entries(1, 6..=9)).unwrap();
-    disk.fail_after(1);
-    log.sync().unwrap_err();
-    drop(log);
-    for seed in 0..20 {
-        let lost = open(&disk.crash(seed)).unwrap().1.recovered.last;
-        assert_eq!(lost, Index(2));
+    let last_after_crashes = |disk: &TestDisk| -> Vec<u64> {
+        let last = |seed| open(&disk.crash(seed)).unwrap().1.recovered.last.0;
+        (0..20).map(last).collect()
+    };
+    let mut was_forgotten = false;
+    for seed in 0..8 {
+        let disk = TestDisk::new(seed);
+        let (mut log, _) = open(&disk).unwrap();
+        log.write(&entries(1, 1..=2)).unwrap();
+        log.sync().unwrap();
+        log.write(&entries(1, 3..=5)).unwrap();
+        log.write(&entries(1, 6..=9)).unwrap();
+        disk.fail_after(1);
+        log.sync().unwrap_err();
+        drop(log);
+        was_forgotten |= last_after_crashes(&disk) == [2; 20];
+        disk.heal();
+        assert_eq!(open(&disk).unwrap().1.recovered.last, Index(9));
+        assert_eq!(last_after_crashes(&disk), [9; 20]);
     }
-    disk.heal();
-    assert_eq!(open(&disk).unwrap().1.recovered.last, Index(9));
-    for seed in 0..20 {
-        let found = open(&disk.crash(seed)).unwrap().1.recovered.last;
-        assert_eq!(found, Index(9));
-    }
+    assert!(was_forgotten);
 }
 
 /// Opening a log erases a torn end. If the sync fails, it is erased only in the cache, and the next start finds nothing to
@@ -220,7 +221,7 @@ fn a_torn_end_never_comes_back_even_if_erasing_it_failed_once() {
         hard_state: Some(hard_state(term, term)),
         ..Persist::default()
     };
-    let torn = SimulatedDisk::default();
+    let torn = TestDisk::default();
     let (mut log, _) = open(&torn).unwrap();
     let synced = usize::try_from(log.stats().log_bytes).unwrap();
     log.write(&vote(1)).unwrap();
@@ -229,19 +230,20 @@ fn a_torn_end_never_comes_back_even_if_erasing_it_failed_once() {
     log.sync().unwrap();
     // The power failed during the sync: the disk has only the second vote.
     torn.damage(&segment_name(1), |bytes| bytes[synced..second].fill(0));
-    for failing in 0.. {
-        let disk = torn.copy();
-        disk.forget_failed_syncs();
-        disk.fail_after(failing);
-        if open(&disk).is_ok() {
-            assert!(failing > 2, "no operation failed");
-            break;
+    let healthy = torn.copy();
+    open(&healthy).unwrap();
+    for failing in 0..healthy.operations() {
+        // The seed decides whether a failed sync forgets the zeros.
+        for seed in 0..8 {
+            let disk = torn.fork(seed);
+            disk.fail_after(failing);
+            open(&disk).unwrap_err();
+            disk.heal();
+            let (mut log, _) = open(&disk).unwrap();
+            log.write(&vote(3)).unwrap();
+            log.sync().unwrap();
+            let found = open(&disk.crash(seed)).unwrap().1.recovered;
+            assert_eq!(found.hard_state, hard_state(3, 3), "operation {failing}");
         }
-        disk.heal();
-        let (mut log, _) = open(&disk).unwrap();
-        log.write(&vote(3)).unwrap();
-        log.sync().unwrap();
-        let found = open(&disk.crash(failing)).unwrap().1.recovered;
-        assert_eq!(found.hard_state, hard_state(3, 3), "operation {failing}");
     }
 }

@@ -3,13 +3,12 @@
 use proptest::prelude::*;
 use quorate_raft_core::{Entry, Index, Persist};
 
-use super::{SimulatedDisk, all, at, entries, entry, hard_state, open, snapshot};
-use crate::disk::Disk;
+use super::{DIRECTORY, TestDisk, all, at, entries, entry, hard_state, open, snapshot};
 use crate::format::{SEGMENT_HEADER_BYTES, segment_name};
 use crate::{Log, OpenError, ReadError};
 
 /// Creates a log of batches with one record each. Also returns the end of each record.
-fn filled(disk: &SimulatedDisk, batches: u64) -> (Log, Vec<usize>) {
+fn filled(disk: &TestDisk, batches: u64) -> (Log, Vec<usize>) {
     let (mut log, _) = open(disk).unwrap();
     let mut ends = Vec::new();
     for index in 1..=batches {
@@ -31,7 +30,7 @@ fn is_corrupt<T>(result: &Result<T, OpenError>) -> bool {
 
 #[test]
 fn every_flipped_bit_before_the_last_batch_is_detected() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (_, ends) = filled(&disk, 6);
     let name = segment_name(1);
     let before_last = ends[4];
@@ -66,7 +65,7 @@ fn every_flipped_bit_before_the_last_batch_is_detected() {
 
 #[test]
 fn damage_before_the_last_segment_is_never_taken_for_a_torn_end() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (log, _) = filled(&disk, 80);
     let closed = log.segments[1];
     assert!(log.segments.len() >= 3);
@@ -87,8 +86,8 @@ fn damage_before_the_last_segment_is_never_taken_for_a_torn_end() {
 
 #[test]
 fn a_zeroed_page_in_the_middle_is_damage() {
-    let disk = SimulatedDisk::default();
-    let (mut log, _) = Log::open_on(Box::new(disk.clone()), Default::default()).unwrap();
+    let disk = TestDisk::default();
+    let (mut log, _) = Log::open_in(disk.start(), DIRECTORY.as_ref(), Default::default()).unwrap();
     for index in 1..=100 {
         log.write(&entries(1, index..=index)).unwrap();
         log.sync().unwrap();
@@ -107,13 +106,13 @@ fn a_zeroed_page_in_the_middle_is_damage() {
 
 #[test]
 fn missing_segments_are_detected() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (log, _) = filled(&disk, 120);
     assert!(log.segments.len() >= 4);
     drop(log);
     let without = |number: u64| {
         let disk = disk.copy();
-        crate::disk::Disk::remove(&disk, &segment_name(number)).unwrap();
+        disk.remove(&segment_name(number)).unwrap();
         open(&disk)
     };
     assert!(is_corrupt(&without(2)));
@@ -127,13 +126,13 @@ fn missing_segments_are_detected() {
 /// The file of a purged segment is used for a new one. Its old records follow the new ones.
 #[test]
 fn old_records_in_a_reused_file_are_ignored() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = filled(&disk, 80);
     let last = log.last();
     log.save_snapshot(&snapshot(last, 10)).unwrap();
     log.purge(last.index).unwrap();
     assert_eq!(log.stats().segments, 1);
-    let spares = |disk: &SimulatedDisk| {
+    let spares = |disk: &TestDisk| {
         let names = disk.files().into_keys();
         names.filter(|name| crate::format::is_spare(name)).count()
     };
@@ -172,7 +171,7 @@ fn old_records_in_a_reused_file_are_ignored() {
 /// An operator can delete spare files to free disk space.
 #[test]
 fn the_log_works_after_its_spare_files_are_deleted() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = filled(&disk, 80);
     let last = log.last();
     log.save_snapshot(&snapshot(last, 10)).unwrap();
@@ -197,7 +196,7 @@ fn the_log_works_after_its_spare_files_are_deleted() {
 #[test]
 fn a_record_with_another_salt_is_ignored() {
     for (other, last) in [(0, 4), (1, 3)] {
-        let disk = SimulatedDisk::default();
+        let disk = TestDisk::default();
         let (log, ends) = filled(&disk, 3);
         let salt = log.segments[0].salt ^ other;
         drop(log);
@@ -220,7 +219,7 @@ fn a_record_with_another_salt_is_ignored() {
 
 #[test]
 fn a_damaged_snapshot_is_an_error_only_if_it_is_needed() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = filled(&disk, 80);
     let position = at(50, 50);
     log.save_snapshot(&snapshot(position, 300_000)).unwrap();
@@ -257,12 +256,12 @@ fn a_damaged_snapshot_is_an_error_only_if_it_is_needed() {
 
 #[test]
 fn an_own_snapshot_beyond_the_end_of_the_log_proves_that_entries_are_lost() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, ends) = filled(&disk, 6);
     log.save_snapshot(&snapshot(at(6, 6), 10)).unwrap();
     drop(log);
     // Without the snapshot, this damage would look like a torn write.
-    let cut = |disk: &SimulatedDisk| disk.damage(&segment_name(1), |bytes| bytes[ends[5] - 1] ^= 1);
+    let cut = |disk: &TestDisk| disk.damage(&segment_name(1), |bytes| bytes[ends[5] - 1] ^= 1);
     let own = disk.copy();
     cut(&own);
     let files = own.files();
@@ -298,7 +297,7 @@ fn an_own_snapshot_beyond_the_end_of_the_log_proves_that_entries_are_lost() {
 
 #[test]
 fn reading_detects_damage_after_opening() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (log, ends) = filled(&disk, 10);
     disk.damage(&segment_name(1), |bytes| bytes[ends[4] + 80] ^= 1);
     let found: Vec<Entry> = log.entries(Index(1), Index(5), usize::MAX).unwrap();
@@ -312,7 +311,7 @@ fn reading_detects_damage_after_opening() {
 
 #[test]
 fn an_unknown_format_version_is_named() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     drop(filled(&disk, 3));
     disk.damage(&segment_name(1), |bytes| {
         bytes[8] = 9;
@@ -328,6 +327,27 @@ fn an_unknown_format_version_is_named() {
     );
 }
 
+#[test]
+fn a_snapshot_of_an_unknown_version_beyond_the_log_is_not_removed() {
+    let disk = TestDisk::default();
+    let (mut log, _) = filled(&disk, 3);
+    log.write(&Persist {
+        snapshot: Some(snapshot(at(7, 50), 10)),
+        ..Persist::default()
+    })
+    .unwrap();
+    disk.damage(&crate::snapshot::name(at(7, 50)), |bytes| {
+        bytes[8] = 9;
+        let crc = crc32fast::hash(&bytes[..48]);
+        bytes[48..52].copy_from_slice(&crc.to_le_bytes());
+    });
+    let error = open(&disk).unwrap_err();
+    assert!(
+        matches!(error, OpenError::UnknownVersion { version: 9, .. }),
+        "{error}"
+    );
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
@@ -337,7 +357,7 @@ proptest! {
         file in 0..4_usize,
         header_too in any::<bool>(),
     ) {
-        let disk = SimulatedDisk::default();
+        let disk = TestDisk::default();
         let (mut log, _) = filled(&disk, 80);
         log.save_snapshot(&snapshot(at(70, 70), 100)).unwrap();
         log.purge(Index(40)).unwrap();
@@ -364,7 +384,7 @@ proptest! {
         bodies in proptest::collection::vec(any::<Vec<u8>>(), 1..4),
         sequence in prop_oneof![Just(3_u64), any::<u64>()],
     ) {
-        let disk = SimulatedDisk::default();
+        let disk = TestDisk::default();
         let (log, ends) = filled(&disk, 1);
         let salt = log.segments[0].salt;
         drop(log);

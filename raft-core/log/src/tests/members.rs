@@ -3,7 +3,7 @@
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Entry, Index, Membership, Payload, Persist};
 
-use super::{SimulatedDisk, at, entries, open, snapshot};
+use super::{TestDisk, at, entries, open, snapshot};
 use crate::Log;
 
 fn alone(id: u64) -> Membership {
@@ -27,7 +27,7 @@ fn write(log: &mut Log, persist: &Persist) {
     log.sync().unwrap();
 }
 
-fn reopened(disk: &SimulatedDisk, log: Log) -> (Log, Vec<(Index, Membership)>) {
+fn reopened(disk: &TestDisk, log: Log) -> (Log, Vec<(Index, Membership)>) {
     drop(log);
     let (log, opened) = open(disk).unwrap();
     (log, opened.recovered.memberships)
@@ -35,7 +35,7 @@ fn reopened(disk: &SimulatedDisk, log: Log) -> (Log, Vec<(Index, Membership)>) {
 
 #[test]
 fn memberships_are_recovered_from_the_snapshot_and_the_entries_after_it() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, opened) = open(&disk).unwrap();
     assert_eq!(opened.recovered.memberships, []);
     for index in 1..=6 {
@@ -57,7 +57,7 @@ fn memberships_are_recovered_from_the_snapshot_and_the_entries_after_it() {
 
 #[test]
 fn an_installed_snapshot_has_its_membership() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     write(&mut log, &change(1, 1));
     let taken = snapshot(at(2, 9), 10);

@@ -4,14 +4,15 @@ mod compaction;
 mod contract;
 mod crash;
 mod damage;
+mod disk;
 mod members;
 mod model;
 mod own_disk;
 mod owner;
 mod prepared;
+mod restart;
 mod rules;
 mod shared;
-mod simulated;
 mod store;
 
 use quorate_clocks::NodeId;
@@ -19,7 +20,7 @@ use quorate_raft_core::{
     Entry, HardState, Index, Membership, Payload, Persist, Position, Snapshot, Term,
 };
 
-pub(crate) use simulated::SimulatedDisk;
+pub(crate) use disk::{DIRECTORY, TestDisk};
 
 use crate::{Log, LogOptions, OpenError, Opened};
 
@@ -31,8 +32,8 @@ pub(crate) fn options() -> LogOptions {
     }
 }
 
-pub(crate) fn open(disk: &SimulatedDisk) -> Result<(Log, Opened), OpenError> {
-    Log::open_on(Box::new(disk.clone()), options())
+pub(crate) fn open(disk: &TestDisk) -> Result<(Log, Opened), OpenError> {
+    Log::open_in(disk.start(), DIRECTORY.as_ref(), options())
 }
 
 pub(crate) fn at(term: u64, index: u64) -> Position {

@@ -5,7 +5,7 @@ use quorate_clocks::SplitMix64;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Entry, HardState, Index, Persist, Position};
 
-use super::{SimulatedDisk, all, at, entry, hard_state, open, snapshot};
+use super::{TestDisk, all, at, entry, hard_state, open, snapshot};
 use crate::format::is_unfinished;
 use crate::{Log, Opened, PreparedSnapshot, WriteError};
 
@@ -103,7 +103,7 @@ impl Held {
 }
 
 struct Run {
-    disk: SimulatedDisk,
+    disk: TestDisk,
     log: Log,
     /// The last state that is known to be durable, and the state after each later write.
     states: Vec<Held>,
@@ -116,8 +116,8 @@ struct Run {
 }
 
 impl Run {
-    fn new() -> Self {
-        let disk = SimulatedDisk::default();
+    fn new(seed: u64) -> Self {
+        let disk = TestDisk::new(seed);
         let (log, opened) = open(&disk).unwrap();
         assert_eq!(opened, Opened::default());
         Self {
@@ -256,11 +256,8 @@ impl Run {
                 self.reopen(seed);
                 true
             }
-            Step::Fail { after, seed } => {
+            Step::Fail { after, .. } => {
                 self.disk.fail_after(after);
-                if seed.is_multiple_of(4) {
-                    self.disk.forget_failed_syncs();
-                }
                 true
             }
         }
@@ -281,7 +278,7 @@ impl Run {
         self.prepared = None;
         // Sometimes, crash again while the log is opened.
         if seed.is_multiple_of(3) {
-            self.disk.fail_after(seed / 3 % 4);
+            self.disk.fail_after(seed / 3 % 10);
             let _ = open(&self.disk);
             self.disk = self.disk.crash(seed ^ 1);
         }
@@ -373,7 +370,7 @@ proptest! {
         steps in proptest::collection::vec(step(), 1..80),
         seed in any::<u64>(),
     ) {
-        let mut run = Run::new();
+        let mut run = Run::new(seed);
         let mut random = SplitMix64::new(seed);
         let mut crash_seed = seed;
         for step in &steps {

@@ -5,8 +5,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::wire::encode_membership;
 use quorate_raft_core::{DiskState, Index, Membership};
 
-use super::{SimulatedDisk, entries, open};
-use crate::disk::Disk;
+use super::{TestDisk, entries, open};
 use crate::small_file::SmallFile;
 use crate::{OpenError, own_disk, owner};
 
@@ -18,7 +17,7 @@ const ADMITTED: DiskState = DiskState::Admitted { since: Index::ZERO };
 
 #[test]
 fn a_new_disk_keeps_its_id_and_what_it_learns() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     let mut record = log.disk_record().unwrap();
     assert_eq!(record.state, DiskState::New);
@@ -29,20 +28,20 @@ fn a_new_disk_keeps_its_id_and_what_it_learns() {
     let (mut log, _) = open(&disk).unwrap();
     assert_eq!(log.disk_record().unwrap(), record);
 
-    let (mut other, _) = open(&SimulatedDisk::default()).unwrap();
+    let (mut other, _) = open(&TestDisk::new(1)).unwrap();
     assert_ne!(other.disk_record().unwrap().disk, record.disk);
 }
 
 #[test]
 fn a_directory_without_records_belongs_to_a_member() {
-    let disk = SimulatedDisk::default();
-    drop(open(&disk).unwrap());
+    let disk = TestDisk::default();
+    let (log, _) = open(&disk).unwrap();
     // As version 1 wrote it.
     let old = SmallFile {
         version: 1,
         ..owner::FILE
     };
-    old.write(&disk, |out| {
+    old.write(&log.disk, |out| {
         out.put_u64_le(1);
         encode_membership(&founders(), out);
     })
@@ -54,7 +53,7 @@ fn a_directory_without_records_belongs_to_a_member() {
     assert_eq!(disk.bytes(owner::FILE.name)[8], 2);
 
     // One that has entries, and no owner either.
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=1)).unwrap();
     log.sync().unwrap();
@@ -63,7 +62,7 @@ fn a_directory_without_records_belongs_to_a_member() {
 
 #[test]
 fn a_copy_without_its_record_counts_as_a_new_disk() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     let record = log.disk_record().unwrap();
     log.claim(NodeId(1), &founders()).unwrap();
@@ -80,17 +79,17 @@ fn a_copy_without_its_record_counts_as_a_new_disk() {
 
 #[test]
 fn a_crash_at_any_time_keeps_a_record_that_was_returned() {
-    let start = |disk: &SimulatedDisk| {
+    let start = |disk: &TestDisk| {
         let (mut log, _) = open(disk).ok()?;
         let record = log.disk_record().ok()?;
         log.claim(NodeId(1), &founders()).ok()?;
         Some(record)
     };
-    let healthy = SimulatedDisk::default();
+    let healthy = TestDisk::default();
     start(&healthy).unwrap();
     for at in 0..=healthy.operations() {
         for seed in 0..16 {
-            let disk = SimulatedDisk::default();
+            let disk = TestDisk::new(seed);
             disk.fail_after(at);
             let before = start(&disk);
             let disk = disk.crash(seed);
@@ -103,7 +102,7 @@ fn a_crash_at_any_time_keeps_a_record_that_was_returned() {
 
 #[test]
 fn a_damaged_record_is_an_error() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.disk_record().unwrap();
     drop(log);

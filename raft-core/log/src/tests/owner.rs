@@ -3,8 +3,7 @@
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Index, Membership};
 
-use super::{SimulatedDisk, entries, open};
-use crate::disk::Disk;
+use super::{TestDisk, entries, open};
 use crate::format::segment_name;
 use crate::{ClaimError, OpenError, owner};
 
@@ -14,7 +13,7 @@ fn voters(ids: impl IntoIterator<Item = u64>) -> Membership {
 
 #[test]
 fn the_first_claim_fixes_the_owner_and_the_founders() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     let (founders, grown) = (voters(1..=3), voters(1..=5));
     // `founders` does not claim the log.
@@ -40,7 +39,7 @@ fn the_first_claim_fixes_the_owner_and_the_founders() {
 
 #[test]
 fn a_member_that_joined_never_has_founders() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     let nobody = Membership::default();
     assert_eq!(log.claim(NodeId(4), &nobody).unwrap(), nobody);
@@ -54,15 +53,15 @@ fn a_member_that_joined_never_has_founders() {
 #[test]
 fn a_first_start_that_crashed_can_be_repeated() {
     let (mine, others) = (voters(1..=3), voters(1..=5));
-    let start = |disk: &SimulatedDisk| -> Option<()> {
+    let start = |disk: &TestDisk| -> Option<()> {
         open(disk).ok()?.0.claim(NodeId(1), &mine).ok().map(drop)
     };
-    let healthy = SimulatedDisk::default();
+    let healthy = TestDisk::default();
     start(&healthy).unwrap();
     let operations = healthy.operations();
     for at in 0..=operations {
         for seed in 0..16 {
-            let disk = SimulatedDisk::default();
+            let disk = TestDisk::default();
             disk.fail_after(at);
             let claimed = start(&disk).is_some();
             assert_eq!(claimed, at == operations);
@@ -77,7 +76,7 @@ fn a_first_start_that_crashed_can_be_repeated() {
 
 #[test]
 fn a_log_without_an_owner_file_can_be_claimed() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=5)).unwrap();
     log.sync().unwrap();
@@ -95,7 +94,7 @@ fn a_log_without_an_owner_file_can_be_claimed() {
 
 #[test]
 fn a_damaged_owner_file_and_missing_segments_are_errors() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.claim(NodeId(1), &voters(1..=3)).unwrap();
     log.write(&entries(1, 1..=5)).unwrap();

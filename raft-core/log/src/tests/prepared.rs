@@ -2,12 +2,12 @@
 
 use quorate_raft_core::{Index, Persist};
 
-use super::{SimulatedDisk, all, at, entries, open, snapshot};
+use super::{TestDisk, all, at, entries, open, snapshot};
 use crate::WriteError;
 
 #[test]
 fn the_log_can_be_used_while_a_snapshot_is_written() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=5)).unwrap();
     let taken = snapshot(at(1, 3), 700);
@@ -29,7 +29,7 @@ fn the_log_can_be_used_while_a_snapshot_is_written() {
 
 #[test]
 fn a_prepared_snapshot_is_removed_if_a_newer_one_was_installed() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=9)).unwrap();
     let writer = log.snapshot_writer();
@@ -50,7 +50,7 @@ fn a_prepared_snapshot_is_removed_if_a_newer_one_was_installed() {
 
 #[test]
 fn a_snapshot_that_is_not_saved_leaves_no_file() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=9)).unwrap();
     log.sync().unwrap();
@@ -76,7 +76,7 @@ fn a_snapshot_that_is_not_saved_leaves_no_file() {
 
 #[test]
 fn a_prepared_snapshot_of_another_log_is_refused() {
-    let (disk, other) = (SimulatedDisk::default(), SimulatedDisk::default());
+    let (disk, other) = (TestDisk::default(), TestDisk::default());
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=9)).unwrap();
     let (of_other, _) = open(&other).unwrap();
@@ -93,7 +93,7 @@ fn a_prepared_snapshot_of_another_log_is_refused() {
 
 #[test]
 fn an_open_snapshot_file_can_be_read_after_it_was_replaced() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     assert!(log.snapshot_file().unwrap().is_none());
     log.write(&entries(1, 1..=9)).unwrap();

@@ -2,12 +2,12 @@
 
 use quorate_raft_core::{HardState, Index, Persist, Position, Term};
 
-use super::{SimulatedDisk, all, at, entries, entry, hard_state, open, options, snapshot};
+use super::{DIRECTORY, TestDisk, all, at, entries, entry, hard_state, open, options, snapshot};
 use crate::{Log, LogOptions, OpenError, WriteError};
 
 #[test]
 fn a_write_that_does_not_continue_the_log_is_refused_and_changes_nothing() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(2, 1..=5)).unwrap();
     log.save_snapshot(&snapshot(at(2, 3), 1)).unwrap();
@@ -50,12 +50,12 @@ fn a_write_that_does_not_continue_the_log_is_refused_and_changes_nothing() {
 
 #[test]
 fn records_over_the_limit_are_refused() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let options = LogOptions {
         max_record_bytes: 200,
         ..options()
     };
-    let (mut log, _) = Log::open_on(Box::new(disk), options).unwrap();
+    let (mut log, _) = Log::open_in(disk.start(), DIRECTORY.as_ref(), options).unwrap();
     let error = log.write(&entries(1, 1..=2)).unwrap_err();
     assert!(
         matches!(
@@ -74,7 +74,7 @@ fn records_over_the_limit_are_refused() {
 
 #[test]
 fn a_batch_larger_than_a_segment_fits() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     for index in 1..=3 {
         let entries = vec![entry(1, index, 100_000)].into();
@@ -94,7 +94,7 @@ fn a_batch_larger_than_a_segment_fits() {
 
 #[test]
 fn the_vote_survives_when_its_segment_is_purged() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     let state = hard_state(7, 3);
     log.write(&Persist {
@@ -118,7 +118,7 @@ fn the_vote_survives_when_its_segment_is_purged() {
 
 #[test]
 fn only_entries_in_a_snapshot_are_purged() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     for round in 0..20 {
         log.write(&entries(1, round * 10 + 1..=round * 10 + 10))
@@ -139,7 +139,7 @@ fn only_entries_in_a_snapshot_are_purged() {
 /// The first remaining segment begins after entries that were replaced later.
 #[test]
 fn a_log_that_begins_after_replaced_entries_can_be_opened() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=60)).unwrap();
     log.sync().unwrap();
@@ -167,7 +167,7 @@ fn a_log_that_begins_after_replaced_entries_can_be_opened() {
 
 #[test]
 fn an_installed_snapshot_replaces_the_log_atomically() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=20)).unwrap();
     log.save_snapshot(&snapshot(at(1, 5), 9)).unwrap();
@@ -200,7 +200,7 @@ fn an_installed_snapshot_replaces_the_log_atomically() {
 
 #[test]
 fn the_tail_is_as_large_as_its_limit_allows() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=100)).unwrap();
     log.sync().unwrap();
@@ -210,7 +210,7 @@ fn the_tail_is_as_large_as_its_limit_allows() {
             tail_bytes,
             ..options()
         };
-        let (_, opened) = Log::open_on(Box::new(disk.clone()), options).unwrap();
+        let (_, opened) = Log::open_in(disk.start(), DIRECTORY.as_ref(), options).unwrap();
         assert_eq!(opened.recovered.tail.len(), count);
         assert_eq!(opened.recovered.last, Index(100));
     }
@@ -218,12 +218,12 @@ fn the_tail_is_as_large_as_its_limit_allows() {
 
 #[test]
 fn a_missing_log_that_must_exist_is_not_created() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let must_exist = || LogOptions {
         must_exist: true,
         ..options()
     };
-    let open_again = || Log::open_on(Box::new(disk.clone()), must_exist());
+    let open_again = || Log::open_in(disk.start(), DIRECTORY.as_ref(), must_exist());
     assert!(matches!(open_again(), Err(OpenError::Missing { .. })));
     assert!(matches!(open_again(), Err(OpenError::Missing { .. })));
     drop(open(&disk).unwrap());

@@ -2,15 +2,21 @@
 
 use std::cell::{Cell, RefCell};
 
+use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
-use quorate_raft_core::{Entry, Index, Persist};
+use quorate_raft_core::{Entry, Index, Membership, Persist};
 
-use super::{SimulatedDisk, at, entries, hard_state, options, snapshot};
+use super::{DIRECTORY, TestDisk, at, entries, hard_state, options, snapshot};
 use crate::contract::{check, check_failures};
 use crate::{GroupLog, LogOptions, LogStore, OpenError, SharedLog, StoreError};
 
-pub(super) fn open_shared(disk: &SimulatedDisk) -> Result<SharedLog, OpenError> {
-    SharedLog::open_on(Box::new(disk.clone()), options())
+pub(super) fn open_shared(disk: &TestDisk) -> Result<SharedLog, OpenError> {
+    SharedLog::open_in(disk.start(), DIRECTORY.as_ref(), options())
+}
+
+/// With the default size of segments.
+fn open_large(disk: &TestDisk) -> SharedLog {
+    SharedLog::open_in(disk.start(), DIRECTORY.as_ref(), LogOptions::default()).unwrap()
 }
 
 /// Every write of another group, so that the frames of both alternate.
@@ -25,13 +31,13 @@ fn write(log: &SharedLog, group: u64, from: u64, to: u64) {
 #[test]
 fn each_group_keeps_the_rules_of_a_store() {
     for seed in 0..4 {
-        let disk = RefCell::new(SimulatedDisk::default());
+        let disk = RefCell::new(TestDisk::default());
         let starts = Cell::new(seed);
         let open = || {
             starts.set(starts.get() + 1);
             let crashed = disk.borrow().crash(starts.get());
-            disk.replace(crashed.clone());
-            let log = open_shared(&crashed)?;
+            disk.replace(crashed);
+            let log = open_shared(&disk.borrow())?;
             let next = 1 + 4 * starts.get();
             write(&log, 2, next, next);
             Ok::<_, StoreError>(log.group(GroupId(1))?)
@@ -50,7 +56,7 @@ fn each_group_keeps_the_rules_of_a_store() {
 
 #[test]
 fn a_quiet_group_neither_keeps_old_files_nor_loses_anything() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let log = open_shared(&disk).unwrap();
     let mut quiet = log.group(GroupId(1)).unwrap();
     let vote = hard_state(3, 1);
@@ -95,7 +101,7 @@ fn a_quiet_group_neither_keeps_old_files_nor_loses_anything() {
 
 #[test]
 fn a_removed_group_stays_removed_and_can_begin_again() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let log = open_shared(&disk).unwrap();
     write(&log, 1, 1, 8);
     write(&log, 2, 1, 8);
@@ -118,7 +124,7 @@ fn a_removed_group_stays_removed_and_can_begin_again() {
 
 #[test]
 fn the_log_stays_small_although_it_restarts_often_and_groups_are_only_removed() {
-    let mut disk = SimulatedDisk::default();
+    let mut disk = TestDisk::default();
     write(&open_shared(&disk).unwrap(), 1, 1, 8);
     for round in 0..100 {
         disk = disk.crash(round);
@@ -138,13 +144,49 @@ fn the_log_stays_small_although_it_restarts_often_and_groups_are_only_removed() 
 
 #[test]
 fn a_removal_that_has_failed_does_not_succeed_by_repetition() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let log = open_shared(&disk).unwrap();
     write(&log, 1, 1, 8);
     disk.fail_after(0);
     assert!(log.remove(GroupId(1)).is_err());
     disk.heal();
     assert!(log.remove(GroupId(1)).is_err());
+}
+
+#[test]
+fn a_failing_disk_is_not_taken_for_another_kind_of_log() {
+    for failing in 0.. {
+        let disk = TestDisk::default();
+        disk.fail_after(failing);
+        match open_shared(&disk) {
+            Ok(_) => break,
+            Err(error) => assert!(matches!(error, OpenError::Io { .. }), "{error}"),
+        }
+    }
+    let disk = TestDisk::default();
+    let (mut single, _) = super::open(&disk).unwrap();
+    single.claim(NodeId(1), &Membership::default()).unwrap();
+    let error = open_shared(&disk).unwrap_err();
+    assert!(matches!(error, OpenError::NotShared { .. }), "{error}");
+    assert!(
+        error.to_string().contains("the single member n1"),
+        "{error}"
+    );
+}
+
+#[test]
+fn no_group_syncs_after_a_frame_was_too_large() {
+    let options = LogOptions {
+        max_record_bytes: 1_000,
+        ..options()
+    };
+    let log = SharedLog::open_in(TestDisk::default().start(), DIRECTORY.as_ref(), options).unwrap();
+    let [mut large, mut small] = [1, 2].map(|id| log.group(GroupId(id)).unwrap());
+    large.write(&entries(1, 1..=20)).unwrap();
+    small.write(&entries(1, 1..=1)).unwrap();
+    large.sync().unwrap_err();
+    let error = small.sync().unwrap_err().to_string();
+    assert!(error.contains("max_record_bytes is 1000"), "{error}");
 }
 
 /// Each group writes `count` entries, one at a time and in turn.
@@ -168,10 +210,9 @@ pub(super) fn all_of(group: &mut GroupLog) -> Vec<Entry> {
 
 #[test]
 fn a_group_reads_and_keeps_little_of_the_others() {
-    let disk = SimulatedDisk::default();
-    let open = |disk| SharedLog::open_on(Box::new(disk), LogOptions::default()).unwrap();
-    drop(interleave(&open(disk.clone()), 500, 10));
-    let mut group = open(disk.clone()).group(GroupId(250)).unwrap();
+    let disk = TestDisk::default();
+    drop(interleave(&open_large(&disk), 500, 10));
+    let mut group = open_large(&disk).group(GroupId(250)).unwrap();
     // Nothing is preloaded any more.
     group.sync().unwrap();
     let before = disk.read_bytes();
@@ -187,16 +228,15 @@ fn a_group_reads_and_keeps_little_of_the_others() {
 
 #[test]
 fn the_start_of_a_group_reads_only_what_is_too_large_to_preload() {
-    let disk = SimulatedDisk::default();
-    let open = |disk| SharedLog::open_on(Box::new(disk), LogOptions::default()).unwrap();
-    let mut groups = interleave(&open(disk.clone()), 2, 50);
+    let disk = TestDisk::default();
+    let mut groups = interleave(&open_large(&disk), 2, 50);
     groups[0].save_snapshot(&snapshot(at(1, 5), 50)).unwrap();
     for index in 51..=4_000 {
         groups[1].write(&entries(1, index..=index)).unwrap();
     }
     groups[1].sync().unwrap();
     drop(groups);
-    let log = open(disk.clone());
+    let log = open_large(&disk);
     for (group, last, is_read) in [(0, 50, false), (1, 4_000, true)] {
         let before = disk.read_bytes();
         let group: &mut dyn LogStore = &mut log.group(GroupId(group)).unwrap();
@@ -208,7 +248,7 @@ fn the_start_of_a_group_reads_only_what_is_too_large_to_preload() {
 
 #[test]
 fn groups_share_a_sync() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let log = open_shared(&disk).unwrap();
     let mut groups: Vec<_> = (0..50).map(|id| log.group(GroupId(id)).unwrap()).collect();
     let (_, before) = disk.writes_and_syncs();
@@ -224,7 +264,7 @@ fn groups_share_a_sync() {
 
 #[test]
 fn threads_write_at_the_same_time() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let log = open_shared(&disk).unwrap();
     std::thread::scope(|scope| {
         for group in 0..4 {

@@ -5,8 +5,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::wire::encode_membership;
 use quorate_raft_core::{DiskId, DiskRecord, DiskState, Index, Membership, Payload, Persist};
 
-use super::{SimulatedDisk, at, entries, entry, hard_state, open, snapshot};
-use crate::disk::Disk;
+use super::{TestDisk, at, entries, entry, hard_state, open, snapshot};
 use crate::identity::Identity;
 use crate::owner::Owner;
 use crate::{ClaimError, LogStore, Opened, own_disk};
@@ -16,7 +15,7 @@ fn founders() -> Membership {
 }
 
 /// Opens the log, and reads it again as any other store.
-fn recover(disk: &SimulatedDisk) -> (Opened, Opened) {
+fn recover(disk: &TestDisk) -> (Opened, Opened) {
     let (mut log, opened) = open(disk).unwrap();
     let store: &mut dyn LogStore = &mut log;
     (opened, store.recover().unwrap())
@@ -24,7 +23,7 @@ fn recover(disk: &SimulatedDisk) -> (Opened, Opened) {
 
 #[test]
 fn a_store_recovers_like_the_log() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (opened, read) = recover(&disk);
     assert_eq!(opened, read);
 
@@ -79,7 +78,7 @@ fn a_store_recovers_like_the_log() {
 
 #[test]
 fn the_member_and_the_disk_are_the_same_through_both_interfaces() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     let store: &mut dyn LogStore = &mut log;
     assert!(store.identity().unwrap().is_empty());
@@ -107,7 +106,7 @@ fn the_member_and_the_disk_are_the_same_through_both_interfaces() {
 
 #[test]
 fn a_failed_disk_is_reported_with_the_error_of_the_log() {
-    let disk = SimulatedDisk::default();
+    let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     disk.fail_after(0);
     let store: &mut dyn LogStore = &mut log;

@@ -79,6 +79,7 @@ struct State {
     capacity: u64,
     /// The size of all files with a name.
     used_bytes: u64,
+    read_bytes: u64,
 }
 
 /// Lock it after [`Disk::state`].
@@ -115,6 +116,7 @@ impl Simulated {
             error_kind: ErrorKind::Other,
             capacity: 1 << 40,
             used_bytes: 0,
+            read_bytes: 0,
         })
     }
 
@@ -193,6 +195,11 @@ impl Simulated {
     /// The size of all files that have a name.
     pub fn used_bytes(&self) -> u64 {
         self.state().used_bytes
+    }
+
+    /// The number of bytes that all processes have read.
+    pub fn read_bytes(&self) -> u64 {
+        self.state().read_bytes
     }
 
     /// All paths below the root, with the size of a file, and `None` for a directory.

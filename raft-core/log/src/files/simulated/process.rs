@@ -319,13 +319,15 @@ impl OpenFile for Handle {
     }
 
     fn read_exact_at(&self, bytes: &mut [u8], offset: u64) -> io::Result<()> {
-        self.process.run_atomic(Operation::Read, &self.path, |_| {
-            let inode = locked(&self.file);
-            let rest = inode.content.bytes().get(in_memory(offset)..);
-            let found = rest.unwrap_or_default().get(..bytes.len());
-            bytes.copy_from_slice(found.ok_or(ErrorKind::UnexpectedEof)?);
-            Ok(())
-        })
+        self.process
+            .run_atomic(Operation::Read, &self.path, |state| {
+                let inode = locked(&self.file);
+                let rest = inode.content.bytes().get(in_memory(offset)..);
+                let found = rest.unwrap_or_default().get(..bytes.len());
+                bytes.copy_from_slice(found.ok_or(ErrorKind::UnexpectedEof)?);
+                state.read_bytes += bytes.len() as u64;
+                Ok(())
+            })
     }
 
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {

@@ -1,0 +1,76 @@
+//! What can be wrong with a shared log, besides the errors of the log below it.
+
+use std::path::PathBuf;
+
+use bytes::TryGetError;
+use quorate_clocks::NodeId;
+use quorate_raft_core::multi::GroupId;
+use thiserror::Error;
+
+use super::HEADS_VERSION;
+use super::content::Place;
+use crate::{ClaimError, OpenError, ReadError, WriteError};
+
+/// The log is intact, but its content is not that of a shared log.
+#[derive(Debug, Error)]
+pub(super) enum Malformed {
+    #[error("it belongs to the single member {0}. Give the shared log its own directory")]
+    SingleMember(NodeId),
+    #[error(
+        "entry {0} is not of a shared log. The directory may contain the log of a single member: open it with `Log`"
+    )]
+    NoFrame(Place),
+    #[error("the shared log lacks entry {0}")]
+    MissingEntry(Place),
+    #[error(
+        "the shared log has version {0}, and this program reads version {HEADS_VERSION}. Start the program that wrote it"
+    )]
+    UnknownVersion(u8),
+    #[error("a write of {group} has unknown flags: {flags:#04x}")]
+    UnknownFlags { group: GroupId, flags: u8 },
+    #[error("{} bytes should follow, and {} do", .0.requested, .0.available)]
+    Short(#[from] TryGetError),
+    /// The error of decoding a membership or entries.
+    #[error(transparent)]
+    Wire(Box<dyn std::error::Error + Send + Sync>),
+}
+
+/// An error in reading the groups from an open log.
+#[derive(Debug, Error)]
+pub(super) enum LoadError {
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Claim(#[from] ClaimError),
+}
+
+impl LoadError {
+    pub(super) fn in_directory(self, directory: PathBuf) -> OpenError {
+        match self {
+            // A failing disk says nothing about the content.
+            Self::Read(ReadError::Io {
+                doing,
+                path,
+                source,
+            })
+            | Self::Claim(ClaimError::Write(WriteError::Io {
+                doing,
+                path,
+                source,
+            })) => OpenError::Io {
+                doing,
+                path,
+                source,
+            },
+            Self::Claim(ClaimError::OtherMember { found, .. }) => {
+                Self::from(Malformed::SingleMember(found)).in_directory(directory)
+            }
+            Self::Malformed(_) | Self::Read(_) | Self::Claim(_) => OpenError::NotShared {
+                path: directory,
+                what: self.to_string(),
+            },
+        }
+    }
+}
