@@ -18,6 +18,8 @@ pub struct Config {
     /// Only the first start uses it. From then on, the disk names the members.
     pub founders: QuorumSet,
     /// After this time without a quorum, a node sends its messages again. Default: 200 ms.
+    ///
+    /// Nodes that keep interrupting each other on a key wait for up to 8 times as long.
     pub retry_interval: Duration,
     /// Maximum size of a key, in bytes. Default: 2 KiB.
     pub max_key_bytes: usize,

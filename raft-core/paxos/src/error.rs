@@ -29,9 +29,7 @@ pub enum Refused {
         "{limit} operations have not ended, which is the limit; retry later, or raise `Config::max_operations`"
     )]
     TooManyOperations { limit: usize },
-    #[error(
-        "this node does not know any members; add it with `Paxos::change_members` on one of them"
-    )]
+    #[error("this node does not know any members; add it with `change_members` on one of them")]
     NotJoined,
 }
 

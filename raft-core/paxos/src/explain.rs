@@ -41,6 +41,8 @@ pub struct Explanation {
     pub version: Option<Version>,
     /// This node accepts nothing below this ballot.
     pub promised: Ballot,
+    /// For the empty key, while this node changes the members: how many keys it has copied to the new voters.
+    pub copied_keys: Option<u64>,
 }
 
 /// A step of an operation.
@@ -61,7 +63,7 @@ pub enum Step {
 }
 
 impl Paxos {
-    /// Says what this node does for a key, and what it waits for.
+    /// Says what this node does for a key, and what it waits for. A change of the members has the empty key.
     pub fn explain(&self, key: &[u8]) -> Explanation {
         let slot = self.slots.get(key);
         let task = self.tasks.get(key);
@@ -88,6 +90,9 @@ impl Paxos {
             queued: task.map_or(0, |task| task.waiting.len()),
             version: slot.and_then(|slot| slot.version()),
             promised: slot.map_or(Ballot::ZERO, |slot| slot.promised),
+            copied_keys: change
+                .filter(|_| key.is_empty())
+                .map(|change| change.copied),
         }
     }
 }
@@ -95,7 +100,11 @@ impl Paxos {
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ballot = self.ballot;
+        if let Some(copied) = self.copied_keys {
+            write!(f, "has copied {copied} keys to the new voters, and ")?;
+        }
         match self.step {
+            Step::Idle if self.copied_keys.is_some() => return f.write_str("copies the next ones"),
             Step::Idle => f.write_str("no operation is under way")?,
             Step::Resting => f.write_str("leaves the key to another node for a moment")?,
             Step::Querying => f.write_str("asks for the newest value")?,

@@ -6,7 +6,8 @@
 //! | preparing | for a promise | of promises: it takes the newest change, and may put its own one in its place |
 //! | proposing | to accept that change | that has accepted it: the operation has ended |
 //!
-//! If a member refuses, the proposer leaves the others a moment, and starts again in a higher round.
+//! If a member refuses, the proposer leaves the others a moment, and starts again in a higher round. That moment grows while no
+//! proposer wins.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -20,8 +21,11 @@ use quorate_transport::Receipt;
 use crate::acceptor::Slot;
 use crate::members::Few;
 use crate::reconfigure::NO_EPOCH;
-use crate::task::{Answers, Asker, Attempt, Command, Operation, Phase, Task};
+use crate::task::{Answers, Asker, Attempt, Command, Duel, Operation, Phase, Task};
 use crate::{Ballot, Body, Change, Event, Listed, Message, Outcome, Paxos, Read};
+
+/// The longest wait after a refusal, in multiples of `retry_interval`.
+const LONGEST_BACKOFF: u32 = 8;
 
 impl Paxos {
     /// Begins an operation, or queues it behind the others of this node on the key.
@@ -30,6 +34,7 @@ impl Paxos {
             asker,
             command,
             proposed: None,
+            duel: Duel::NONE,
         };
         match self.tasks.get_mut(key) {
             Some(task) if task.operation.asker != Asker::Removal => {
@@ -55,7 +60,7 @@ impl Paxos {
     }
 
     fn rest(&mut self, key: &Bytes) {
-        let wait = self.backoff();
+        let wait = self.backoff(Duration::ZERO);
         if let Some(task) = self.tasks.get_mut(key) {
             task.attempt.ballot = Ballot::ZERO;
             task.attempt.phase = Phase::Resting;
@@ -63,9 +68,10 @@ impl Paxos {
         self.set_due(key, wait);
     }
 
-    /// A random time of at most one round trip. Longer ones would make everybody slower, also the winners.
-    fn backoff(&mut self) -> Duration {
-        let nanos = u64::try_from(self.round_trip.as_nanos()).unwrap_or(u64::MAX);
+    /// A random time of at most one round trip, or as long as the `duel` has lasted. Without a duel, longer times would make
+    /// everybody slower, also the winners.
+    fn backoff(&mut self, duel: Duration) -> Duration {
+        let nanos = u64::try_from(self.round_trip.max(duel).as_nanos()).unwrap_or(u64::MAX);
         Duration::from_nanos(self.random.below(nanos) + 1)
     }
 
@@ -99,6 +105,10 @@ impl Paxos {
             (Command::List(after), _) => {
                 let (after, listed) = (after.clone(), Listed::default());
                 (None, Phase::Listing { after, listed })
+            }
+            // Another node may copy the key, too. A query does not interrupt that node, and lasts until the promises to it are durable.
+            (Command::Copy, slot) if slot.is_some() || task.attempt.is_refused => {
+                (None, Phase::Querying(Answers::default()))
             }
             (Command::Greet, _) => {
                 let ballot = Ballot {
@@ -241,7 +251,14 @@ impl Paxos {
                 let took = self.now.since(task.attempt.sent_at);
                 self.round_trip = took.min(self.config.retry_interval);
             }
-            let wait = self.backoff();
+            let duel = &mut task.operation.duel;
+            if let Some(slot) = self.slots.get(key) {
+                duel.note_accepted(slot.change.accepted);
+            }
+            // With slow disks, a round trip is too short for another node to finish.
+            let longest = self.config.retry_interval.saturating_mul(LONGEST_BACKOFF);
+            let lasted = duel.note_refusal(self.now).min(longest);
+            let wait = self.backoff(lasted);
             self.set_due(key, wait);
         }
     }
@@ -254,7 +271,9 @@ impl Paxos {
         let Phase::Querying(answers) = &task.attempt.phase else {
             return;
         };
-        match answers.settled(&self.members) {
+        let is_copy = task.operation.command == Command::Copy;
+        let settled = answers.settled(&self.members);
+        match settled.filter(|change| !is_copy || change.accepted.epoch == self.members.epoch) {
             Some(newest) => {
                 let version = newest.value.as_ref().map(|_| newest.version());
                 match &task.operation.command {
@@ -267,8 +286,8 @@ impl Paxos {
                     }
                 }
             }
-            None if self.members.is_all(heard) => self.begin_preparing(key),
-            // Some are behind, or a change is under way. The missing answers may settle it.
+            None if self.members.is_all(heard) && !is_copy => self.begin_preparing(key),
+            // Some are behind, or a change is under way. The missing answers may settle it, and another node may finish its copy.
             None => {
                 let wait = self.round_trip.max(Duration::from_nanos(1));
                 self.set_due(key, wait);
@@ -287,6 +306,7 @@ impl Paxos {
         let (operation, ballot) = (&mut task.operation, task.attempt.ballot);
         let newest = answers.highest();
         let is_own = operation.is_own(newest);
+        operation.duel.note_accepted(newest.accepted);
         let may_have_happened = |first: Ballot| {
             // Versions grow, so a newer change may follow the one of this operation. The key may also have been removed since:
             // without an epoch, the origin is the floor of the members.
@@ -310,6 +330,12 @@ impl Paxos {
             Command::Change { .. } | Command::Load(Read::Newest)
                 if answers.is_settled(&self.members)
                     && (is_own || operation.proposed.is_none()) =>
+            {
+                let outcome = operation.outcome(newest);
+                return self.end(key, outcome);
+            }
+            Command::Copy
+                if answers.is_settled(&self.members) && newest.accepted.epoch == ballot.epoch =>
             {
                 let outcome = operation.outcome(newest);
                 return self.end(key, outcome);

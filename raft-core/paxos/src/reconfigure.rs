@@ -10,7 +10,8 @@
 //!    they list their keys, so no key is written in the old epoch after that.
 //! 5. Write the final epoch to the register, and adopt it. The new voters decide alone.
 //!
-//! Another node can finish what this one has begun: it reads from the register which steps are done.
+//! Another node can finish what this one has begun: it reads from the register which steps are done. Several nodes can do step 4 at
+//! the same time. Each skips the keys that a quorum has accepted in the joint epoch, so they do not undo each other's work.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -45,6 +46,8 @@ pub(crate) struct Reconfiguration {
     written: Bytes,
     /// The keys of the last list that are not settled yet.
     unsettled: usize,
+    /// The keys of all lists that are settled.
+    pub(crate) copied: u64,
     /// Where the next list begins. `None` if there are no more keys.
     after: Option<Bytes>,
     floor: u64,
@@ -101,6 +104,7 @@ impl Paxos {
             expected: Expected::Missing,
             written: Bytes::new(),
             unsettled: 0,
+            copied: 0,
             after: None,
             floor: 0,
         });
@@ -120,6 +124,7 @@ impl Paxos {
         };
         if change.unsettled > 0 {
             change.unsettled -= 1;
+            change.copied += 1;
             if change.unsettled == 0 {
                 self.list_or_finish();
             }
@@ -210,14 +215,15 @@ impl Paxos {
         let Some(change) = &mut self.reconfiguration else {
             return;
         };
-        match change.after.take() {
-            Some(after) => self.submit(&MEMBERS, Asker::Members, Command::List(after)),
-            None if self.members.next.is_some() => {
-                let last = self.members.last(change.floor);
-                self.write_members(&last);
-            }
-            // Another node has finished the change.
-            None => self.read_members(),
+        // Another node has finished the change.
+        if self.members.next.as_ref() != Some(&change.target) {
+            return self.read_members();
+        }
+        if let Some(after) = change.after.take() {
+            self.submit(&MEMBERS, Asker::Members, Command::List(after));
+        } else {
+            let last = self.members.last(change.floor);
+            self.write_members(&last);
         }
     }
 
@@ -244,7 +250,7 @@ impl Paxos {
             }
         }
         for key in &keys {
-            self.submit(key, Asker::Members, Command::Load(Read::Settled));
+            self.submit(key, Asker::Members, Command::Copy);
         }
     }
 

@@ -1,6 +1,7 @@
 //! What a proposer remembers while it works on a key.
 
 use alloc::collections::VecDeque;
+use core::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::Instant;
@@ -23,6 +24,35 @@ pub(crate) struct Operation {
     pub(crate) command: Command,
     /// The ballot in which the change was first proposed. From then on, others may finish it.
     pub(crate) proposed: Option<Ballot>,
+    pub(crate) duel: Duel,
+}
+
+/// Notices nodes that refuse each other's ballots so quickly that none of them gets a change accepted.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(crate) struct Duel {
+    /// The highest ballot that the operation has seen accepted.
+    accepted: Ballot,
+    /// The first refusal since then.
+    since: Option<Instant>,
+}
+
+impl Duel {
+    pub(crate) const NONE: Self = Self {
+        accepted: Ballot::ZERO,
+        since: None,
+    };
+
+    /// A member has accepted this ballot. A new one ends the duel.
+    pub(crate) fn note_accepted(&mut self, accepted: Ballot) {
+        if accepted > self.accepted {
+            (self.accepted, self.since) = (accepted, None);
+        }
+    }
+
+    /// A member has refused the operation. Returns how long the duel has lasted.
+    pub(crate) fn note_refusal(&mut self, now: Instant) -> Duration {
+        now.since(*self.since.get_or_insert(now))
+    }
 }
 
 /// Who waits for an operation.
@@ -45,6 +75,8 @@ pub(crate) enum Command {
     },
     /// Asks for all keys after this one.
     List(Bytes),
+    /// Makes sure that a quorum has accepted the key in this epoch. In a joint epoch, that copies the key to the new voters.
+    Copy,
     /// Asks the voters of the coming joint epoch whether they are there.
     Greet,
 }
@@ -117,6 +149,7 @@ impl Operation {
         asker: Asker::Removal,
         command: Command::Load(Read::Settled),
         proposed: None,
+        duel: Duel::NONE,
     };
 
     /// Whether a change is the one of this operation. A node works on one operation for a key at a time, so all its

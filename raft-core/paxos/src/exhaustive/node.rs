@@ -218,6 +218,7 @@ impl Node {
         paxos.ignored = 0;
         paxos.timers.clear();
         for task in paxos.tasks.values_mut() {
+            task.operation.duel = crate::task::Duel::NONE;
             task.attempt.sent_at = NOON;
             task.attempt.due = NOON;
         }

@@ -7,6 +7,7 @@
 
 mod cluster;
 mod lock;
+mod retries;
 mod run;
 
 use run::{Plan, run};
