@@ -61,9 +61,15 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-clocks",
             "quorate-paxos",
             "quorate-transport",
+            // For the seams of a driver.
+            "quorate-raft-log",
+            "quorate-raft-node",
             // For its tests.
+            "quorate-consistency",
             "quorate-idempotency-http",
             "quorate-leases-tokio",
+            "quorate-raft-sim",
+            "quorate-sim",
         ],
     ),
     ("quorate-leases", &["quorate-clocks", "quorate-transport"]),

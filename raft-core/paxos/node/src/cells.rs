@@ -32,7 +32,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Every member can serve them, and none leads. They are the keys of the [`Node`] that begin with `cells/`: use no such key yourself.
 ///
 /// A call fails if no quorum answers within 5 s. The nodes' clocks need not agree: a cell is removed when a node has seen it
-/// unchanged for as long as it must be kept.
+/// unchanged for as long as it must be kept. That time can begin with the first attempt of a [`Swap`], also if a retry completes it.
 ///
 /// ```
 /// use quorate_leases_tokio::{LeaseError, Leases};

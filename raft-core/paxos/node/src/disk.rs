@@ -1,73 +1,176 @@
-//! The thread that owns the store. redb has one writer at a time, and it blocks its thread.
+//! The worker that owns the store. redb has one writer at a time, and it blocks its thread.
 
-use std::io;
-use std::sync::Arc;
-use std::thread;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{io, iter, mem};
 
 use bytes::Bytes;
 use quorate_paxos::Record;
+use quorate_raft_node::env::{Env, Run, Schedule};
 use quorate_transport::{Receipt, Write};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::store::{Found, Store};
 
-/// How many writes may wait. Further ones stay in the machine.
-const MAX_WAITING: usize = 1_024;
-
-pub(crate) enum Job {
-    Write(Write<Record>),
-    /// Searches for expired cells, beginning at a key.
-    FindExpired {
-        from: Bytes,
-        reply: oneshot::Sender<Found>,
-    },
+/// Asks for expired cells, beginning at a key.
+pub(crate) struct Search {
+    pub(crate) from: Bytes,
+    pub(crate) reply: oneshot::Sender<Found>,
 }
 
 /// The newest durable write, or why there will be no further ones.
-pub(crate) type Written = Result<Receipt, Arc<redb::Error>>;
+pub(crate) type Written = Result<Receipt, redb::Error>;
 
-/// Starts the thread. It closes the store when all senders of jobs are gone, and then drops its end of the [`watch`] channel.
-pub(crate) fn start(store: Store) -> io::Result<(mpsc::Sender<Job>, watch::Receiver<Written>)> {
-    let (jobs, waiting) = mpsc::channel(MAX_WAITING);
-    let (written, watch_written) = watch::channel(Ok(Receipt::default()));
-    let run = move || {
-        if let Err(error) = run(&store, waiting, &written) {
-            let _ = written.send_replace(Err(Arc::new(error)));
-        }
-        drop(store);
-    };
-    thread::Builder::new()
-        .name("paxos-disk".into())
-        .spawn(run)?;
-    Ok((jobs, watch_written))
+/// Sends jobs to the worker. When this is dropped, the worker does the jobs that wait, and closes the store.
+pub(crate) struct Disk {
+    worker: Arc<Worker>,
+    pool: Arc<dyn Schedule>,
+    /// How many writes may wait. Further ones stay in the machine.
+    max_writes: usize,
 }
 
-/// All writes that wait share one commit, and so one flush of the disk.
-fn run(
-    store: &Store,
-    mut waiting: mpsc::Receiver<Job>,
-    written: &watch::Sender<Written>,
-) -> Result<(), redb::Error> {
-    let mut batch = Vec::new();
-    let mut writes = Vec::new();
-    while waiting.blocking_recv_many(&mut batch, MAX_WAITING) > 0 {
-        let mut searches = Vec::new();
-        for job in batch.drain(..) {
-            match job {
-                Job::Write(write) => writes.push(write),
-                Job::FindExpired { from, reply } => searches.push((from, reply)),
-            }
-        }
-        if let Some(newest) = writes.last() {
-            let receipt = newest.receipt;
-            store.write(writes.iter().map(|write| &write.what))?;
-            let _ = written.send_replace(Ok(receipt));
-            writes.clear();
-        }
-        for (from, reply) in searches {
-            // The node may have stopped meanwhile.
-            let _ = reply.send(store.find_expired(&from)?);
+struct Worker {
+    waiting: Mutex<Waiting>,
+    /// `None` after the end, and during a commit. So a panic closes the store, too.
+    running: Mutex<Option<Running>>,
+}
+
+#[derive(Default)]
+struct Waiting {
+    jobs: Jobs,
+    /// The pool has the worker, in its queue or on its thread.
+    is_scheduled: bool,
+    is_closed: bool,
+}
+
+#[derive(Default)]
+struct Jobs {
+    writes: Vec<Write<Record>>,
+    /// The sweep waits for one search before it begins the next.
+    search: Option<Search>,
+}
+
+struct Running {
+    jobs: Jobs,
+    store: Store,
+    /// Dropped after the store: the end of this channel says that the directory is free. Each commit adds one report.
+    written: mpsc::UnboundedSender<Written>,
+}
+
+impl Disk {
+    pub(crate) fn start(
+        env: &dyn Env,
+        store: Store,
+    ) -> io::Result<(Self, mpsc::UnboundedReceiver<Written>)> {
+        let (written, reports) = mpsc::unbounded_channel();
+        let running = Running {
+            jobs: Jobs::default(),
+            store,
+            written,
+        };
+        let disk = Self {
+            worker: Arc::new(Worker {
+                waiting: Mutex::default(),
+                running: Mutex::new(Some(running)),
+            }),
+            pool: env.pool("paxos-disk".into(), 1)?,
+            max_writes: env.limits().max_queued,
+        };
+        Ok((disk, reports))
+    }
+
+    /// Takes as many writes as there is room for. If there is none, a report follows.
+    pub(crate) fn write(&self, next: impl FnMut() -> Option<Write<Record>>) {
+        self.change(|waiting| {
+            let writes = &mut waiting.jobs.writes;
+            writes.extend(iter::from_fn(next).take(self.max_writes - writes.len()));
+        });
+    }
+
+    pub(crate) fn search(&self, search: Search) {
+        self.change(|waiting| {
+            debug_assert!(waiting.jobs.search.is_none(), "one search at a time");
+            waiting.jobs.search = Some(search);
+        });
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Waiting)) {
+        let mut waiting = lock(&self.worker.waiting);
+        change(&mut waiting);
+        let has_work = waiting.is_closed || !waiting.jobs.is_empty();
+        if has_work && !mem::replace(&mut waiting.is_scheduled, true) {
+            drop(waiting);
+            self.pool.schedule(self.worker.clone());
         }
     }
-    Ok(())
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        self.change(|waiting| waiting.is_closed = true);
+    }
+}
+
+impl Run for Worker {
+    fn work(&self) {
+        let mut waiting = lock(&self.waiting);
+        if let Some(running) = &mut *lock(&self.running) {
+            debug_assert!(running.jobs.is_empty(), "`finish` has done these jobs");
+            mem::swap(&mut running.jobs, &mut waiting.jobs);
+        }
+    }
+
+    /// After the end, the worker stays marked as scheduled, so that it never runs again.
+    fn finish(&self) -> bool {
+        let Some(mut running) = lock(&self.running).take() else {
+            return false;
+        };
+        if let Err(error) = running.do_jobs() {
+            running.report(Err(error));
+            return false;
+        }
+        let mut waiting = lock(&self.waiting);
+        let has_jobs = !waiting.jobs.is_empty();
+        if has_jobs || !waiting.is_closed {
+            *lock(&self.running) = Some(running);
+            waiting.is_scheduled = has_jobs;
+        }
+        has_jobs
+    }
+
+    fn abandon(&self) {
+        lock(&self.running).take();
+    }
+}
+
+impl Jobs {
+    const fn is_empty(&self) -> bool {
+        self.writes.is_empty() && self.search.is_none()
+    }
+}
+
+impl Running {
+    /// All writes share one commit, and so one flush of the disk.
+    fn do_jobs(&mut self) -> Result<(), redb::Error> {
+        if let Some(newest) = self.jobs.writes.last() {
+            let records = self.jobs.writes.iter().map(|write| &write.what);
+            self.store.write(records)?;
+            self.report(Ok(newest.receipt));
+            self.jobs.writes.clear();
+        }
+        if let Some(Search { from, reply }) = self.jobs.search.take() {
+            // The node may have stopped meanwhile.
+            let _ = reply.send(self.store.find_expired(&from)?);
+        }
+        Ok(())
+    }
+
+    fn report(&self, written: Written) {
+        // Fails if the node's task was dropped with its runtime.
+        let _ = self.written.send(written);
+    }
+}
+
+/// No code panics in the middle of a change under these locks, so a poisoned lock has valid data.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

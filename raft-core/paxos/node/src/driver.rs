@@ -1,24 +1,24 @@
 //! The node's task. It owns the machine and the transport, and moves data between them, the callers and the disk.
 
 use std::future::poll_fn;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_clocks::{Instant, SystemClock};
+use quorate_clocks::Instant;
 use quorate_paxos::{
     Abandoned, Event, Expected, MembersRefused, Message, Paxos, QuorumSet, Read, Ticket,
 };
-use quorate_transport::{Machine as _, Refused, Transport};
-use tokio::sync::{mpsc, oneshot, watch};
+use quorate_raft_node::env::{Env, Timer};
+use quorate_transport::{Machine as _, Received, Refused, Transport};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::coop::consume_budget;
-use tokio::time::sleep;
 
 use crate::callers::{Caller, Callers, Reply};
-use crate::disk::{Job, Written};
+use crate::disk::{Disk, Search, Written};
 use crate::{Failed, Fault};
-
-/// How long the node sleeps if nothing is due.
-const LONGEST_SLEEP: Duration = Duration::from_secs(60);
 
 /// The shortest time between two warnings about messages that the transport always refuses.
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -31,6 +31,7 @@ pub(crate) enum Request {
         until: Instant,
         reply: Reply,
     },
+    Search(Search),
     Stop,
 }
 
@@ -58,10 +59,10 @@ pub(crate) enum Operation {
 pub(crate) struct Driver<T> {
     pub(crate) paxos: Paxos,
     pub(crate) transport: T,
-    pub(crate) clock: SystemClock,
+    pub(crate) env: Arc<dyn Env>,
     pub(crate) requests: mpsc::Receiver<Request>,
-    pub(crate) jobs: mpsc::Sender<Job>,
-    pub(crate) written: watch::Receiver<Written>,
+    pub(crate) disk: Disk,
+    pub(crate) written: mpsc::UnboundedReceiver<Written>,
     pub(crate) callers: Callers,
     /// No warning about refused messages before this time.
     pub(crate) quiet_until: Instant,
@@ -70,23 +71,13 @@ pub(crate) struct Driver<T> {
 impl<T: Transport<Message = Message>> Driver<T> {
     /// Runs until the node is stopped, all handles are dropped, or the disk fails. Then frees the file and the transport.
     pub(crate) async fn run(mut self) -> Result<(), Fault> {
+        let mut timer = self.env.timer();
         let end = loop {
             self.advance();
-            let idle = sleep(self.idle_time());
-            tokio::select! {
-                received = poll_fn(|cx| self.transport.poll_recv(cx)) => {
-                    self.paxos.handle_message(received.from, received.message, self.clock.now());
-                }
-                request = self.requests.recv() => match request {
-                    Some(Request::Run { what, until, reply }) => self.begin(what, until, reply),
-                    Some(Request::Stop) | None => break Ok(()),
-                },
-                changed = self.written.changed() => {
-                    if let Err(fault) = self.take_written(changed.is_ok()) {
-                        break Err(fault);
-                    }
-                }
-                () = idle => {}
+            let deadline = self.callers.first().map(|(until, _)| until);
+            timer.set(deadline.into_iter().chain(self.paxos.poll_timeout()).min());
+            if let ControlFlow::Break(end) = poll_fn(|cx| self.poll_inputs(&mut *timer, cx)).await {
+                break end;
             }
             // Lets other tasks run, even if the transport always has more messages.
             consume_budget().await;
@@ -98,9 +89,45 @@ impl<T: Transport<Message = Message>> Driver<T> {
         end
     }
 
+    /// Handles one input of each kind, so that none can starve another. Pending if there is none, and nothing is due.
+    fn poll_inputs(
+        &mut self,
+        timer: &mut dyn Timer,
+        cx: &mut Context<'_>,
+    ) -> Poll<ControlFlow<Result<(), Fault>>> {
+        let stop = |end| Poll::Ready(ControlFlow::Break(end));
+        let mut has_input = false;
+        if let Poll::Ready(written) = self.written.poll_recv(cx) {
+            match written {
+                Some(Ok(receipt)) => self.paxos.handle_written(receipt, self.env.now()),
+                Some(Err(error)) => return stop(Err(Fault::Disk(Arc::new(error)))),
+                // Only a panic ends the worker without an error.
+                None => return stop(Err(Fault::Abandoned)),
+            }
+            has_input = true;
+        }
+        if let Poll::Ready(Received { from, message }) = self.transport.poll_recv(cx) {
+            self.paxos.handle_message(from, message, self.env.now());
+            has_input = true;
+        }
+        if let Poll::Ready(request) = self.requests.poll_recv(cx) {
+            match request {
+                Some(Request::Run { what, until, reply }) => self.begin(what, until, reply),
+                Some(Request::Search(search)) => self.disk.search(search),
+                Some(Request::Stop) | None => return stop(Ok(())),
+            }
+            has_input = true;
+        }
+        if has_input || timer.is_due(cx) {
+            Poll::Ready(ControlFlow::Continue(()))
+        } else {
+            Poll::Pending
+        }
+    }
+
     /// Does all that is due, and passes on what follows from it.
     fn advance(&mut self) {
-        let now = self.clock.now();
+        let now = self.env.now();
         if self.paxos.poll_timeout().is_some_and(|due| due <= now) {
             self.paxos.handle_timeout(now);
         }
@@ -115,17 +142,18 @@ impl<T: Transport<Message = Message>> Driver<T> {
 
     /// Moves everything out of the machine for which there is room.
     fn drain(&mut self) {
-        while let Ok(place) = self.jobs.try_reserve()
-            && let Some(write) = self.paxos.poll_write()
-        {
-            place.send(Job::Write(write));
-        }
+        self.disk.write(|| self.paxos.poll_write());
         while let Some(transmit) = self.paxos.poll_transmit() {
             // The machine sends again what is lost.
             if let Err(refused) = self.transport.send(transmit) {
                 self.take_refusal(&refused);
             }
         }
+        self.answer();
+    }
+
+    /// Tells callers the outcomes of their operations.
+    fn answer(&mut self) {
         while let Some(event) = self.paxos.poll_event() {
             match event {
                 Event::Done { ticket, outcome } => {
@@ -142,7 +170,7 @@ impl<T: Transport<Message = Message>> Driver<T> {
 
     fn take_refusal(&mut self, refused: &Refused<Message>) {
         let is_lasting = !matches!(refused, Refused::Full(_) | Refused::Unreachable(_));
-        let now = self.clock.now();
+        let now = self.env.now();
         if is_lasting && now >= self.quiet_until {
             self.quiet_until = now + WARN_EVERY;
             tracing::warn!(%refused, "the transport will never accept this message");
@@ -150,7 +178,7 @@ impl<T: Transport<Message = Message>> Driver<T> {
     }
 
     fn begin(&mut self, what: Operation, until: Instant, reply: Reply) {
-        let now = self.clock.now();
+        let now = self.env.now();
         let (key, begun) = match what {
             Operation::Load { key, read } => (key.clone(), self.paxos.load(key, read, now)),
             Operation::Swap {
@@ -174,24 +202,13 @@ impl<T: Transport<Message = Message>> Driver<T> {
         }
     }
 
-    fn take_written(&mut self, is_running: bool) -> Result<(), Fault> {
-        let written = self.written.borrow_and_update().clone();
-        match written {
-            Ok(receipt) => self.paxos.handle_written(receipt, self.clock.now()),
-            Err(error) => return Err(Fault::Disk(error)),
-        }
-        // Only a panic ends the thread without an error.
-        if is_running {
-            Ok(())
-        } else {
-            Err(Fault::Abandoned)
-        }
-    }
-
     /// Ends an operation without an outcome, and tells its caller whether it can still happen.
     fn give_up(&mut self, ticket: Ticket) {
         if let Some(caller) = self.callers.remove(ticket) {
             let why = self.paxos.explain(&caller.key).to_string();
+            if caller.key.is_empty() {
+                tracing::info!("the change of the members is not complete yet: the node {why}");
+            }
             let failed = match self.paxos.abandon(&caller.key, ticket) {
                 Some(Abandoned::NotDone) => Failed::NotDone { why },
                 _ => Failed::Unknown { why },
@@ -200,18 +217,12 @@ impl<T: Transport<Message = Message>> Driver<T> {
         }
     }
 
-    /// The time until something is due.
-    fn idle_time(&self) -> Duration {
-        let deadline = self.callers.first().map(|(until, _)| until);
-        let due = deadline.into_iter().chain(self.paxos.poll_timeout()).min();
-        due.map_or(LONGEST_SLEEP, |due| {
-            due.since(self.clock.now()).min(LONGEST_SLEEP)
-        })
-    }
-
     async fn stop(mut self) {
+        // The last inputs may have ended operations, which can no longer be abandoned.
+        self.answer();
         while let Some((_, ticket)) = self.callers.first() {
             self.give_up(ticket);
+            self.answer();
         }
         self.requests.close();
         while let Some(request) = self.requests.recv().await {
@@ -219,9 +230,9 @@ impl<T: Transport<Message = Message>> Driver<T> {
                 let _ = reply.send(Err(Failed::Stopped));
             }
         }
-        drop(self.jobs);
-        // The thread closes the file before its end of this channel.
-        while self.written.changed().await.is_ok() {}
+        drop(self.disk);
+        // The worker closes the file before its end of this channel.
+        while self.written.recv().await.is_some() {}
         poll_fn(|cx| self.transport.poll_close(cx)).await;
     }
 }

@@ -45,10 +45,11 @@ pub enum ChangeFailed {
     /// Another node has changed the members at the same time.
     #[error("another node has changed the members at the same time")]
     Overtaken,
-    /// A quorum of the old members or one of the new ones did not answer in time.
+    /// The time was too short to copy all keys, or a quorum of the old or of the new voters did not answer. The node logs how far
+    /// it has come.
     #[error(
-        "the change of the members is not complete: a quorum of the old or of the new ones did not answer in time. Call this \
-         again with the same voters to complete it"
+        "the change of the members is not complete yet: it copies every key, and needs a quorum of the old and of the new voters. \
+         Call this again with the same voters to complete it"
     )]
     Incomplete,
     /// The node has stopped. The members were not changed.

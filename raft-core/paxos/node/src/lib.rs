@@ -1,10 +1,9 @@
 #![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
-// A driver reads the clock and owns a file and a thread.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod callers;
 mod cells;
+mod directory;
 mod disk;
 mod driver;
 mod error;

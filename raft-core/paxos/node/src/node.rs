@@ -1,23 +1,25 @@
 //! The handle of a node.
 
+use std::borrow::Borrow;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_clocks::{Instant, NodeId, SystemClock};
+use quorate_clocks::{Instant, NodeId};
 use quorate_paxos::{Cell, Config, Expected, Message, Outcome, Paxos, QuorumSet, Read, Version};
+use quorate_raft_node::env::{Env, System};
 use quorate_transport::Transport;
-use tokio::runtime::Handle;
+use redb::StorageBackend;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::timeout;
 
 use crate::callers::Callers;
+use crate::directory::{self, Backend};
+use crate::disk::Disk;
 use crate::driver::{Driver, Operation, Request};
 use crate::store::Store;
-use crate::{ChangeFailed, Failed, Fault, OpenError, disk, sweep};
-
-/// How many requests may wait for the node. Further callers wait for a place.
-const MAX_REQUESTS: usize = 1_024;
+use crate::{ChangeFailed, Failed, Fault, OpenError, sweep};
 
 /// A running member of a cluster. Clones are handles of the same node.
 ///
@@ -28,11 +30,15 @@ const MAX_REQUESTS: usize = 1_024;
 #[derive(Clone, Debug)]
 pub struct Node {
     id: NodeId,
-    clock: SystemClock,
+    env: Arc<dyn Env>,
     max_value_bytes: usize,
     requests: mpsc::Sender<Request>,
     end: watch::Receiver<Option<Result<(), Fault>>>,
 }
+
+// A handle only reads the time from its `Env`.
+impl UnwindSafe for Node {}
+impl RefUnwindSafe for Node {}
 
 /// The result of a change.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -85,33 +91,59 @@ impl Node {
     where
         T: Transport<Message = Message> + Send + 'static,
     {
-        let runtime = Handle::try_current().map_err(|_| OpenError::NoRuntime)?;
+        let env = System::current().map_err(|_| OpenError::NoRuntime)?;
+        Self::open_in(
+            env,
+            directory::system_backend,
+            directory,
+            config,
+            transport,
+            must_exist,
+        )
+    }
+
+    /// Like [`open`](Self::open), or like [`reopen`](Self::reopen) with `must_exist`, for a simulator.
+    ///
+    /// `backend` opens an existing file of `env` for redb.
+    #[doc(hidden)]
+    pub fn open_in<T>(
+        env: Arc<dyn Env>,
+        backend: Backend<impl StorageBackend>,
+        directory: &Path,
+        config: Config,
+        transport: T,
+        must_exist: bool,
+    ) -> Result<Self, OpenError>
+    where
+        T: Transport<Message = Message> + Send + 'static,
+    {
         let (id, max_value_bytes) = (config.id, config.max_value_bytes);
         let (needed, limit) = (config.max_message_bytes(), transport.max_message_bytes());
         if needed > limit {
             return Err(OpenError::SmallMessages { needed, limit });
         }
-        let clock = SystemClock::new();
-        let (store, recovered, life) = Store::open(directory, id, must_exist)?;
-        let paxos = Paxos::new(config, recovered, life, clock.now())?;
-        let (jobs, written) = disk::start(store).map_err(OpenError::Thread)?;
-        let (requests, waiting) = mpsc::channel(MAX_REQUESTS);
+        let (store, recovered, life) = Store::open(&env, backend, directory, id, must_exist)?;
+        let paxos = Paxos::new(config, recovered, life, env.now())?;
+        let (disk, written) = Disk::start(&*env, store).map_err(OpenError::Thread)?;
+        let (requests, waiting) = mpsc::channel(env.limits().max_queued);
         let (ended, end) = watch::channel(None);
-        runtime.spawn(sweep::run(requests.downgrade(), clock, jobs.downgrade()));
+        env.spawn(Box::pin(sweep::run(env.clone(), requests.downgrade())));
         let driver = Driver {
             paxos,
             transport,
-            clock,
+            env: env.clone(),
             requests: waiting,
-            jobs,
+            disk,
             written,
             callers: Callers::default(),
             quiet_until: Instant::ORIGIN,
         };
-        runtime.spawn(async move { ended.send_replace(Some(driver.run().await)) });
+        env.spawn(Box::pin(async move {
+            ended.send_replace(Some(driver.run().await));
+        }));
         Ok(Self {
             id,
-            clock,
+            env,
             max_value_bytes,
             requests,
             end,
@@ -216,7 +248,7 @@ impl Node {
     }
 
     async fn run(&self, what: Operation, within: Duration) -> Result<Outcome, Failed> {
-        run(&self.requests, self.clock, what, within).await
+        run(&*self.env, &self.requests, what, within).await
     }
 
     /// Stops the node and frees its directory and its transport. Callers that still wait are told whether their changes can happen.
@@ -251,26 +283,28 @@ fn changed(outcome: Outcome) -> Result<Changed, Failed> {
     }
 }
 
-/// Sends an operation to the node's task, and waits for its outcome.
+/// Sends an operation to the node's task, and waits for its outcome. `requests` is dropped before that wait.
 pub(crate) async fn run(
-    requests: &mpsc::Sender<Request>,
-    clock: SystemClock,
+    env: &(dyn Env + 'static),
+    requests: impl Borrow<mpsc::Sender<Request>>,
     what: Operation,
     within: Duration,
 ) -> Result<Outcome, Failed> {
     let (reply, answer) = oneshot::channel();
-    let until = clock.now() + within;
+    let until = env.now() + within;
     let request = Request::Run { what, until, reply };
-    match timeout(within, requests.send(request)).await {
+    let sent = env.timeout_at(until, requests.borrow().send(request)).await;
+    drop(requests);
+    match sent {
         // The node answers everybody in time, and also before it stops.
         Ok(Ok(())) => answer.await.unwrap_or_else(|_| {
             Err(Failed::Unknown {
-                why: "has panicked".into(),
+                why: "has panicked, or its runtime has ended".into(),
             })
         }),
         Ok(Err(_)) => Err(Failed::Stopped),
         Err(_) => Err(Failed::NotDone {
-            why: format!("has {MAX_REQUESTS} other requests to begin"),
+            why: format!("has {} other requests to begin", env.limits().max_queued),
         }),
     }
 }

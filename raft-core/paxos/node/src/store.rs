@@ -8,29 +8,24 @@
 //! Times count for how long nodes have had the file open, in nanoseconds. After a restart, they continue from the newest write. So
 //! they are never ahead of the time that has really passed, whatever the calendar shows.
 
-use std::fs::{self, File, TryLockError};
-use std::io;
+use std::fmt::Debug;
 use std::path::Path;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use quorate_cells::WriteId;
-use quorate_clocks::{Incarnation, Instant, NodeId, SystemClock};
+use quorate_clocks::{Incarnation, Instant, NodeId, WallTime};
 use quorate_paxos::{Record, RecordKey, Recovered};
-use redb::{Builder, Database, Error, ReadableDatabase, ReadableTable, TableDefinition};
+use quorate_raft_node::env::Env;
+use redb::{Database, Error, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
 
+use crate::directory::{self, Backend, FILE};
 use crate::{OpenError, cells};
 
 const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records");
 const ABOUT: TableDefinition<'_, &str, u64> = TableDefinition::new("about");
 
-const FILE: &str = "registers.redb";
 const FORMAT: u64 = 1;
-
-/// The machine has all records in memory, so the cache only serves writes and searches. redb's default is 1 GiB.
-const CACHE_BYTES: usize = 64 << 20;
-
-/// How many keys one step of a search reads. Writes wait meanwhile.
-const SEARCH_STEP: usize = 1_000;
 
 const HELD: u8 = 0;
 const FLOOR: u8 = 1;
@@ -40,34 +35,43 @@ const MEMBERS: u8 = 2;
 pub(crate) struct Store {
     database: Database,
     /// Dropped after the database, so that the next owner of the directory finds the file closed.
-    _lock: Lock,
-    clock: SystemClock,
-    /// The time when this process opened the file.
+    _lock: Box<dyn Debug + Send + Sync>,
+    env: Arc<dyn Env>,
+    /// When this process opened the file, by the clock of `env`.
     opened: Instant,
+    /// The time of the records at that moment.
+    resumed: Instant,
 }
 
 impl Store {
     /// Opens the file of node `id`, and begins a new life of the node.
     pub(crate) fn open(
+        env: &Arc<dyn Env>,
+        backend: Backend<impl StorageBackend>,
         directory: &Path,
         id: NodeId,
         must_exist: bool,
     ) -> Result<(Self, Recovered, Incarnation), OpenError> {
         let path = directory.join(FILE);
-        if must_exist && !path.exists() {
-            return Err(OpenError::Missing { path });
-        }
         let failed = |source| OpenError::File {
             path: path.clone(),
             source,
         };
-        let lock = lock(directory).map_err(|source| OpenError::Directory {
+        let files = &**env.files();
+        if must_exist
+            && files
+                .kind(&path)
+                .map_err(|error| failed(error.into()))?
+                .is_none()
+        {
+            return Err(OpenError::Missing { path });
+        }
+        let lock = directory::lock(files, directory).map_err(|source| OpenError::Directory {
             path: directory.into(),
             source,
         })?;
-        create(directory, &path).map_err(failed)?;
-        let database = open_checked(&path).map_err(failed)?;
-        let Some(about) = begin_life(&database, id).map_err(failed)? else {
+        let database = directory::open(files, backend, directory).map_err(failed)?;
+        let Some(about) = begin_life(&database, id, env.wall()).map_err(failed)? else {
             return Err(OpenError::Foreign { path });
         };
         if about.format != FORMAT {
@@ -78,18 +82,19 @@ impl Store {
             let owner = about.node;
             return Err(OpenError::OtherNode { path, owner, id });
         }
-        let (recovered, opened) = recover(&database).map_err(failed)?;
+        let (recovered, resumed) = recover(&database).map_err(failed)?;
         let store = Self {
             database,
             _lock: lock,
-            clock: SystemClock::new(),
-            opened,
+            env: Arc::clone(env),
+            opened: env.now(),
+            resumed,
         };
         Ok((store, recovered, about.life))
     }
 
     fn now(&self) -> Instant {
-        self.opened + self.clock.now().since(Instant::ORIGIN)
+        self.resumed + self.env.now().since(self.opened)
     }
 
     /// Makes all records durable together.
@@ -125,7 +130,7 @@ pub(crate) struct Found {
 }
 
 impl Store {
-    /// Searches some of the keys from `from` on.
+    /// Searches the keys from `from` on, at most as many as the node's queue has places for deletions. Writes wait meanwhile.
     pub(crate) fn find_expired(&self, from: &Bytes) -> Result<Found, Error> {
         let table = self.database.begin_read()?.open_table(RECORDS)?;
         let now = self.now();
@@ -139,7 +144,7 @@ impl Store {
             if !key.starts_with(cells::PREFIX) {
                 break;
             }
-            if searched == SEARCH_STEP {
+            if searched == self.env.limits().max_queued {
                 found.next = Some(key);
                 break;
             }
@@ -153,60 +158,6 @@ impl Store {
     }
 }
 
-/// Keeps other processes out of the directory, until it is dropped.
-struct Lock(File);
-
-impl Drop for Lock {
-    /// Closing the file is not enough: a child process that another thread is starting has a copy of it, which keeps the lock.
-    fn drop(&mut self) {
-        // After an error, the lock ends when the last copy is closed.
-        let _ = self.0.unlock();
-    }
-}
-
-fn lock(directory: &Path) -> io::Result<Lock> {
-    fs::create_dir_all(directory)?;
-    let lock = File::create(directory.join("lock"))?;
-    match lock.try_lock() {
-        Ok(()) => Ok(Lock(lock)),
-        Err(TryLockError::WouldBlock) => Err(io::Error::other("another process has it open")),
-        Err(TryLockError::Error(error)) => Err(error),
-    }
-}
-
-/// Creates the file if it does not exist.
-///
-/// redb cannot open a file whose creation was interrupted, so the file gets its name when it is complete.
-fn create(directory: &Path, path: &Path) -> Result<(), Error> {
-    if path.exists() {
-        return Ok(());
-    }
-    let unfinished = directory.join("unfinished");
-    if unfinished.exists() {
-        fs::remove_file(&unfinished)?;
-    }
-    drop(Database::create(&unfinished)?);
-    fs::rename(&unfinished, path)?;
-    // Windows cannot open or sync a directory.
-    if cfg!(unix) {
-        File::open(directory)?.sync_all()?;
-    }
-    Ok(())
-}
-
-/// Without the check, redb trusts a file that was closed in order. A changed bit could then undo a promise.
-fn open_checked(path: &Path) -> Result<Database, Error> {
-    let mut builder = Builder::new();
-    builder.set_cache_size(CACHE_BYTES);
-    builder.set_check_integrity_on_open(true);
-    builder.open(path).map_err(|error| match error.into() {
-        Error::Corrupted(what) => Error::Corrupted(format!(
-            "the file is damaged ({what}). Replace this node by a new one with another id"
-        )),
-        other => other,
-    })
-}
-
 struct About {
     format: u64,
     node: NodeId,
@@ -214,7 +165,7 @@ struct About {
 }
 
 /// Notes the owner of a new file, and counts a life if `id` owns the file. Returns `None` for the database of another program.
-fn begin_life(database: &Database, id: NodeId) -> Result<Option<About>, Error> {
+fn begin_life(database: &Database, id: NodeId, wall: WallTime) -> Result<Option<About>, Error> {
     let transaction = database.begin_write()?;
     let is_new = transaction.list_tables()?.next().is_none()
         && transaction.list_multimap_tables()?.next().is_none();
@@ -225,7 +176,7 @@ fn begin_life(database: &Database, id: NodeId) -> Result<Option<About>, Error> {
     let get =
         |name, default| Ok::<_, Error>(table.get(name)?.map_or(default, |number| number.value()));
     // The first number is above those before a lost disk, so that not even then a ballot is used twice.
-    let new = SystemClock::wall().as_millis();
+    let new = wall.as_millis();
     let about = About {
         format: get("format", FORMAT)?,
         node: NodeId(get("node", id.0)?),
@@ -274,23 +225,31 @@ fn table_key(key: RecordKey<'_>) -> Vec<u8> {
 }
 
 #[cfg(test)]
+#[allow(clippy::disallowed_methods, reason = "damages real files")]
 mod tests {
+    use std::fs;
     use std::time::Duration;
 
-    use quorate_cells::{CellStore as _, Swap, Swapped};
+    use quorate_cells::Swap;
+    use quorate_clocks::SystemClock;
     use quorate_paxos::{Ballot, Change};
-    use quorate_test_kit::eventually;
-    use quorate_transport::Memory;
-    use tokio::time::sleep;
+    use quorate_raft_node::env::{Limits, System};
 
     use super::*;
-    use crate::{Config, Node, PaxosCells};
+    use crate::directory::system_backend;
 
-    fn open(directory: &Path, id: u64) -> Result<(Store, Recovered, Incarnation), OpenError> {
-        Store::open(directory, NodeId(id), false)
+    type Opened = Result<(Store, Recovered, Incarnation), OpenError>;
+
+    fn start(directory: &Path, id: u64, must_exist: bool) -> Opened {
+        let env = System::without_runtime();
+        Store::open(&env, system_backend, directory, NodeId(id), must_exist)
     }
 
-    fn error(opened: Result<(Store, Recovered, Incarnation), OpenError>) -> String {
+    fn open(directory: &Path, id: u64) -> Opened {
+        start(directory, id, false)
+    }
+
+    fn error(opened: Opened) -> String {
         opened.map(drop).unwrap_err().to_string()
     }
 
@@ -356,66 +315,22 @@ mod tests {
         drop(store);
         let (mut store, ..) = open(directory.path(), 1).unwrap();
         assert!(store.now() + Duration::from_secs(60) > written);
-        store.opened = store.opened + Duration::from_secs(3_600);
+        store.resumed = store.resumed + Duration::from_secs(3_600);
         assert_eq!(expired(&store), ["cells/a", "cells/b"]);
-    }
-
-    /// Its attempt to delete the old copy brings the new one. Otherwise it would try again and again.
-    #[tokio::test]
-    async fn a_node_that_was_away_learns_that_a_cell_was_renewed() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = |id: u64| directory.path().join(id.to_string());
-        let mut mesh = Memory::mesh([1, 2, 3, 9].map(NodeId), 1_024);
-        let spare = mesh.remove(3);
-        let start = |transport: Memory<_>| {
-            let id = transport.id();
-            let config = Config::new(id, [1, 2, 3].map(NodeId));
-            Node::open(&path(id.0), config, transport).unwrap()
-        };
-        let restart = |id| start(spare.rejoin(NodeId(id)).unwrap());
-        let third = start(mesh.remove(2));
-        let cells = PaxosCells::new(start(mesh.remove(0)));
-        let hour = Duration::from_secs(3_600);
-        let create = Swap::new("lease", None, "old").keep_for(hour);
-        let Ok(Swapped::Done { version, .. }) = cells.swap(&create).await else {
-            panic!("two of three members are up");
-        };
-        third.shutdown().await.unwrap();
-        let (mut store, ..) = open(&path(3), 3).unwrap();
-        store.opened = store.opened + hour;
-        assert_eq!(expired(&store), ["cells/lease"]);
-        // Later lives continue from the time of this write.
-        store.write([Record::Floor(0)].iter()).unwrap();
-        drop(store);
-
-        let _second = start(mesh.remove(0));
-        let renew = Swap::new("lease", Some(version), "new").keep_for(24 * hour);
-        assert!(matches!(cells.swap(&renew).await, Ok(Swapped::Done { .. })));
-        // The file can only be read while the node is stopped.
-        let has_learned = async || {
-            let third = restart(3);
-            // Longer than the pause between two searches.
-            sleep(Duration::from_secs(2)).await;
-            third.shutdown().await.unwrap();
-            let (store, ..) = open(&path(3), 3).unwrap();
-            expired(&store).is_empty().then_some(())
-        };
-        eventually("the renewed cell on the third node", has_learned).await;
-        let found = cells.load(b"lease").await.unwrap().entry;
-        assert_eq!(found.expect("it is kept").value, "new");
     }
 
     #[test]
     fn a_search_has_steps() {
         let directory = tempfile::tempdir().unwrap();
         let (store, ..) = open(directory.path(), 1).unwrap();
+        let step = Limits::REAL.max_queued;
         let cell = |number| cell(format!("cells/{number:04}"), Some(Duration::ZERO));
-        let records: Vec<_> = (0..SEARCH_STEP + 1).map(cell).collect();
+        let records: Vec<_> = (0..=step).map(cell).collect();
         store.write(records.iter()).unwrap();
         let first = store
             .find_expired(&Bytes::from_static(cells::PREFIX))
             .unwrap();
-        assert_eq!(first.expired.len(), SEARCH_STEP);
+        assert_eq!(first.expired.len(), step);
         let rest = store.find_expired(&first.next.expect("one more")).unwrap();
         assert_eq!((rest.expired.len(), rest.next), (1, None));
     }
@@ -424,7 +339,7 @@ mod tests {
     fn a_directory_has_one_owner_and_one_process() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
-        let missing = error(Store::open(path, NodeId(1), true));
+        let missing = error(start(path, 1, true));
         assert!(
             missing.ends_with("does not exist; check that its volume is mounted"),
             "{missing}"
@@ -439,16 +354,6 @@ mod tests {
             "{other}"
         );
         assert!(open(path, 1).is_ok());
-    }
-
-    /// A child process has a copy of each open file from its fork until its exec.
-    #[test]
-    fn a_closed_directory_opens_while_a_copy_of_its_lock_file_is_open() {
-        let directory = tempfile::tempdir().unwrap();
-        let (store, ..) = open(directory.path(), 1).unwrap();
-        let _copy = store._lock.0.try_clone().unwrap();
-        drop(store);
-        open(directory.path(), 1).unwrap();
     }
 
     #[test]
@@ -491,6 +396,25 @@ mod tests {
         let database = Database::open(&path).unwrap();
         let transaction = database.begin_read().unwrap();
         assert_eq!(transaction.list_tables().unwrap().count(), 1);
+    }
+
+    #[test]
+    fn an_emptied_file_is_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join(FILE), "").unwrap();
+        let empty = error(open(directory.path(), 1));
+        assert!(empty.ends_with("a new one with another id"), "{empty}");
+    }
+
+    #[test]
+    fn no_other_program_can_open_the_file_of_a_running_node() {
+        let directory = tempfile::tempdir().unwrap();
+        let _store = open(directory.path(), 1).unwrap();
+        let second = Database::open(directory.path().join(FILE));
+        assert!(matches!(
+            second,
+            Err(redb::DatabaseError::DatabaseAlreadyOpen)
+        ));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Paxos nodes with real files: in one process, and in processes that are killed.
+//! Paxos nodes with real files, in one process and in processes that are killed, and on simulated computers.
 
 mod cells;
 mod counter;
