@@ -130,6 +130,7 @@ mod small_file;
 mod snapshot;
 mod stats;
 mod store;
+mod sync;
 mod tail;
 #[cfg(test)]
 mod tests;

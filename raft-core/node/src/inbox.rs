@@ -1,7 +1,7 @@
 //! Everything that arrives for the node's task, except messages.
 
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::task::{Context, Waker};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -10,7 +10,8 @@ use crate::apply::ApplyReport;
 use crate::command::Command;
 use crate::disk::DiskReport;
 use crate::snapshots::{SaveReport, TransferReport};
-use crate::work::{Ended, lock};
+use crate::sync::{Mutex, MutexGuard, lock};
+use crate::work::Ended;
 use crate::{Replicated, Stopped};
 
 /// A command and its permit. A caller that waits for a permit and is never polled cannot keep the node from stopping.
@@ -203,5 +204,103 @@ impl<R: Send> Reported<R> for std::sync::mpsc::Sender<R> {
     fn report(&self, report: R) {
         // Fails if the test has ended.
         let _ = self.send(report);
+    }
+}
+
+#[cfg(all(test, loom))]
+mod loom_tests {
+    use bytes::Bytes;
+    use loom::thread::spawn;
+    use quorate_raft_core::Index;
+    use tokio::sync::oneshot::{self, error::TryRecvError};
+
+    use super::*;
+    use crate::sync::{model, poll_until};
+    use crate::{RestoreError, StateMachine};
+
+    struct Empty;
+
+    impl StateMachine for Empty {
+        type Response = ();
+
+        fn apply(&mut self, _: Index, _: &Bytes) {}
+
+        fn snapshot(&self) -> Bytes {
+            Bytes::new()
+        }
+
+        fn restore(&mut self, _: &Bytes) -> Result<(), RestoreError> {
+            Ok(())
+        }
+    }
+
+    /// Returns the answer, if the command is accepted.
+    fn send(queue: &Queue<Empty>) -> Result<oneshot::Receiver<bool>, Stopped> {
+        let (reply, answer) = oneshot::channel();
+        queue.push((Command::ForgetLeader { reply }, None))?;
+        Ok(answer)
+    }
+
+    fn take(inbox: &Inbox<Empty>) -> Arrived<Empty> {
+        inbox.take(&Context::from_waker(Waker::noop()))
+    }
+
+    #[test]
+    fn each_arrival_wakes_the_task_and_is_taken_once() {
+        model(|| {
+            let inbox = Inbox::<Empty>::new(1);
+            let (queue, reports) = (inbox.queue(), inbox.reports());
+            let (name, panic) = ("worker", None);
+            let threads = [
+                spawn(move || {
+                    send(&queue).unwrap();
+                    queue.abandon();
+                }),
+                spawn(move || reports.report(Ended { name, panic })),
+            ];
+            let mut taken = [0; 3];
+            poll_until(|cx| {
+                let arrived = inbox.take(cx);
+                taken[0] += arrived.commands.len();
+                taken[1] += arrived.reports.len();
+                taken[2] += usize::from(arrived.is_abandoned);
+                !taken.contains(&0)
+            });
+            for thread in threads {
+                thread.join().unwrap();
+            }
+            assert!(taken == [1; 3] && take(&inbox).is_empty());
+        });
+    }
+
+    // Loom does not see tokio's semaphore. It finds the race below only if the thread that closes the semaphore starts last.
+    #[test]
+    fn a_command_is_refused_or_returned_by_the_close() {
+        model(|| {
+            let inbox = Inbox::<Empty>::new(1);
+            let queue = inbox.queue();
+            let closing = spawn(move || (inbox.close_commands().len(), inbox));
+            let is_accepted = send(&queue).is_ok();
+            let (returned, inbox) = closing.join().unwrap();
+            assert_eq!(returned, usize::from(is_accepted));
+            assert!(send(&queue).is_err() && take(&inbox).is_empty());
+        });
+    }
+
+    #[test]
+    fn nothing_stays_in_a_dropped_inbox() {
+        model(|| {
+            let inbox = Inbox::<Empty>::new(1);
+            let (queue, reports) = (inbox.queue(), inbox.reports());
+            let dropping = spawn(move || drop(inbox));
+            let answer = send(&queue);
+            let (name, panic) = ("worker", None);
+            reports.report(Ended { name, panic });
+            dropping.join().unwrap();
+            if let Ok(mut answer) = answer {
+                assert_eq!(answer.try_recv(), Err(TryRecvError::Closed));
+            }
+            assert!(lock(&queue.0.state).arrived.is_empty());
+        });
     }
 }

@@ -215,6 +215,7 @@ mod snapshots;
 mod staleness;
 mod start;
 mod status;
+mod sync;
 mod work;
 
 pub use batch::Batch;

@@ -1,7 +1,7 @@
 //! The part of a shared log that belongs to one group.
 
 use std::path::PathBuf;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_raft_core::multi::GroupId;
@@ -13,6 +13,7 @@ use super::content::{Content, Place};
 use super::frame::Frame;
 use super::preloaded::Preloaded;
 use super::{Back, Shared};
+use crate::sync::MutexGuard;
 use crate::{LogStore, StoreError};
 
 /// The log of one group in a [`SharedLog`](super::SharedLog).

@@ -5,11 +5,13 @@ mod content;
 mod error;
 mod frame;
 mod group;
+#[cfg(all(test, loom))]
+mod loom_tests;
 mod preloaded;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use bytes::{Buf, Bytes, BytesMut};
 use quorate_clocks::NodeId;
@@ -19,6 +21,7 @@ use thiserror::Error;
 
 use crate::disk::LockedDirectory;
 use crate::files::{FileSystem, System};
+use crate::sync::{Mutex, MutexGuard};
 use crate::{Log, LogOptions, OpenError, StoreError};
 use compaction::Compaction;
 use content::{Content, Place};

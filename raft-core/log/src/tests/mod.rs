@@ -12,7 +12,7 @@ mod owner;
 mod prepared;
 mod restart;
 mod rules;
-mod shared;
+pub(crate) mod shared;
 mod store;
 
 use quorate_clocks::NodeId;

@@ -10,7 +10,7 @@ use super::{DIRECTORY, TestDisk, at, entries, hard_state, options, snapshot};
 use crate::contract::{check, check_failures};
 use crate::{GroupLog, LogOptions, LogStore, OpenError, SharedLog, StoreError};
 
-pub(super) fn open_shared(disk: &TestDisk) -> Result<SharedLog, OpenError> {
+pub(crate) fn open_shared(disk: &TestDisk) -> Result<SharedLog, OpenError> {
     SharedLog::open_in(disk.start(), DIRECTORY.as_ref(), options())
 }
 
@@ -202,7 +202,7 @@ pub(super) fn interleave(log: &SharedLog, groups: u64, count: u64) -> Vec<GroupL
     groups
 }
 
-pub(super) fn all_of(group: &mut GroupLog) -> Vec<Entry> {
+pub(crate) fn all_of(group: &mut GroupLog) -> Vec<Entry> {
     group
         .entries(Index(1), Index(u64::MAX), usize::MAX)
         .unwrap()

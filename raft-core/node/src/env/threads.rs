@@ -3,11 +3,10 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::thread::Builder;
+use std::sync::{Arc, PoisonError};
 
 use super::{Run, Schedule};
-use crate::work::lock;
+use crate::sync::{Builder, Condvar, Mutex, MutexGuard, lock};
 
 /// The threads end when this is dropped, after the workers that are ready.
 pub(super) struct Threads(Arc<Queue>);

@@ -1,14 +1,14 @@
 //! How other threads reach the task of a host.
 
 use std::mem;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 
 use quorate_raft_core::Raft;
 use quorate_raft_core::multi::GroupId;
 
 use crate::driver::Hosted;
-use crate::work::lock;
+use crate::sync::{Mutex, lock};
 
 pub(super) enum Request {
     Start {
@@ -88,5 +88,53 @@ struct GroupWaker {
 impl Wake for GroupWaker {
     fn wake(self: Arc<Self>) {
         self.door.knock(|state| state.woken.push(self.group));
+    }
+}
+
+#[cfg(all(test, loom))]
+mod loom_tests {
+    use loom::thread::spawn;
+
+    use super::*;
+    use crate::sync::{model, poll_until};
+
+    fn is_empty(door: &Door) -> bool {
+        let mut ready = Vec::new();
+        let requests = door.take(&mut ready, &Context::from_waker(Waker::noop()));
+        requests.is_empty() && ready.is_empty()
+    }
+
+    #[test]
+    fn each_knock_wakes_the_task_and_is_taken_once() {
+        model(|| {
+            let door = Arc::<Door>::default();
+            let (outside, group) = (Arc::clone(&door), door.waker(GroupId(7)));
+            let requesting = spawn(move || outside.request(Request::Shutdown));
+            let waking = spawn(move || group.wake());
+            let (mut ready, mut requests) = (Vec::new(), 0);
+            poll_until(|cx| {
+                requests += door.take(&mut ready, cx).len();
+                requests > 0 && !ready.is_empty()
+            });
+            assert!(requesting.join().unwrap());
+            waking.join().unwrap();
+            assert!(requests == 1 && ready == [GroupId(7)] && is_empty(&door));
+        });
+    }
+
+    #[test]
+    fn nothing_stays_behind_a_closed_door() {
+        model(|| {
+            let door = Arc::<Door>::default();
+            let (outside, group) = (Arc::clone(&door), door.waker(GroupId(7)));
+            let knocking = spawn(move || {
+                outside.request(Request::Shutdown);
+                group.wake();
+            });
+            door.close();
+            assert!(!door.request(Request::Shutdown));
+            knocking.join().unwrap();
+            assert!(is_empty(&door));
+        });
     }
 }

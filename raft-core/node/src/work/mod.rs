@@ -3,6 +3,8 @@
 //! Each is a [`Worker`] that does its jobs in order, on a thread of a [`Pool`]. A single node has a thread for each worker. The groups of a
 //! [`Host`](crate::Host) share their pools.
 
+#[cfg(all(test, loom))]
+mod loom_tests;
 mod pool;
 #[cfg(test)]
 mod tests;

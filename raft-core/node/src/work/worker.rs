@@ -2,12 +2,13 @@
 
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use super::{Pool, lock};
+use super::Pool;
 use crate::Fault;
 use crate::env::Run;
 use crate::inbox::Reports;
+use crate::sync::{Mutex, lock};
 
 /// What a [`Worker`] does. After a `Break` or a panic, it is dropped with all further jobs.
 pub(crate) trait Work: Send + 'static {
