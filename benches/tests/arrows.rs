@@ -110,6 +110,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-transport",
             "quorate-consistency",
             "quorate-raft-core",
+            "quorate-raft-log",
             "quorate-raft-node",
             "quorate-sim",
         ],

@@ -143,6 +143,8 @@ mod operator;
 pub mod performance;
 mod plan;
 mod plant;
+#[doc(hidden)]
+pub mod real;
 mod record;
 mod run;
 mod shrink;

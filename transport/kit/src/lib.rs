@@ -8,6 +8,7 @@
 //! | run a test on a disk that is nearly full | [`run_with_small_files`] |
 //! | cut a node off from the others | [`Cable`] |
 //! | cut a TCP connection at a certain request | [`Proxy`] |
+//! | let the caller choose the seeds of a simulation | [`seeds`] |
 //!
 //! Random numbers come from `quorate_clocks::SplitMix64`, and database servers from `quorate-test-servers`.
 #![allow(
@@ -20,10 +21,12 @@ mod cable;
 mod ports;
 mod process;
 mod proxy;
+mod seeds;
 mod wait;
 
 pub use cable::{Cable, Switch};
 pub use ports::{free_address, nowhere};
 pub use process::{Process, Signal, run_with_small_files, this_test};
 pub use proxy::{Cut, Proxy};
+pub use seeds::seeds;
 pub use wait::{PATIENCE, block_for, block_until, eventually, soon, until};

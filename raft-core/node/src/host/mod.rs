@@ -99,7 +99,7 @@ impl Host {
         config.max_groups = u32::MAX;
         config.max_beats = config.max_beats.min(carried_bytes / BEAT_BYTES);
         let cores = MultiRaft::new(config, groups.seed, env.now())?;
-        let log = SharedLog::open(directory, options.log)?;
+        let log = SharedLog::open_in(Arc::clone(env.files()), directory, options.log)?;
         let folders = Folders::new(Arc::clone(&env), directory);
         folders.finish_removals(&log).map_err(StartError::Store)?;
         let crew = Crew::start(&groups, &env, options.apply_threads, SNAPSHOT_THREADS)?;

@@ -104,7 +104,8 @@ impl<P: Process> World<P> {
     }
 
     /// Runs one step, and checks that no machine violated its contract.
-    pub(crate) fn run_one(&mut self) -> Result<(), Failure> {
+    #[doc(hidden)]
+    pub fn run_one(&mut self) -> Result<(), Failure> {
         self.step();
         match self.broken.take() {
             None => Ok(()),

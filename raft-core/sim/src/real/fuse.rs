@@ -1,0 +1,108 @@
+//! Decides the fate of each file operation of a process.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use quorate_clocks::{NodeId, SplitMix64};
+use quorate_raft_log::files::{Fate, Operation};
+use quorate_sim::Fault;
+
+use super::lock;
+use super::room::{SharedRoom, Wish};
+
+/// Most operations are writes to the end of the log. So many fuses count only the operations on paths with one of these words.
+const AIMS: [&str; 8] = [
+    "snapshots",
+    "incoming",
+    "received",
+    "unfinished",
+    "states",
+    ".snapshot",
+    ".tmp",
+    "removed",
+];
+
+pub(super) struct Fuse {
+    id: NodeId,
+    room: SharedRoom,
+    random: SplitMix64,
+    aim: &'static str,
+    /// The process dies in the operation after this many that change something. `None` is never.
+    left: Option<u64>,
+    has_failed: Arc<AtomicBool>,
+}
+
+impl Fuse {
+    /// `has_failed` is set when an operation fails.
+    pub(super) fn new(
+        id: NodeId,
+        seed: u64,
+        room: SharedRoom,
+        has_failed: Arc<AtomicBool>,
+    ) -> Self {
+        let mut random = SplitMix64::new(seed);
+        let aim = AIMS[random.below(AIMS.len() as u64) as usize];
+        let (aim, left) = match random.below(8) {
+            0 => ("", Some(random.below(40))),
+            1 => ("", Some(random.below(2_000))),
+            2..=4 => (aim, Some(random.below(12))),
+            5 => (aim, Some(random.below(100))),
+            _ => (aim, None),
+        };
+        Self {
+            id,
+            room,
+            random,
+            aim,
+            left,
+            has_failed,
+        }
+    }
+
+    pub(super) fn judge(&mut self, operation: Operation, path: &Path) -> Fate {
+        let mut room = lock(&self.room);
+        let name = path.to_str().unwrap_or_default();
+        room.mix(&[self.id.0 as u8, operation as u8]);
+        room.mix(name.as_bytes());
+        room.record(self.id, || format!("{operation:?} {name}"));
+        let faults = &room.plan.faults;
+        let is_aimed_at = name.contains(self.aim);
+        let death = death(operation).filter(|_| is_aimed_at && faults.has(Fault::Crashes));
+        if let Some((death, left)) = death.zip(self.left.as_mut()) {
+            if *left == 0 {
+                room.count(death);
+                room.note(self.id, || format!("{death}: {name}"));
+                room.wishes.push(Wish::Restart(self.id));
+                return Fate::Dies;
+            }
+            *left -= 1;
+        }
+        let weight = if is_aimed_at && !self.aim.is_empty() {
+            20
+        } else {
+            1
+        };
+        let ppm = u64::from(faults.failing_sync_ppm) * weight;
+        if ppm > 0 && self.random.below(1_000_000) < ppm {
+            room.count("a file operation fails");
+            room.note(self.id, || format!("{operation:?} fails: {name}"));
+            self.has_failed.store(true, Ordering::Relaxed);
+            return Fate::Fails;
+        }
+        Fate::Succeeds
+    }
+}
+
+/// `None` for an operation that changes nothing. A death in it equals one in the next operation that does.
+const fn death(operation: Operation) -> Option<&'static str> {
+    match operation {
+        Operation::Open | Operation::Look | Operation::Read => None,
+        Operation::Create => Some("dies while it creates a file"),
+        Operation::Write => Some("dies in a write"),
+        Operation::Sync => Some("dies in a sync"),
+        Operation::Rename => Some("dies in a rename"),
+        Operation::Remove => Some("dies in a removal"),
+        Operation::SyncDirectory => Some("dies in the sync of a directory"),
+    }
+}

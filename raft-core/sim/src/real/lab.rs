@@ -1,0 +1,294 @@
+//! Runs a program on several computers.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use quorate_clocks::{Instant, NodeId, SplitMix64};
+use quorate_raft_log::files::Simulated;
+use quorate_sim::{Codec, Failure, Fault, Faults, Ladder, Span, World};
+
+use super::computer::drawn_limits;
+use super::room::{Room, SharedRoom, Wish};
+use super::wiring::Wiring;
+use super::{Program, Report, lock};
+use crate::simulation::{moments, panicked};
+use crate::{Outcome, Plan};
+
+/// The faults of a world that would erase disks or replace nodes behind the back of the program.
+pub(super) const LEFT_OUT: [Fault; 4] = [
+    Fault::Amnesia,
+    Fault::Churn,
+    Fault::LyingSyncs,
+    Fault::MisdirectedWrites,
+];
+
+const ROOMY_BYTES: u64 = 1 << 40;
+const MAX_MESSAGE_BYTES: usize = 1 << 30;
+
+/// How often [`Lab::wait_for`] looks.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// The computers of one run. The founders have the ids from 1 to [`Plan::nodes`].
+pub struct Lab<P: Program> {
+    world: World<Wiring<P>>,
+    room: SharedRoom,
+    plan: Plan,
+    random: SplitMix64,
+    /// By time and number.
+    chores: BTreeMap<(Instant, u64), Chore>,
+    chores_planned: u64,
+    /// The disk that has little room.
+    full: Option<NodeId>,
+}
+
+enum Chore {
+    Restart(NodeId),
+    FillDisk,
+    FreeDisk,
+}
+
+impl<P: Program> Lab<P> {
+    /// Starts the founders. The faults begin at once.
+    pub fn new(seed: u64, plan: &Plan, program: P) -> Self {
+        let mut random = SplitMix64::new(seed);
+        let room = Arc::new(Mutex::new(Room::new(*plan)));
+        let wiring = Wiring {
+            program,
+            room: Arc::clone(&room),
+            limits: drawn_limits(&mut random),
+            disks: BTreeMap::new(),
+            codec: Codec::new(MAX_MESSAGE_BYTES),
+        };
+        let faults = LEFT_OUT.into_iter().fold(plan.faults, Faults::without);
+        let mut lab = Self {
+            world: World::new(wiring, seed, faults, (1..=plan.nodes).map(NodeId)),
+            room,
+            plan: *plan,
+            random,
+            chores: BTreeMap::new(),
+            chores_planned: 0,
+            full: None,
+        };
+        if let Some(schedule) = faults.full_disk {
+            lab.plan_chore(schedule.every, Chore::FillDisk);
+        }
+        lab
+    }
+
+    /// Runs a script, and turns a panic into a failure.
+    pub fn run(
+        &mut self,
+        script: impl FnOnce(&mut Self) -> Result<(), Failure>,
+    ) -> Result<Report, Failure> {
+        // After a panic, the world is only used for its trace.
+        let ran = catch_unwind(AssertUnwindSafe(|| script(self)));
+        let ran = ran.unwrap_or_else(|payload| Err(self.failure(panicked(&*payload))));
+        ran.map_err(|failure| Failure {
+            faults: Box::new(self.plan.faults),
+            ..failure
+        })?;
+        let room = lock(&self.room);
+        let outcome = Outcome {
+            stats: *self.world.stats(),
+            trace_hash: self.world.trace_hash() ^ room.hash,
+            ..Outcome::default()
+        };
+        let paths = room.paths.clone();
+        Ok(Report { outcome, paths })
+    }
+
+    /// Lets time pass. Fails at the first violation.
+    pub fn pass(&mut self, span: Duration) -> Result<(), Failure> {
+        let end = self.world.now() + span;
+        loop {
+            let chore_at = self.chores.first_key_value().map(|((at, _), _)| *at);
+            let until = chore_at.map_or(end, |at| at.min(end));
+            let step_at = self.world.next_at().filter(|at| *at <= until);
+            let now = step_at.unwrap_or(until);
+            lock(&self.room).now = now;
+            if step_at.is_some() {
+                self.world.run_one()?;
+            } else {
+                self.world.run_until(until, |_| Ok(()))?;
+                match self
+                    .chores
+                    .first_entry()
+                    .filter(|first| first.key().0 <= now)
+                {
+                    Some(first) => {
+                        let chore = first.remove();
+                        self.do_chore(chore);
+                    }
+                    None => return Ok(()),
+                }
+            }
+            self.attend()?;
+        }
+    }
+
+    /// Lets time pass until `is_done` succeeds. Fails with its last words after [`Plan::liveness`].
+    pub fn wait_for(
+        &mut self,
+        mut is_done: impl FnMut(&mut Self) -> Result<(), String>,
+    ) -> Result<(), Failure> {
+        let end = self.world.now() + self.plan.liveness;
+        loop {
+            match is_done(self) {
+                Ok(()) => return Ok(()),
+                Err(what) if self.world.now() >= end => return Err(self.failure(what)),
+                Err(_) => self.pass(LOOK_EVERY)?,
+            }
+        }
+    }
+
+    /// Ends all faults, and starts all computers.
+    pub fn calm(&mut self) {
+        self.chores.clear();
+        self.free_disk();
+        let mut room = lock(&self.room);
+        room.is_calm = true;
+        room.plan.faults = Faults::NONE;
+        drop(room);
+        self.world.calm();
+    }
+
+    /// Cuts the power of a computer. After [`calm`](Self::calm), it stays off until [`switch_on`](Self::switch_on).
+    pub fn switch_off(&mut self, id: NodeId) {
+        self.world.crash(id);
+        let is_its = |chore: &Chore| matches!(chore, Chore::Restart(of) if *of == id);
+        self.chores.retain(|_, chore| !is_its(chore));
+        if let Some(disk) = self.disk(id) {
+            disk.lose_power();
+        }
+    }
+
+    /// Starts a computer that is off.
+    pub fn switch_on(&mut self, id: NodeId) {
+        self.world.restart(id);
+    }
+
+    /// All computers, on or off, except retired ones.
+    pub fn ids(&self) -> Vec<NodeId> {
+        self.world.ids().collect()
+    }
+
+    /// The disk of a computer.
+    pub fn disk(&self, id: NodeId) -> Option<&Simulated> {
+        self.world.process().disks.get(&id)
+    }
+
+    /// The program of all computers.
+    pub fn program(&mut self) -> &mut P {
+        &mut self.world.process_mut().program
+    }
+
+    /// A failure at the current step. `what` begins with its kind and a colon.
+    pub fn failure(&self, what: impl Into<String>) -> Failure {
+        self.world.failure(what)
+    }
+
+    /// Records enough events from now on for a [`ladder`](Self::ladder) of this many rows.
+    pub fn record_ladder(&mut self, rows: usize) {
+        lock(&self.room).notes = Some(Vec::new());
+        self.world.record_ladder(moments(rows));
+    }
+
+    /// The last events as a diagram.
+    pub fn ladder(&self, rows: usize) -> Ladder {
+        self.world.ladder().last(rows)
+    }
+
+    /// Records all messages, file operations and notes from now on, for [`trace`](Self::trace).
+    pub fn record_trace(&mut self) {
+        lock(&self.room).lines = Some(Vec::new());
+    }
+
+    /// Takes the recorded events, one per line.
+    pub fn trace(&mut self) -> Vec<String> {
+        lock(&self.room).lines.take().unwrap_or_default()
+    }
+
+    /// Does what the last step has asked for.
+    fn attend(&mut self) -> Result<(), Failure> {
+        let mut room = lock(&self.room);
+        let (wishes, failure) = (mem::take(&mut room.wishes), room.failure.take());
+        let notes = room.notes.as_mut().map(mem::take);
+        drop(room);
+        for note in notes.into_iter().flatten() {
+            self.world.note(|| note);
+        }
+        if let Some(what) = failure {
+            return Err(self.failure(what));
+        }
+        for wish in wishes {
+            match wish {
+                Wish::Restart(id) => {
+                    self.world.crash(id);
+                    let most = if self.random.below(4) == 0 { 2_000 } else { 50 };
+                    self.plan_chore(Span::millis(1, most), Chore::Restart(id));
+                }
+                Wish::Fill(id, free_bytes) => self.fill_disk(id, free_bytes),
+                Wish::Add(id) => self.world.join(id),
+                Wish::Retire(id) => self.world.leave(id),
+            }
+        }
+        if let Some(running) = self.full.and_then(|id| self.world.machine(id)) {
+            running.computer().mark_full();
+        }
+        Ok(())
+    }
+
+    fn plan_chore(&mut self, after: Span, chore: Chore) {
+        let width = after.max.saturating_sub(after.min).as_micros() as u64;
+        let after = after.min + Duration::from_micros(self.random.below(width + 1));
+        self.chores_planned += 1;
+        let place = (self.world.now() + after, self.chores_planned);
+        self.chores.insert(place, chore);
+    }
+
+    fn do_chore(&mut self, chore: Chore) {
+        match (chore, self.plan.faults.full_disk) {
+            (Chore::Restart(id), _) => self.world.restart(id),
+            (Chore::FillDisk, Some(schedule)) => {
+                let ids = self.ids();
+                let most = 1 << self.random.below(15);
+                if let Some(id) = ids.get(self.random.below(ids.len() as u64) as usize) {
+                    let free_bytes = self.random.below(most);
+                    self.fill_disk(*id, free_bytes);
+                }
+                self.plan_chore(schedule.lasts, Chore::FreeDisk);
+            }
+            (Chore::FreeDisk, Some(schedule)) => {
+                self.free_disk();
+                self.plan_chore(schedule.every, Chore::FillDisk);
+            }
+            (Chore::FillDisk | Chore::FreeDisk, None) => {}
+        }
+    }
+
+    fn fill_disk(&mut self, id: NodeId, free_bytes: u64) {
+        self.free_disk();
+        self.full = Some(id);
+        if let Some(disk) = self.disk(id) {
+            disk.set_capacity(disk.used_bytes() + free_bytes);
+            lock(&self.room).count("a disk is full");
+        }
+    }
+
+    fn free_disk(&mut self) {
+        if let Some(disk) = self.full.take().and_then(|id| self.disk(id)) {
+            disk.set_capacity(ROOMY_BYTES);
+        }
+    }
+}
+
+impl<P: Program> std::fmt::Debug for Lab<P> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Lab")
+            .field("plan", &self.plan)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,64 @@
+//! Simulated computers for the drivers that ship, with their real tasks, workers and files.
+//!
+//! A [`Lab`] runs a [`Program`] on several [`Computer`]s in one thread. A computer is an [`Env`](quorate_raft_node::env::Env): the seed
+//! chooses which task runs next, how long a worker takes, and what happens to each file operation. The faults of the
+//! [`Plan`](crate::Plan) act as in every [`World`](quorate_sim::World), and also cause these:
+//!
+//! | fault | effect |
+//! |---|---|
+//! | crashes | A process is killed between two steps, or inside a file operation, also while it starts. Before half of the restarts, the power fails. |
+//! | slow syncs | Workers take this long. |
+//! | pauses | Single workers stall, also for longer than an election timeout. |
+//! | failing syncs | Any file operation fails once. |
+//! | full disks | A disk has little or no room for a while. |
+//! | loss, hints | The transport refuses messages as `Full` or `Unreachable`. |
+//!
+//! Disks are never erased and do not lie, and nodes come and go only if the program asks for that. Each step of a worker is atomic, so
+//! races between threads within a step are not found.
+
+mod computer;
+mod fuse;
+mod lab;
+mod network;
+mod processor;
+mod report;
+mod room;
+mod threads;
+mod wiring;
+
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use quorate_clocks::NodeId;
+use quorate_transport::Wire;
+
+pub use computer::Computer;
+pub use lab::Lab;
+pub use network::{Network, Socket};
+pub use report::{Report, plan, shrink};
+
+/// What the computers of a [`Lab`] run. One value serves all of them.
+pub trait Program {
+    /// What the computers send each other. Each message is encoded and decoded.
+    type Message: Wire + Clone + Debug + Hash + PartialEq + Send + 'static;
+
+    /// Begins a process, for the first time or after a crash. It only [spawns](Computer::spawn) tasks, which do everything else.
+    fn start(&mut self, computer: Computer, network: Network<Self::Message>);
+
+    /// Describes a message in a few words, for a ladder.
+    fn label(&self, message: &Self::Message) -> String {
+        format!("{message:?}")
+    }
+
+    /// The state of a computer in one or two words, for a ladder.
+    fn show(&self, id: NodeId) -> String {
+        let _ = id;
+        String::new()
+    }
+}
+
+/// Locks a mutex, also after a panic. The run has failed then, and is only taken apart.
+pub fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
