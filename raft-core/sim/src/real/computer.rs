@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{fmt, io, mem};
 
 use quorate_clocks::{Instant, NodeId, SplitMix64, SystemClock, WallTime};
-use quorate_raft_log::files::{FileSystem, Simulated};
+use quorate_raft_log::files::{Fate, FileSystem, Operation, Simulated};
 use quorate_raft_node::env::{Env, Limits, Schedule, Stop, Task, Timer};
 use quorate_sim::{Fault, Faults, Life};
 
@@ -184,6 +184,13 @@ impl Computer {
         if self.faults().has(Fault::FullDisks) {
             self.wish(Wish::Fill(self.id(), free_bytes));
         }
+    }
+
+    /// Lets the next file operation of this kind die or fail, if the plan has crashes or failing syncs then.
+    pub fn doom(&self, operation: Operation, fate: Fate) {
+        lock(&self.0.room)
+            .doomed
+            .insert((self.id(), operation), fate);
     }
 
     /// Starts a new computer with an empty disk. Does nothing if the id was used before.

@@ -66,17 +66,17 @@ impl Fuse {
         room.mix(&[self.id.0 as u8, operation as u8]);
         room.mix(name.as_bytes());
         room.record(self.id, || format!("{operation:?} {name}"));
+        let doom = room.doomed.remove(&(self.id, operation));
         let faults = &room.plan.faults;
         let is_aimed_at = name.contains(self.aim);
-        let death = death(operation).filter(|_| is_aimed_at && faults.has(Fault::Crashes));
-        if let Some((death, left)) = death.zip(self.left.as_mut()) {
-            if *left == 0 {
+        if let Some(death) = death(operation).filter(|_| faults.has(Fault::Crashes)) {
+            if doom == Some(Fate::Dies) || is_aimed_at && self.left == Some(0) {
                 room.count(death);
                 room.note(self.id, || format!("{death}: {name}"));
                 room.wishes.push(Wish::Restart(self.id));
                 return Fate::Dies;
             }
-            *left -= 1;
+            self.left = self.left.map(|left| left - u64::from(is_aimed_at));
         }
         let weight = if is_aimed_at && !self.aim.is_empty() {
             20
@@ -84,7 +84,7 @@ impl Fuse {
             1
         };
         let ppm = u64::from(faults.failing_sync_ppm) * weight;
-        if ppm > 0 && self.random.below(1_000_000) < ppm {
+        if ppm > 0 && (doom == Some(Fate::Fails) || self.random.below(1_000_000) < ppm) {
             room.count("a file operation fails");
             room.note(self.id, || format!("{operation:?} fails: {name}"));
             self.has_failed.store(true, Ordering::Relaxed);

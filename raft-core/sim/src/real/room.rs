@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use quorate_clocks::{Instant, NodeId};
+use quorate_raft_log::files::{Fate, Operation};
 
 use crate::Plan;
 
@@ -22,6 +23,8 @@ pub(super) struct Room {
     /// A hash of the events that the world does not see.
     pub(super) hash: u64,
     pub(super) wishes: Vec<Wish>,
+    /// See [`Computer::doom`](super::Computer::doom).
+    pub(super) doomed: BTreeMap<(NodeId, Operation), Fate>,
     /// Notes that the ladder does not have yet. `None` if none is drawn.
     pub(super) notes: Option<Vec<String>>,
     /// All messages, file operations and notes. `None` if they are not recorded.
@@ -49,6 +52,7 @@ impl Room {
             paths: BTreeMap::new(),
             hash: 0,
             wishes: Vec::new(),
+            doomed: BTreeMap::new(),
             notes: None,
             lines: None,
         }
