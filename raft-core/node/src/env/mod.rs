@@ -28,6 +28,10 @@ pub trait Env: Debug + Send + Sync {
     fn clock(&self) -> SystemClock;
     /// A timer that is not set. Call it inside a task.
     fn timer(&self) -> Box<dyn Timer>;
+    /// Whether the timers are those of tokio. Then sleeps and timeouts allocate nothing.
+    fn has_tokio_timers(&self) -> bool {
+        false
+    }
     /// Starts a task. It can be dropped at each `await`, for example with its runtime.
     fn spawn(&self, task: Task);
     /// Starts threads with this name. They end when the result is dropped.

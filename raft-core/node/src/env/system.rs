@@ -67,6 +67,10 @@ impl Env for System {
         })
     }
 
+    fn has_tokio_timers(&self) -> bool {
+        true
+    }
+
     fn spawn(&self, task: Task) {
         match &self.runtime {
             Some(runtime) => runtime.spawn(task),

@@ -31,6 +31,9 @@ pub struct Elapsed;
 impl dyn Env {
     /// Waits until a deadline.
     pub async fn sleep_until(&self, deadline: Instant) {
+        if self.has_tokio_timers() {
+            return tokio::time::sleep(deadline.since(self.now())).await;
+        }
         let mut timer = self.timer();
         timer.set(Some(deadline));
         poll_fn(|cx| {
