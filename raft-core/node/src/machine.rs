@@ -110,6 +110,7 @@ pub trait StateMachine: Send + 'static {
 #[error("cannot restore the snapshot: {reason}")]
 pub struct RestoreError {
     pub(crate) reason: String,
+    is_of_disk: bool,
 }
 
 impl RestoreError {
@@ -117,12 +118,23 @@ impl RestoreError {
     pub fn new(reason: impl Into<String>) -> Self {
         Self {
             reason: reason.into(),
+            is_of_disk: false,
         }
+    }
+
+    /// Whether a file operation has failed. Otherwise the snapshot is missing, damaged or refused, and a retry does not help.
+    #[doc(hidden)]
+    pub const fn is_of_disk(&self) -> bool {
+        self.is_of_disk
     }
 }
 
 impl From<io::Error> for RestoreError {
     fn from(error: io::Error) -> Self {
-        Self::new(error.to_string())
+        use io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
+        Self {
+            reason: error.to_string(),
+            is_of_disk: !matches!(error.kind(), InvalidData | NotFound | UnexpectedEof),
+        }
     }
 }
