@@ -6,14 +6,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_clocks::{Instant, NodeId, SplitMix64};
+use quorate_clocks::{Incarnation, Instant, NodeId, SplitMix64};
 use quorate_raft_log::files::Simulated;
-use quorate_sim::{Codec, Failure, Fault, Faults, Ladder, Span, World};
+use quorate_sim::{Codec, Failure, Fault, Faults, Ladder, Life, Span, World};
+use quorate_transport::Machine;
 
 use super::computer::drawn_limits;
 use super::room::{Room, SharedRoom, Wish};
 use super::wiring::Wiring;
-use super::{Program, Report, lock};
+use super::{Computer, Program, Report, lock};
 use crate::simulation::{moments, panicked};
 use crate::{Outcome, Plan};
 
@@ -34,6 +35,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// The computers of one run. The founders have the ids from 1 to [`Plan::nodes`].
 pub struct Lab<P: Program> {
     world: World<Wiring<P>>,
+    outside: Computer,
     room: SharedRoom,
     plan: Plan,
     random: SplitMix64,
@@ -63,7 +65,15 @@ impl<P: Program> Lab<P> {
             codec: Codec::new(MAX_MESSAGE_BYTES),
         };
         let faults = LEFT_OUT.into_iter().fold(plan.faults, Faults::without);
+        let life = Life {
+            id: NodeId(0),
+            incarnation: Incarnation(1),
+            seed: !seed,
+            now: Instant::ORIGIN,
+            variant: 0,
+        };
         let mut lab = Self {
+            outside: Computer::new(life, Simulated::new(0), wiring.limits, Arc::clone(&room)),
             world: World::new(wiring, seed, faults, (1..=plan.nodes).map(NodeId)),
             room,
             plan: *plan,
@@ -105,7 +115,8 @@ impl<P: Program> Lab<P> {
         let end = self.world.now() + span;
         loop {
             let chore_at = self.chores.first_key_value().map(|((at, _), _)| *at);
-            let until = chore_at.map_or(end, |at| at.min(end));
+            let due = [chore_at, self.outside.due()].into_iter().flatten();
+            let until = due.fold(end, Instant::min).max(self.world.now());
             let step_at = self.world.next_at().filter(|at| *at <= until);
             let now = step_at.unwrap_or(until);
             lock(&self.room).now = now;
@@ -122,9 +133,12 @@ impl<P: Program> Lab<P> {
                         let chore = first.remove();
                         self.do_chore(chore);
                     }
+                    None if now < end => {}
                     None => return Ok(()),
                 }
             }
+            self.attend()?;
+            self.run_woken();
             self.attend()?;
         }
     }
@@ -175,6 +189,11 @@ impl<P: Program> Lab<P> {
         self.world.ids().collect()
     }
 
+    /// A computer for clients, with the id 0. It has the true time and no faults. Its tasks can spawn and wake tasks of other computers.
+    pub fn outside(&self) -> Computer {
+        self.outside.clone()
+    }
+
     /// The disk of a computer.
     pub fn disk(&self, id: NodeId) -> Option<&Simulated> {
         self.world.process().disks.get(&id)
@@ -209,6 +228,17 @@ impl<P: Program> Lab<P> {
     /// Takes the recorded events, one per line.
     pub fn trace(&mut self) -> Vec<String> {
         lock(&self.room).lines.take().unwrap_or_default()
+    }
+
+    /// Runs the outside, and the tasks that another computer has woken. The world knows nothing of those.
+    fn run_woken(&mut self) {
+        self.outside.advance(self.world.now());
+        self.outside.run();
+        let machines = self.world.machines();
+        let woken = machines.filter(|(_, running)| running.computer().processor().has_ready());
+        for id in woken.map(|(id, _)| id).collect::<Vec<_>>() {
+            self.world.call(id, Machine::handle_timeout);
+        }
     }
 
     /// Does what the last step has asked for.
@@ -282,6 +312,13 @@ impl<P: Program> Lab<P> {
         if let Some(disk) = self.full.take().and_then(|id| self.disk(id)) {
             disk.set_capacity(ROOMY_BYTES);
         }
+    }
+}
+
+/// The tasks of a computer hold the computer.
+impl<P: Program> Drop for Lab<P> {
+    fn drop(&mut self) {
+        self.outside.halt();
     }
 }
 

@@ -98,6 +98,10 @@ impl Processor {
         }
     }
 
+    pub(super) fn has_ready(&self) -> bool {
+        !lock(&self.ready).is_empty()
+    }
+
     /// When a task can run next.
     pub(super) fn due(&self) -> Option<Instant> {
         let state = lock(&self.state);

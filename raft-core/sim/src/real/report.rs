@@ -61,6 +61,13 @@ impl Report {
     }
 }
 
+impl From<Outcome> for Report {
+    fn from(outcome: Outcome) -> Self {
+        let paths = BTreeMap::new();
+        Self { outcome, paths }
+    }
+}
+
 /// One line for each path.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
