@@ -237,9 +237,10 @@ impl Membership {
         &self.inner.witnesses
     }
 
-    /// Whether these two are the only voters.
+    /// Whether these two are the only voters, in both halves of a joint membership together.
     pub(crate) fn is_pair(&self, one: NodeId, other: NodeId) -> bool {
-        !self.is_joint() && self.voters().members() == [one.min(other), one.max(other)]
+        let voters = self.members().iter().filter(|id| self.is_voter(**id));
+        voters.eq([&one.min(other), &one.max(other)])
     }
 
     /// All members, by id.

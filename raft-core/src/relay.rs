@@ -15,6 +15,10 @@ use crate::{
     ProposeTicket, Raft, Role, Term,
 };
 
+/// Maximum number of requests that are sent and not answered. More could overflow the leader's queue of answers, or wait there until
+/// their deadline, and their commands would run without a known result.
+const MAX_SENT: usize = 256;
+
 /// Requests of this member without an answer.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Requests {
@@ -89,7 +93,8 @@ impl Raft {
     /// | [`Event::ProposalRefused`] | never runs. Retry it here or on the leader |
     /// | [`Event::ProposalUnanswered`] | may run or not, because the leader did not answer within an election timeout |
     ///
-    /// The command runs at most once, even if the transport repeats messages.
+    /// The command runs at most once, even if the transport repeats messages. At most 256 requests are on their way, and the others wait
+    /// here.
     ///
     /// # Errors
     ///
@@ -142,6 +147,9 @@ impl Raft {
         let (Some(to), Some(requests)) = (self.leader, &mut self.forwarded.proposals) else {
             return false;
         };
+        if requests.sent.len() >= MAX_SENT {
+            return false;
+        }
         let Some((ticket, command)) = requests.unsent.pop_front() else {
             return false;
         };
@@ -171,6 +179,8 @@ impl Raft {
     pub(crate) fn handle_propose_reply(&mut self, from: NodeId, reply: ProposeReply) {
         // The answer of a former leader counts, too: only that member knows what became of the request.
         let requests = self.forwarded.proposals.as_mut();
+        // The next request may have waited for this answer.
+        self.next_peer.0 = 0;
         match requests.and_then(|requests| requests.take_answered(from, reply)) {
             None => self.counters.0.dropped_messages += 1,
             Some(ticket) => match reply.position {
@@ -222,6 +232,7 @@ impl Raft {
         {
             requests.sent.pop_front();
             requests.cost -= cost;
+            self.next_peer.0 = 0;
             self.events.push_back(Event::ProposalUnanswered { ticket });
         }
     }

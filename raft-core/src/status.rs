@@ -202,7 +202,15 @@ impl Raft {
 
     /// Whether this member is a [witness](crate::Membership::with_witnesses): it votes, and holds no commands.
     pub fn is_witness(&self) -> bool {
-        self.log.members().has_witness(self.config.id)
+        self.log.members().has_witness(self.config.id) && self.has_reached_admission()
+    }
+
+    /// Whether the log shows that this member gets commands. For a member that joins, this and
+    /// [`is_witness`](Self::is_witness) are both false at first.
+    #[doc(hidden)]
+    pub fn is_known_to_have_state(&self) -> bool {
+        let (members, id) = (self.membership(), self.config.id);
+        members.contains(id) && !members.is_witness(id) && self.has_reached_admission()
     }
 
     /// Whether a follower has answered within the last election timeout.

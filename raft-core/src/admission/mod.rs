@@ -113,6 +113,15 @@ crate::saved::saved!(struct Acquaintance {
 const PATIENCE: u32 = 10;
 
 impl Raft {
+    /// Whether the log reaches the entry with which this disk was admitted. Earlier memberships can name an earlier member with this id,
+    /// which may have had another role.
+    pub(crate) fn has_reached_admission(&self) -> bool {
+        match self.acquaintance.as_ref().map(|own| own.record.state) {
+            Some(DiskState::Admitted { since }) => self.log.last().index >= since,
+            Some(DiskState::New | DiskState::Removed) | None => true,
+        }
+    }
+
     /// Lets the members recognise this member's disk and cluster. Call it directly after [`new`](Self::new).
     ///
     /// Save each record of [`Event::Remember`] and confirm it with [`remembered`](Self::remembered). If

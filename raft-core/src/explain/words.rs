@@ -19,11 +19,15 @@ impl fmt::Display for Explanation {
                 if let Some(to) = hands_over_to {
                     write!(f, " and is transferring the leadership to {to}")?;
                 }
-                let remaining = Rounded(*for_another);
-                write!(
-                    f,
-                    ", but steps down in {remaining} unless a majority answers"
-                )?;
+                // While all followers answer, the time is only that of the next check.
+                let is_silent = |(_, state): &(_, _)| matches!(state, PeerState::Silent { .. });
+                if self.peers.iter().any(is_silent) {
+                    let remaining = Rounded(*for_another);
+                    write!(
+                        f,
+                        ", and checks in {remaining} that a majority still answers"
+                    )?;
+                }
             }
             Leadership::There { leader, heard_ago } => {
                 write!(f, "{leader} leads")?;

@@ -90,6 +90,8 @@ impl MembershipChange {
     }
 
     /// Adds a witness: a voter that holds no commands. A member of another kind cannot become one.
+    ///
+    /// The node gets entries without their commands even if the change fails. Empty its disk before you add it in another role.
     #[must_use]
     pub fn witness(self, id: NodeId) -> Self {
         let mut change = self.voter(id);

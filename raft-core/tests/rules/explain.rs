@@ -144,3 +144,14 @@ fn a_snapshot_that_is_too_large_is_explained() {
         "{state:?}"
     );
 }
+
+#[test]
+fn a_leader_speaks_of_its_majority_only_while_a_follower_is_silent() {
+    let mut cluster = three();
+    let healthy = explain(&mut cluster, 1).to_string();
+    assert_eq!(healthy.lines().next(), Some("n1 leads"));
+    cluster.isolate(3);
+    cluster.run(TIMEOUT * 2);
+    let text = explain(&mut cluster, 1).to_string();
+    assert!(text.starts_with("n1 leads, and checks in "), "{text}");
+}

@@ -446,3 +446,25 @@ fn a_command_that_only_a_snapshot_contains_is_reported() {
     let lost: Vec<_> = events.iter().filter(lost).collect();
     assert_eq!(lost, [&Event::ProposalLost { position, fate }]);
 }
+
+#[test]
+fn a_burst_waits_on_the_follower_until_earlier_requests_are_answered() {
+    let mut cluster = three();
+    let now = cluster.now;
+    let follower = cluster.raft(2);
+    for _ in 0..1_000 {
+        follower.propose_anywhere(Bytes::new(), now).unwrap();
+    }
+    let sent: Vec<_> = std::iter::from_fn(|| follower.poll_transmit()).collect();
+    assert_eq!(sent.len(), 256);
+    for request in sent {
+        cluster.raft(1).handle_message(TWO, request.message, now);
+    }
+    cluster.drain(1);
+    cluster.settle();
+    let is_placed = |event: &&Event| matches!(event, Event::ProposalPlaced { .. });
+    assert_eq!(
+        cluster.node(2).events.iter().filter(is_placed).count(),
+        1_000
+    );
+}
