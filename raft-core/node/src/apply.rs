@@ -27,7 +27,7 @@ pub(crate) enum ApplyJob<S: Replicated> {
     Restore(Snapshot),
     /// Take a snapshot.
     Save,
-    /// Copy a durable state for a follower.
+    /// Copy the state for a follower.
     Copy,
     Read(Read<S::View>),
 }
@@ -83,6 +83,7 @@ pub(crate) struct Apply<S: Replicated> {
     state: S::Running,
     /// The last command that the state machine has taken.
     taken: Cell<Index>,
+    /// After the state, because it keeps the directory locked.
     folder: Folder,
     /// All members compare their states at the same indexes. 0 is never.
     digest_every: u64,
@@ -164,6 +165,12 @@ impl<S: Replicated> Apply<S> {
         callers: Vec<Option<Reply<S::Response>>>,
     ) -> Result<(), Fault> {
         let begin = self.now();
+        debug_assert_eq!(entries.len(), callers.len());
+        debug_assert!(
+            entries
+                .iter()
+                .all(|entry| entry.position > self.state.applied())
+        );
         let mut callers = callers.into_iter();
         while !entries.is_empty() {
             let batch = Batch::noting(self.until_digest(entries), &self.taken);

@@ -1,6 +1,6 @@
 //! Builds the handle, the driver and the workers of a member from its log.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use quorate_raft_core::{Config, DiskState, Identity, Message, Position, Raft, Recovered};
 use quorate_raft_log::{LogStore, Opened};
@@ -9,21 +9,20 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::apply::Apply;
 use crate::disk::Disk;
-use crate::driver::{Driver, Parts, Transfers};
+use crate::driver::{Driver, Parts, Standing, Transfers};
 use crate::inbox::Inbox;
 use crate::node::Handle;
 use crate::recorder::Core;
 use crate::replicated::Running;
 use crate::snapshots::{Folder, Save};
-use crate::work::{Crew, Worker};
+use crate::work::{Crew, Worker, lock};
 use crate::{NodeOptions, Replicated, StartError};
 
 /// A single node, or a group of a host.
 pub(crate) struct Member {
-    /// The groups of a host share them. So `config` and `seed` replace those in the options.
+    /// The groups of a host share them. So `config` replaces the one in the options.
     pub(crate) options: Arc<NodeOptions>,
     pub(crate) config: Config,
-    pub(crate) seed: u64,
     pub(crate) log: Box<dyn LogStore>,
     pub(crate) opened: Opened,
     pub(crate) folder: Folder,
@@ -42,12 +41,13 @@ where
     let Member {
         options,
         mut config,
-        seed,
         mut log,
         opened,
         folder,
     } = member;
     let (id, env) = (config.id, &crew.env);
+    // The core numbers its requests from the seed. With that of an earlier start, it would take late answers for new ones.
+    let seed = options.seed ^ env.files().random();
     // A later start need not name the founders.
     config.founders = log.founders(id, &config.founders)?;
     options.check(log.max_record_bytes(), transport.max_message_bytes())?;
@@ -63,8 +63,10 @@ where
             start: recovered.start,
         });
     }
-    // The snapshots of a witness contain no state.
-    let with_state = snapshot.filter(|snapshot| !snapshot.membership.is_witness(id));
+    // Every worker that uses the folder keeps the log open, and with it the lock of the directory.
+    let log = Arc::new(Mutex::new(log));
+    let folder = folder.locked_by(Arc::clone(&log) as _);
+    let (standing, with_state) = Standing::at_start(snapshot);
     let state = state.start(&folder, with_state.as_ref())?;
     drop(with_state);
     let applied = state.applied().max(newest);
@@ -82,9 +84,9 @@ where
     recovered.applied = applied.index;
     let mut raft = Raft::new(config, recovered, seed, env.now())?;
     // The owner cannot be changed, so claim the log only after all settings are checked. The core sends nothing before the first sync.
-    let record = log.write_claim(id, &raft.config().founders)?;
+    let record = lock(&log).write_claim(id, &raft.config().founders)?;
     if record.state == DiskState::Removed {
-        let directory = log.location();
+        let directory = lock(&log).location();
         return Err(StartError::Removed { id, directory });
     }
     let mut identity = Identity::new(record);
@@ -123,6 +125,7 @@ where
         seed,
         snapshot: newest.index,
         applied: applied.index,
+        standing,
         disk: Worker::start(
             Disk::new(Arc::clone(env), log, crew.sends.share(), inbox.reports()),
             &crew.disk,

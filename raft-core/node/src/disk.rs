@@ -2,7 +2,7 @@
 
 use std::io;
 use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
@@ -12,7 +12,7 @@ use quorate_transport::{Receipt, Write};
 
 use crate::env::Env;
 use crate::inbox::Reports;
-use crate::work::Work;
+use crate::work::{Work, lock};
 use crate::{Fault, Pace};
 
 #[derive(Debug)]
@@ -85,7 +85,8 @@ pub(crate) enum DiskReport {
 
 pub(crate) struct Disk {
     env: Arc<dyn Env>,
-    log: Box<dyn LogStore>,
+    /// Only this worker uses it. The others keep it open.
+    log: Arc<Mutex<Box<dyn LogStore>>>,
     batch: Batch,
     /// Loads of this turn. The sync comes first, because more callers wait for it.
     loads: Vec<DiskJob>,
@@ -129,7 +130,7 @@ impl Work for Disk {
 impl Disk {
     pub(crate) fn new(
         env: Arc<dyn Env>,
-        log: Box<dyn LogStore>,
+        log: Arc<Mutex<Box<dyn LogStore>>>,
         sends: Pace,
         done: Reports<DiskReport>,
     ) -> Self {
@@ -165,14 +166,14 @@ impl Disk {
             }
             DiskJob::Purge { through } => {
                 self.sync()?;
-                self.log
+                lock(&self.log)
                     .purge(through)
                     .map_err(Fault::of_log("remove old entries"))?;
                 self.done.report(DiskReport::Purged);
             }
             DiskJob::FreeSpace => {
                 self.sync()?;
-                let has_more = self.log.free_space();
+                let has_more = lock(&self.log).free_space();
                 let has_more = has_more.map_err(Fault::of_log("remove old entries"))?;
                 self.done.report(DiskReport::Freed { has_more });
             }
@@ -181,7 +182,7 @@ impl Disk {
                 if self.batch.record.is_some() {
                     self.sync()?;
                 }
-                self.log
+                lock(&self.log)
                     .write_record(&record)
                     .map_err(Fault::of_log("save the record of the disk"))?;
                 self.batch.record = Some(number);
@@ -191,10 +192,11 @@ impl Disk {
     }
 
     fn write(&mut self, write: &Write<Persist>) -> Result<(), Fault> {
-        self.log
+        lock(&self.log)
             .write(&write.what)
             .map_err(Fault::of_log("write entries"))?;
         let batch = &mut self.batch;
+        debug_assert!(batch.last < Some(write.receipt));
         batch.last = Some(write.receipt);
         batch.writes += 1;
         batch.entries += write.what.entries.len() as u64;
@@ -211,7 +213,7 @@ impl Disk {
             return Ok(());
         }
         let begin = self.env.now();
-        self.log.sync().map_err(Fault::of_log("sync"))?;
+        lock(&self.log).sync().map_err(Fault::of_log("sync"))?;
         if let Some(receipt) = batch.last {
             self.done.report(DiskReport::Written {
                 receipt,
@@ -227,9 +229,9 @@ impl Disk {
         Ok(())
     }
 
-    fn save(&mut self, snapshot: &Snapshot) -> Result<(), Fault> {
-        let saved = self.log.save_snapshot(snapshot);
-        let saved = saved.and_then(|()| self.log.sync());
+    fn save(&self, snapshot: &Snapshot) -> Result<(), Fault> {
+        let saved = lock(&self.log).save_snapshot(snapshot);
+        let saved = saved.and_then(|()| lock(&self.log).sync());
         let report = match saved.map_err(Fault::of_log("save a snapshot")) {
             Ok(()) => DiskReport::Saved {
                 position: snapshot.position,
@@ -256,7 +258,7 @@ impl Disk {
                 to,
                 max_bytes,
             } => {
-                let entries = self.log.entries(from, to, max_bytes);
+                let entries = lock(&self.log).entries(from, to, max_bytes);
                 let mut entries = entries.map_err(Fault::of_log("read entries"))?;
                 if entries.first().map(|entry| entry.position.index) != Some(from) {
                     // They have been purged.
@@ -269,7 +271,7 @@ impl Disk {
                 DiskReport::SnapshotLoaded { to, snapshot: None }
             }
             DiskJob::LoadSnapshot { to } => {
-                let snapshot = self.log.snapshot();
+                let snapshot = lock(&self.log).snapshot();
                 match snapshot.map_err(Fault::of_log("read a snapshot")) {
                     Ok(snapshot) => {
                         if let Some(loaded) = &snapshot {
@@ -347,7 +349,7 @@ mod tests {
         let pool = Pool::start(&*env, "disk", 1, 1).unwrap();
         let disk = Disk::new(
             env,
-            Box::new(open().unwrap().0),
+            Arc::new(Mutex::new(Box::new(open().unwrap().0))),
             Pace::new(0),
             Arc::new(done),
         );
@@ -369,7 +371,12 @@ mod tests {
         let ((done, reports), (end, ended)) = (channel(), channel());
         let env = System::without_runtime();
         let pool = Pool::start(&*env, "disk", 1, 1).unwrap();
-        let disk = Disk::new(env, Box::new(open().0), Pace::new(1), Arc::new(done));
+        let disk = Disk::new(
+            env,
+            Arc::new(Mutex::new(Box::new(open().0))),
+            Pace::new(1),
+            Arc::new(done),
+        );
         let jobs = Worker::start(disk, &pool, Arc::new(end));
         let next = || reports.recv().ok();
         let to = NodeId(2);

@@ -255,7 +255,7 @@ impl<D: DurableStateMachine> Running for OnDisk<D> {
     }
 
     fn copy(&mut self, folder: &Folder) -> SaveWhat {
-        let begun = folder.begin(self.applied).map_err(StoreError::from);
+        let begun = folder.begin_copy(self.applied).map_err(StoreError::from);
         let copied = begun.and_then(|directory| self.state.copy(&directory));
         // The disk may be full. The node goes on without a copy, and tries again later.
         SaveWhat::Copy(copied.unwrap_or_else(|error| Rest::new(|_| Err(error))))

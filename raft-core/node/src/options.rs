@@ -21,8 +21,8 @@ const RECORD_OVERHEAD: usize = 4 << 10;
 pub struct NodeOptions {
     /// The settings of the Raft core.
     pub raft: Config,
-    /// The seed for election timeouts. It must differ between members and between starts. The default combines the id and the
-    /// time.
+    /// A part of the seed for election timeouts and for the numbers of requests. Each start adds random bits, so any value is right.
+    /// The default combines the id and the time.
     pub seed: u64,
     /// The number of applied entries after which a snapshot is taken. The node takes it up to a quarter earlier, so that members do
     /// not take theirs at the same time. If the state has over 64 MiB, the log must also have grown by a quarter of its size, so that the

@@ -51,10 +51,15 @@ pub enum ReadLevel {
     /// the members' clocks differ by at most [`Config::clock_drift_ppm`](quorate_raft_core::Config::clock_drift_ppm), and the clock of
     /// the leader does not stand still while its host pauses or migrates the virtual machine.
     Lease,
-    /// Like [`Linearizable`](Self::Linearizable), but works on every member, including learners. The member asks the leader for the
-    /// index that it must have applied, and then reads its own state.
+    /// Like [`Linearizable`](Self::Linearizable), but works on every member that has a state, including learners. The member asks the
+    /// leader for the index that it must have applied, and then reads its own state. A witness refuses it with
+    /// [`ReadFailed::NotLeader`].
     Anywhere,
     /// The state as this node has applied it. Works on every member, even without a leader. [`ReadAt::staleness`] bounds its age.
+    ///
+    /// **After a start, the state can be older than before**, even after a shutdown: it is that of the newest snapshot, or the durable one,
+    /// until a leader says what is committed. On a witness it is always the first state. In both cases `staleness` is `None`, so check
+    /// that, or [`ReadAt::applied`].
     Local,
 }
 

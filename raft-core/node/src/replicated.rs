@@ -40,7 +40,7 @@ pub trait Running: Send + 'static {
     fn apply(&mut self, batch: Batch<'_>) -> Result<(usize, Vec<Self::Response>), Fault>;
     /// Makes the state durable, or a view of it that can be written on another thread.
     fn save(&mut self) -> Result<SaveWhat, Fault>;
-    /// Copies a durable state for another member.
+    /// Copies the state for another member.
     fn copy(&mut self, folder: &Folder) -> SaveWhat;
     fn restore(&mut self, folder: &Folder, snapshot: &Snapshot) -> Result<(), Fault>;
     fn digest(&self) -> Option<u64>;
@@ -116,8 +116,8 @@ impl<S: StateMachine> Running for Volatile<S> {
         Ok(SaveWhat::State(self.state.freeze()))
     }
 
-    fn copy(&mut self, _: &Folder) -> SaveWhat {
-        SaveWhat::State(self.state.freeze())
+    fn copy(&mut self, folder: &Folder) -> SaveWhat {
+        SaveWhat::copy_of(self.state.freeze(), folder, self.applied)
     }
 
     fn restore(&mut self, folder: &Folder, snapshot: &Snapshot) -> Result<(), Fault> {

@@ -86,7 +86,6 @@ where
     let crew = Crew::start(&options, folder.env(), 1, 1)?;
     let member = Member {
         config: options.raft.clone(),
-        seed: options.seed,
         options: Arc::new(options),
         log,
         opened,

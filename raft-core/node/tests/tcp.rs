@@ -9,7 +9,8 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{ChangeError, Config, MembershipChange, Message};
 use quorate_raft_node::{ChangeFailed, Node, NodeOptions, ReadLevel};
 use quorate_tcp::{TcpOptions, TcpTransport};
-use quorate_test_kit::soon;
+use quorate_test_kit::{PATIENCE, eventually, soon};
+use tokio::task::JoinSet;
 
 use crate::common::{AnyTransport, Ledger, leader, propose};
 
@@ -101,4 +102,33 @@ async fn a_fourth_member_joins_over_tcp_and_a_founder_leaves() {
         soon("a shutdown", member.shutdown()).await.unwrap();
     }
     propose(&members, "after".into()).await;
+}
+
+#[tokio::test]
+async fn each_command_of_a_burst_on_a_follower_has_a_result() {
+    let dir = tempfile::tempdir().unwrap();
+    let listeners = FOUNDERS.map(|id| (id, TcpListener::bind("127.0.0.1:0").unwrap()));
+    let address =
+        |(id, listener): &(NodeId, TcpListener)| (*id, listener.local_addr().unwrap().to_string());
+    let peers: BTreeMap<_, _> = listeners.iter().map(address).collect();
+    let mut members = Vec::new();
+    for (id, listener) in listeners {
+        let mut config = Config::new(id, FOUNDERS);
+        // No request expires, however busy the machine is.
+        config.election_timeout = PATIENCE;
+        let mut others = peers.clone();
+        others.remove(&id);
+        members.push(start(dir.path(), config, listener, &others).await);
+    }
+    let has_leader = async || {
+        // Fails until the founders know each other.
+        let _ = members[0].campaign().await;
+        members[1].status().raft.leader
+    };
+    eventually("a leader", has_leader).await;
+    let burst = (0..5_000).map(|_| members[1].propose_anywhere("x".into()));
+    let burst: JoinSet<_> = burst.collect();
+    let mut results = soon("the end of the burst", burst.join_all()).await;
+    results.retain(Result::is_err);
+    assert_eq!(results.first(), None, "{} failed", results.len());
 }

@@ -27,7 +27,7 @@ where
 {
     /// For local reads.
     pub(crate) fn apply_jobs(&self) -> Jobs<ApplyJob<S>> {
-        self.apply.jobs.jobs()
+        self.apply.shortcut()
     }
 
     /// Runs the node until it stops. `proofs` are for local reads.

@@ -3,7 +3,7 @@
 use quorate_raft_core::{Index, Message};
 use quorate_transport::Transport;
 
-use super::Driver;
+use super::{Driver, Step};
 use crate::Replicated;
 use crate::disk::DiskJob;
 
@@ -31,11 +31,10 @@ where
     /// Removes the entries that were kept for followers, when these have received them or are gone.
     pub(super) fn compact_when_passed(&mut self) {
         if let Some(through) = self.snapshots.kept_until_passed
-            && !self.snapshots.busy
+            && self.snapshots.is_idle()
             && self.passed_by_followers(through) >= through
         {
             self.snapshots.kept_until_passed = None;
-            self.snapshots.busy = true;
             self.remove_through(through);
         }
     }
@@ -56,28 +55,29 @@ where
     }
 
     fn remove_through(&mut self, through: Index) {
+        debug_assert!(through <= self.snapshots.durable);
         self.raft.compact(through);
-        self.snapshots.purges = self.snapshots.sizes.forget(through);
+        self.snapshots.step = Step::Purging(self.snapshots.sizes.forget(through));
         self.purge_next();
     }
 
     /// Lets the log remove the next part of the old entries, or ends the snapshot.
     pub(super) fn purge_next(&mut self) {
-        if let Some(through) = self.snapshots.purges.pop_front() {
-            self.ask_disk(DiskJob::Purge { through });
+        let Step::Purging(parts) = &mut self.snapshots.step else {
+            unreachable!("the log purges only in that step");
+        };
+        if let Some(through) = parts.pop_front() {
+            self.disk.ask(DiskJob::Purge { through });
         } else {
             self.free_space();
-            self.snapshots.busy = false;
-            // Another snapshot may be due. Check now, because no further entry may come.
-            self.snapshot_when_due();
+            self.end_snapshot();
         }
     }
 
     /// Lets the log take the next step in freeing space. There can be thousands, so neither a snapshot nor a shutdown waits for them.
     pub(super) fn free_space(&mut self) {
-        if !self.disk.is_freeing && !self.has_to_stop() {
-            self.disk.is_freeing = true;
-            self.ask_disk(DiskJob::FreeSpace);
+        if !self.disk.is_freeing() && !self.has_to_stop() {
+            self.disk.ask(DiskJob::FreeSpace);
         }
     }
 }

@@ -103,14 +103,14 @@ where
         let next = self.contacts.next.take();
         self.contacts.is_saving = next.is_some();
         if let Some((record, number)) = next {
-            self.ask_disk(DiskJob::Remember { record, number });
+            self.disk.ask(DiskJob::Remember { record, number });
         }
     }
 
     /// Saves a waiting record before the node stops.
     pub(super) fn save_last_record(&mut self) {
         if let Some((record, number)) = self.contacts.next.take() {
-            self.ask_disk(DiskJob::Remember { record, number });
+            self.disk.ask(DiskJob::Remember { record, number });
         }
     }
 }

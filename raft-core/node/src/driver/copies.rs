@@ -1,4 +1,4 @@
-//! Copies of a durable state, for followers that are too far behind.
+//! Copies of the state for followers that are too far behind: of a durable state, or in place of a damaged snapshot.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use quorate_transport::Transport;
 use super::Driver;
 use crate::Replicated;
 use crate::apply::ApplyJob;
-use crate::snapshots::{SaveJob, SaveWhat};
+use crate::snapshots::{SaveJob, SaveWhat, Shelf};
 
 #[derive(Default)]
 pub(super) struct Copies {
@@ -32,12 +32,13 @@ where
             raft.position_at(position.index) == Some(position)
         };
         if let Some(copy) = self.copies.newest.as_ref().filter(continues) {
-            self.send_files(to, copy.clone());
+            self.send_files(to, copy.clone(), Shelf::Copies);
             return;
         }
         self.copies.wanted_by.insert(to);
         if !self.copies.is_running {
-            self.copies.is_running = self.apply.jobs.send(ApplyJob::Copy);
+            self.copies.is_running = true;
+            self.apply.ask(ApplyJob::Copy);
         }
     }
 
@@ -55,11 +56,12 @@ where
     }
 
     pub(super) fn send_copy(&mut self, copy: Option<Snapshot>) {
+        debug_assert!(self.copies.is_running);
         self.copies.is_running = false;
         self.copies.newest.clone_from(&copy);
         for to in std::mem::take(&mut self.copies.wanted_by) {
             match &copy {
-                Some(copy) => self.send_files(to, copy.clone()),
+                Some(copy) => self.send_files(to, copy.clone(), Shelf::Copies),
                 // The core asks again.
                 None => self.raft.provide_snapshot(to, None, self.now),
             }

@@ -102,8 +102,7 @@ where
     async fn settle(&mut self) {
         while self.fault.is_none() {
             self.drain();
-            let busy = self.disk.writes + self.disk.others + self.apply.batches;
-            if busy == 0 {
+            if self.disk.is_idle() && self.apply.batches() == 0 {
                 return;
             }
             self.await_reports().await;
@@ -113,12 +112,12 @@ where
     /// Stops the workers after their last jobs, and waits for them.
     async fn stop_workers(&mut self) {
         // The next start removes or continues what is unfinished.
-        self.pace.stop();
-        // A copy that is being written may still use the state. And the log comes last, because it locks the files of all.
+        self.pace.0.stop();
+        // A copy that is being written may still use the state. The log closes with the last worker.
         self.await_end(self.snapshots.save.end()).await;
         self.await_end(self.transfers.files.end()).await;
-        self.await_end(self.apply.jobs.end()).await;
-        self.await_end(self.disk.jobs.end()).await;
+        self.await_end(self.apply.end()).await;
+        self.await_end(self.disk.end()).await;
     }
 
     async fn await_end(&mut self, worker: &'static str) {

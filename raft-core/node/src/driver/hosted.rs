@@ -66,7 +66,7 @@ where
         if !self.has_to_stop() {
             self.drain();
             // After the last one, publish as soon as allowed, while the group is in the processor's cache.
-            if self.apply.applied >= self.raft.last().index {
+            if self.applied >= self.raft.last().index {
                 self.publish_at = Some(self.published_at + PUBLISH_EVERY);
             }
             self.publish_when_due();

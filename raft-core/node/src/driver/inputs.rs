@@ -1,16 +1,16 @@
 //! Inputs of the Raft core: messages, commands and reports of the workers.
 
-use quorate_raft_core::{Message, Position};
+use quorate_raft_core::Message;
 use quorate_transport::{Received, Transport};
 
-use super::Driver;
 use super::publish::Cause;
 use super::reads::WaitingRead;
-use crate::apply::{ApplyJob, ApplyReport};
+use super::{Driver, Step};
+use crate::apply::ApplyReport;
 use crate::command::Command;
-use crate::disk::{DiskJob, DiskReport};
+use crate::disk::DiskReport;
 use crate::inbox::{Arrived, Queued, Report};
-use crate::snapshots::{SaveJob, SaveReport, SaveWhat, Stored};
+use crate::snapshots::SaveWhat;
 use crate::work::Ended;
 use crate::{ReadLevel, Replicated};
 
@@ -36,9 +36,10 @@ where
     pub(super) fn follow_up(&mut self) {
         self.expire_transfer();
         self.stop_when_ready();
+        self.settle_standing(false);
         self.settle_reads_ahead();
         self.compact_when_passed();
-        self.witness_when_due();
+        self.serve_as_witness();
         self.tell_version_when_due();
         self.continue_transfers();
         self.uncommitted
@@ -112,46 +113,47 @@ where
     }
 
     fn take_disk_report(&mut self, report: DiskReport) {
+        self.disk.note(&report);
         match report {
             DiskReport::Written {
                 receipt,
-                writes,
                 entries,
                 bytes,
                 took,
+                ..
             } => {
-                self.disk.writes = self.disk.writes.saturating_sub(writes);
                 self.counters.log_syncs += 1;
                 self.counters.log_entries += entries;
                 self.counters.log_bytes += bytes;
                 self.times.log_sync.record(took, 1);
                 self.raft.handle_written(receipt, self.now);
                 self.publish_role(Cause::Written);
-                return;
             }
             DiskReport::Loaded { from, entries } => {
                 self.raft.provide_entries(from, entries.into(), self.now);
             }
             DiskReport::SnapshotLoaded { to, snapshot } => {
-                self.disk.snapshots_for.remove(&to);
+                self.snapshots.loading_for.remove(&to);
                 self.send_snapshot(to, snapshot);
             }
             DiskReport::SnapshotDecayed { to } => {
-                self.disk.snapshots_for.remove(&to);
+                self.snapshots.loading_for.remove(&to);
                 self.replace_damaged(to);
             }
-            // The node retries when the next snapshot is due.
-            DiskReport::NoRoom => self.snapshots.busy = false,
+            DiskReport::NoRoom => {
+                debug_assert_eq!(self.snapshots.step, Step::Recording);
+                self.end_snapshot();
+            }
             DiskReport::Saved { position, bytes } => {
+                debug_assert_eq!(self.snapshots.step, Step::Recording);
                 self.counters.snapshots_saved += 1;
                 self.counters.log_bytes += bytes;
                 self.snapshots.durable = self.snapshots.durable.max(position.index);
-                self.transfers.clean(position);
+                self.transfers.clean(position.index);
                 self.compact_behind(position.index);
             }
             DiskReport::Purged => self.purge_next(),
             DiskReport::Freed { has_more } => {
-                self.disk.is_freeing = false;
                 if has_more {
                     self.free_space();
                 }
@@ -162,26 +164,25 @@ where
             }
             DiskReport::Failed(fault) => {
                 self.fault.get_or_insert(fault);
-                return;
             }
         }
-        self.disk.others = self.disk.others.saturating_sub(1);
     }
 
     fn take_apply_report(&mut self, report: ApplyReport<S::View>) {
+        self.apply.note(&report);
         match report {
             ApplyReport::Applied { index, took } => {
                 self.times.apply.record(took, 1);
-                self.apply.batches = self.apply.batches.saturating_sub(1);
-                let before = std::mem::replace(&mut self.apply.applied, index);
-                self.counters.entries_applied += index.0.saturating_sub(before.0);
+                debug_assert!(self.applied < index && index <= self.raft.commit());
+                let before = std::mem::replace(&mut self.applied, index);
+                self.counters.entries_applied += index.0 - before.0;
                 self.snapshot_when_due();
             }
             ApplyReport::Restored { position } => {
-                self.apply.batches = self.apply.batches.saturating_sub(1);
-                self.apply.applied = position.index;
+                debug_assert!(self.applied <= position.index);
+                self.applied = position.index;
                 self.counters.snapshots_restored += 1;
-                self.transfers.clean(position);
+                self.transfers.clean(position.index);
                 self.snapshots.durable = self.snapshots.durable.max(position.index);
             }
             ApplyReport::Saved {
@@ -192,7 +193,7 @@ where
                 self.times.freeze.record(took, 1);
                 match what {
                     SaveWhat::Copy(_) => self.save_copy(position, what),
-                    _ => self.save_state(position, what),
+                    SaveWhat::State(_) | SaveWhat::Nothing(_) => self.save_state(position, what),
                 }
             }
             ApplyReport::Digest { index, digest } => self.tell_digest(index, digest),
@@ -207,68 +208,6 @@ where
             ApplyReport::Failed(fault) => {
                 self.fault.get_or_insert(fault);
             }
-        }
-    }
-
-    /// Finishes a snapshot on another thread.
-    pub(super) fn save_state(&mut self, position: Position, what: SaveWhat) {
-        // A snapshot from the leader can be newer.
-        let is_newest = position.index > self.snapshots.newest;
-        if is_newest && let Some(membership) = self.raft.membership_at(position.index) {
-            let membership = membership.clone();
-            self.snapshots.newest = position.index;
-            self.snapshots.begun_at = self.now;
-            let job = SaveJob {
-                position,
-                membership,
-                what,
-            };
-            self.snapshots.save.send(job);
-        } else {
-            self.snapshots.busy = false;
-        }
-    }
-
-    fn take_save_report(&mut self, report: SaveReport) {
-        match report {
-            // The log has a newer one from the leader.
-            SaveReport::Written(snapshot) if snapshot.position.index < self.snapshots.newest => {
-                self.snapshots.busy = false;
-            }
-            SaveReport::Written(snapshot) => {
-                let took = self.now.since(self.snapshots.begun_at);
-                self.times.save.record(took, 1);
-                let stored = Stored::decode(&snapshot.data);
-                self.snapshots.state_bytes = stored.map_or(0, |stored| stored.bytes());
-                self.ask_disk(DiskJob::Save(snapshot));
-            }
-            // The node retries when the next snapshot is due.
-            SaveReport::GivenUp => self.snapshots.busy = false,
-            SaveReport::Copied(copy) => self.send_copy(copy),
-            SaveReport::Failed(fault) => {
-                self.fault.get_or_insert(fault);
-            }
-        }
-    }
-
-    pub(super) fn snapshot_when_due(&mut self) {
-        let due = &self.snapshots.due;
-        let every = due.after(self.options.snapshot_every);
-        let every_bytes = due.after(self.options.snapshot_every_bytes);
-        if self.snapshots.busy || self.apply.applied <= self.snapshots.newest {
-            return;
-        }
-        let newest = self.snapshots.newest;
-        let since = self.apply.applied.0.saturating_sub(newest.0);
-        let bytes = self.snapshots.sizes.after(newest);
-        let by_entries = every > 0 && since >= every && bytes >= self.snapshots.worth_bytes();
-        let by_bytes = every_bytes > 0 && bytes >= every_bytes;
-        // A joining member can have applied entries before it knows any membership, and a snapshot needs one.
-        let has_membership = || self.raft.membership_at(self.apply.applied).is_some();
-        if (by_entries || by_bytes || self.snapshots.has_decayed) && has_membership() {
-            self.snapshots.has_decayed = false;
-            self.snapshots.busy = self.apply.jobs.send(ApplyJob::Save);
-            self.snapshots.due.begin();
         }
     }
 

@@ -14,6 +14,7 @@ mod due;
 mod end;
 mod hosted;
 mod inputs;
+mod jobs;
 mod leaving;
 mod outputs;
 mod proposals;
@@ -21,11 +22,12 @@ mod publish;
 mod reads;
 mod removed;
 mod sizes;
+mod snapshots;
 mod transfers;
 mod uncommitted;
 mod witness;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_clocks::{Instant, NodeId};
@@ -47,13 +49,15 @@ use changes::{OpenChange, OpenTransfer};
 use contacts::Contacts;
 use copies::Copies;
 use digests::Digests;
-use due::Due;
 pub(crate) use hosted::{Hosted, Turn};
+use jobs::{ApplyJobs, DiskJobs};
 use leaving::Leaving;
 use reads::WaitingRead;
 use sizes::Sizes;
+use snapshots::{Snapshots, Step};
 pub(crate) use transfers::Transfers;
 use uncommitted::Uncommitted;
+pub(crate) use witness::Standing;
 
 pub(crate) struct Parts<S: Replicated, T> {
     pub(crate) raft: Core,
@@ -65,6 +69,7 @@ pub(crate) struct Parts<S: Replicated, T> {
     pub(crate) snapshot: Index,
     /// The last entry that the state contains.
     pub(crate) applied: Index,
+    pub(crate) standing: Standing,
     pub(crate) inbox: Inbox<S>,
     pub(crate) disk: Worker<DiskJob>,
     pub(crate) apply: Worker<ApplyJob<S>>,
@@ -91,13 +96,16 @@ pub(crate) struct Driver<S: Replicated, T> {
     /// The names of the workers that have ended.
     ended: Vec<&'static str>,
 
-    disk: DiskSide,
-    apply: ApplySide<S>,
+    disk: DiskJobs,
+    apply: ApplyJobs<S>,
+    /// The last entry that the state contains, by its reports.
+    applied: Index,
+    standing: Standing,
     snapshots: Snapshots,
     transfers: Transfers,
     copies: Copies,
     digests: Digests,
-    pace: Arc<Pace>,
+    pace: PaceGuard,
     contacts: Contacts,
 
     /// Proposals without a result.
@@ -125,60 +133,12 @@ pub(crate) struct Driver<S: Replicated, T> {
     end: watch::Sender<End>,
 }
 
-/// The worker with the log, and the number of jobs on their way to it.
-struct DiskSide {
-    jobs: Worker<DiskJob>,
-    writes: usize,
-    others: usize,
-    /// One of the others is a [`DiskJob::FreeSpace`].
-    is_freeing: bool,
-    /// Followers for which the newest snapshot is being read.
-    snapshots_for: BTreeSet<NodeId>,
-}
+/// Ends the writing of snapshots when the driver is dropped, also without a shutdown.
+struct PaceGuard(Arc<Pace>);
 
-/// The worker with the state machine, and the number of batches on their way to it.
-struct ApplySide<S: Replicated> {
-    jobs: Worker<ApplyJob<S>>,
-    batches: usize,
-    applied: Index,
-}
-
-/// The progress of this node's snapshots.
-struct Snapshots {
-    save: Worker<SaveJob>,
-    /// The last entry in the newest snapshot, durable or not.
-    newest: Index,
-    /// The last entry in the newest durable snapshot.
-    durable: Index,
-    /// The size of the last state that this node wrote.
-    state_bytes: u64,
-    /// Whether a snapshot is being taken or saved, or the log purged.
-    busy: bool,
-    /// When the last snapshot began to be written.
-    begun_at: Instant,
-    /// Whether the newest snapshot is damaged and must be replaced.
-    has_decayed: bool,
-    due: Due,
-    /// Followers that received a snapshot, and may not have caught up since.
-    followers: BTreeSet<NodeId>,
-    /// The log is kept from here on only because of these followers.
-    kept_until_passed: Option<Index>,
-    sizes: Sizes,
-    /// The remaining steps in which the log removes old entries.
-    purges: VecDeque<Index>,
-}
-
-/// States above this size are saved less often.
-const LARGE_STATE_BYTES: u64 = 64 << 20;
-
-impl Snapshots {
-    /// The bytes that the log must have grown by before another snapshot is worth its cost.
-    const fn worth_bytes(&self) -> u64 {
-        if self.state_bytes > LARGE_STATE_BYTES {
-            self.state_bytes / 4
-        } else {
-            0
-        }
+impl Drop for PaceGuard {
+    fn drop(&mut self) {
+        self.0.stop();
     }
 }
 
@@ -203,7 +163,8 @@ where
             times: Times::default(),
             stopped: false,
         });
-        let driver = Self {
+        let sizes = Sizes::new(parts.options.snapshot_every_bytes, limits.purge_step_bytes);
+        let mut driver = Self {
             published_role: (raft.role(), raft.term(), raft.leader()),
             raft,
             transport: parts.transport,
@@ -215,36 +176,15 @@ where
             fault: None,
             inbox: parts.inbox,
             ended: Vec::new(),
-            disk: DiskSide {
-                jobs: parts.disk,
-                writes: 0,
-                others: 0,
-                is_freeing: false,
-                snapshots_for: BTreeSet::new(),
-            },
-            apply: ApplySide {
-                jobs: parts.apply,
-                batches: 0,
-                applied: parts.applied,
-            },
-            snapshots: Snapshots {
-                save: parts.save,
-                newest: parts.snapshot,
-                durable: parts.snapshot,
-                state_bytes: 0,
-                busy: false,
-                begun_at: now,
-                has_decayed: false,
-                due: Due::new(parts.seed),
-                followers: BTreeSet::new(),
-                kept_until_passed: None,
-                sizes: Sizes::new(parts.options.snapshot_every_bytes, limits.purge_step_bytes),
-                purges: VecDeque::new(),
-            },
+            disk: DiskJobs::new(parts.disk),
+            apply: ApplyJobs::new(parts.apply),
+            applied: parts.applied,
+            standing: parts.standing,
+            snapshots: Snapshots::new(parts.save, parts.snapshot, parts.seed, sizes),
             transfers: parts.transfers,
             copies: Copies::default(),
             digests: Digests::default(),
-            pace: parts.pace,
+            pace: PaceGuard(parts.pace),
             contacts: Contacts::default(),
             options: parts.options,
             open: BTreeMap::new(),
@@ -262,6 +202,7 @@ where
             warned_at: None,
             end: parts.end,
         };
+        driver.settle_standing(false);
         (driver, published)
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
-use quorate_raft_core::{Entries, Event, Fate, LogRegression, Message, Snapshot};
+use quorate_raft_core::{Entries, Event, Fate, LogRegression, Message};
 use quorate_transport::{Lane, Refused, Transport};
 
 use super::Driver;
@@ -37,14 +37,13 @@ where
     fn drain_writes(&mut self) -> bool {
         let mut moved = false;
         // The core combines the remaining entries into larger writes.
-        while self.disk.writes < self.limits.max_writes
+        while self.disk.writes() < self.limits.max_writes
             && let Some(write) = self.raft.poll_write()
         {
             if let Some(snapshot) = &write.what.snapshot {
                 self.snapshots.newest = self.snapshots.newest.max(snapshot.position.index);
             }
-            self.disk.jobs.send(DiskJob::Write(write));
-            self.disk.writes += 1;
+            self.disk.ask(DiskJob::Write(write));
             moved = true;
         }
         moved
@@ -99,7 +98,7 @@ where
 
     /// If the queue of the state machine is full, committed entries stay in the core, and only other events are returned.
     fn next_event(&mut self) -> Option<Event> {
-        if self.apply.batches < self.limits.max_batches {
+        if self.apply.batches() < self.limits.max_batches {
             self.raft.poll_event()
         } else {
             self.raft.poll_notice()
@@ -117,7 +116,7 @@ where
                 from,
                 to,
                 max_bytes,
-            } => self.ask_disk(DiskJob::Load {
+            } => self.disk.ask(DiskJob::Load {
                 from,
                 to,
                 max_bytes,
@@ -198,22 +197,10 @@ where
             let caller = open.remove(&entry.position);
             (entry, caller)
         });
-        let (entries, callers) = batch.unzip();
-        self.ask_apply(ApplyJob::Apply(entries, callers));
-    }
-
-    /// Installs a snapshot from the leader. For a witness, it contains no state.
-    fn restore(&mut self, snapshot: Snapshot) {
-        if self.raft.is_witness() {
-            self.snapshots.durable = self.snapshots.durable.max(snapshot.position.index);
-        } else {
-            self.ask_apply(ApplyJob::Restore(snapshot));
+        let (entries, callers): (Vec<_>, _) = batch.unzip();
+        if self.state_gets(&entries) {
+            self.apply.ask(ApplyJob::Apply(entries, callers));
         }
-    }
-
-    fn ask_apply(&mut self, job: ApplyJob<S>) {
-        self.apply.jobs.send(job);
-        self.apply.batches += 1;
     }
 
     fn ask_snapshot_for(&mut self, to: NodeId) {
@@ -222,16 +209,11 @@ where
         if self.transfers.is_sending_to(to) || self.is_copying_for(to) {
             return;
         }
-        if S::Running::IS_DURABLE {
+        // A damaged snapshot is only replaced after the next entry, which may need this follower.
+        if S::Running::IS_DURABLE || self.snapshots.has_decayed {
             self.copy_for(to);
-        } else if self.disk.snapshots_for.insert(to) {
-            self.ask_disk(DiskJob::LoadSnapshot { to });
+        } else if self.snapshots.loading_for.insert(to) {
+            self.disk.ask(DiskJob::LoadSnapshot { to });
         }
-    }
-
-    /// Queues a job that is not a write.
-    pub(super) fn ask_disk(&mut self, job: DiskJob) {
-        self.disk.jobs.send(job);
-        self.disk.others += 1;
     }
 }

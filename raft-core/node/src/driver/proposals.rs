@@ -25,7 +25,8 @@ where
         match self.raft.propose(command, self.now) {
             Ok(position) => {
                 self.counters.proposals += 1;
-                self.open.insert(position, reply);
+                let earlier = self.open.insert(position, reply);
+                debug_assert!(earlier.is_none(), "{position} has one caller");
             }
             Err(error) => self.refuse(reply, failed(error)),
         }
@@ -117,7 +118,9 @@ fn failed(error: ProposeError) -> ProposeFailed {
             bytes: command.len(),
             limit_bytes,
         },
-        // All other refusals mean that a limit is reached.
-        _ => ProposeFailed::Overloaded,
+        ProposeError::Full { .. } | ProposeError::LogFull { .. } => ProposeFailed::Overloaded,
+        other => {
+            unreachable!("the driver handles every refusal of a command, but not this: {other}")
+        }
     }
 }

@@ -74,7 +74,7 @@ where
         let raft = self.raft.counters();
         NodeStatus {
             raft: self.raft.status(),
-            applied: self.apply.applied,
+            applied: self.applied,
             snapshot: self.snapshots.durable,
             open_proposals: self.open.len() + self.asked.len(),
             open_reads: self.reads.len(),

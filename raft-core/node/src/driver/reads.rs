@@ -49,7 +49,7 @@ where
         match level {
             ReadLevel::Local => self.serve(Read::local(work, self.proof_now())),
             ReadLevel::Lease => self.read_on_lease(work),
-            _ => self.confirm_and_run(work, level),
+            ReadLevel::Linearizable | ReadLevel::Anywhere => self.confirm_and_run(work, level),
         }
     }
 
@@ -85,6 +85,10 @@ where
     pub(super) fn confirm(&mut self, read: WaitingRead<S::View>) {
         let level = read.level();
         let taken = match level {
+            ReadLevel::Anywhere if self.raft.is_witness() => {
+                let leader = self.raft.leader();
+                return read.fail(ReadFailed::NotLeader { leader });
+            }
             ReadLevel::Anywhere => self.raft.read_anywhere(self.now),
             _ => self.raft.read(self.now),
         };
@@ -115,7 +119,7 @@ where
                     }),
                     work,
                 };
-                if index <= self.raft.commit() {
+                if self.will_apply(index) {
                     self.serve(read);
                 } else {
                     self.reads_ahead.insert((index, ticket), read);
@@ -130,16 +134,21 @@ where
 
     /// Serves the reads whose entry is now committed here. Fails them if there is no leader, because this member may have been removed.
     pub(super) fn settle_reads_ahead(&mut self) {
-        while let Some(first) = self.reads_ahead.first_entry() {
-            if first.key().0 <= self.raft.commit() {
-                let read = first.remove();
+        while let Some((&(index, _), _)) = self.reads_ahead.first_key_value()
+            && (self.will_apply(index) || self.raft.leader().is_none())
+            && let Some((_, read)) = self.reads_ahead.pop_first()
+        {
+            if self.will_apply(index) {
                 self.serve(read);
-            } else if self.raft.leader().is_none() {
-                first.remove().work.fail(ReadFailed::NoLeader);
             } else {
-                return;
+                read.work.fail(ReadFailed::NoLeader);
             }
         }
+    }
+
+    /// Whether the state reaches this entry without another message.
+    fn will_apply(&self, index: Index) -> bool {
+        index <= self.raft.commit() && self.standing.has_state()
     }
 
     pub(super) fn read_lost(&mut self, ticket: ReadTicket) {
@@ -152,8 +161,7 @@ where
     }
 
     fn serve(&mut self, read: Read<S::View>) {
-        // If the state machine has ended, the read is dropped, and its caller learns that the node has stopped.
-        self.apply.jobs.send(ApplyJob::Read(read));
+        self.apply.ask(ApplyJob::Read(read));
     }
 }
 
@@ -161,6 +169,7 @@ fn failed(error: ReadError, level: ReadLevel) -> ReadFailed {
     match error {
         ReadError::NotLeader { .. } if level == ReadLevel::Anywhere => ReadFailed::NoLeader,
         ReadError::NotLeader { leader } => ReadFailed::NotLeader { leader },
-        _ => ReadFailed::Overloaded,
+        ReadError::Full { .. } => ReadFailed::Overloaded,
+        other => unreachable!("the driver handles every refusal of a read, but not this: {other}"),
     }
 }

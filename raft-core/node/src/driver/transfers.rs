@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Config, Message, Position, Role, Snapshot};
+use quorate_raft_core::{Config, Index, Message, Role, Snapshot};
 use quorate_transport::bulk::{
     Bulk, BulkConfig, BulkEvent, BulkMessage, CHUNK_LIMIT_BYTES, Manifest, TransferId,
 };
@@ -20,7 +20,7 @@ use super::Driver;
 use crate::inbox::Inbox;
 use crate::replicated::Running;
 use crate::snapshots::{
-    Folder, Pace, Stored, TransferFiles, TransferJob, TransferReport, TransferSlots,
+    Folder, Pace, Shelf, Stored, TransferFiles, TransferJob, TransferReport, TransferSlots,
 };
 use crate::work::{Crew, Worker};
 use crate::{Replicated, StartError};
@@ -41,15 +41,31 @@ pub(crate) struct Transfers {
     /// Offers that are not accepted yet.
     offers: Vec<(NodeId, Manifest)>,
     receiving: Option<Receiving>,
-    /// A complete snapshot that the core has not accepted yet.
-    arrived: Option<Snapshot>,
+    /// While there is one, no other transfer begins, because that would remove its files.
+    arrived: Option<Arrived>,
+}
+
+/// A complete snapshot that the core does not have yet.
+enum Arrived {
+    Unchecked,
+    Checked(Snapshot),
 }
 
 struct Sending {
     snapshot: Snapshot,
-    /// The follower runs a version that needs the whole state in messages of Raft.
-    is_old: bool,
+    /// The size of the state, if the follower runs a version that needs all of it in messages of Raft.
+    whole_bytes: Option<u32>,
     _slot: OwnedSemaphorePermit,
+}
+
+impl Sending {
+    /// Whether these bytes are the state for an old follower, and not a chunk that was asked for earlier.
+    fn is_whole(&self, id: TransferId, offset: u64, bytes: &[u8]) -> bool {
+        let is_all = self
+            .whole_bytes
+            .is_some_and(|whole| whole as usize == bytes.len());
+        is_all && offset == 0 && id.0 == self.snapshot.position.index.0
+    }
 }
 
 struct Receiving {
@@ -102,14 +118,15 @@ impl Transfers {
         self.sending.contains_key(&follower)
     }
 
-    pub(super) fn clean(&self, newest: Position) {
+    pub(super) fn clean(&self, newest: Index) {
         self.ask(TransferJob::Clean { newest });
     }
 
     /// When to call [`Driver::continue_transfers`] next.
     pub(super) fn due(&self, now: Instant) -> Option<Instant> {
         let retry = self.held.as_ref().map(|_| now + RETRY_AFTER);
-        let replace = self.receiving.as_ref().filter(|_| !self.offers.is_empty());
+        let can_replace = !self.offers.is_empty() && self.arrived.is_none();
+        let replace = self.receiving.as_ref().filter(|_| can_replace);
         let replace = replace.map(|receiving| receiving.progressed_at + STALLED_AFTER);
         [self.bulk.poll_timeout(), retry, replace]
             .into_iter()
@@ -135,13 +152,13 @@ where
     pub(super) fn send_snapshot(&mut self, to: NodeId, snapshot: Option<Snapshot>) {
         match snapshot {
             Some(snapshot) if matches!(Stored::decode(&snapshot.data), Ok(Stored::Files(_))) => {
-                self.send_files(to, snapshot);
+                self.send_files(to, snapshot, Shelf::Snapshots);
             }
             small => self.raft.provide_snapshot(to, small, self.now),
         }
     }
 
-    pub(super) fn send_files(&mut self, to: NodeId, snapshot: Snapshot) {
+    pub(super) fn send_files(&mut self, to: NodeId, snapshot: Snapshot, shelf: Shelf) {
         let Some(slot) = self.transfers.slots.take(to) else {
             // The core asks again.
             self.raft.provide_snapshot(to, None, self.now);
@@ -149,11 +166,15 @@ where
         };
         let sending = Sending {
             snapshot: snapshot.clone(),
-            is_old: false,
+            whole_bytes: None,
             _slot: slot,
         };
         self.transfers.sending.insert(to, sending);
-        self.transfers.ask(TransferJob::Open { to, snapshot });
+        self.transfers.ask(TransferJob::Open {
+            to,
+            snapshot,
+            shelf,
+        });
     }
 
     /// Ends a transfer that did not succeed. The core asks for a snapshot again.
@@ -188,7 +209,8 @@ where
 
     /// Hands a complete snapshot to the core, which may not accept it yet.
     fn install_arrived(&mut self) {
-        let Some(snapshot) = self.transfers.arrived.take() else {
+        let is_checked = |arrived: &mut Arrived| matches!(arrived, Arrived::Checked(_));
+        let Some(Arrived::Checked(snapshot)) = self.transfers.arrived.take_if(is_checked) else {
             return;
         };
         let is_needed = snapshot.position.index > self.raft.commit();
@@ -197,7 +219,7 @@ where
         }
         let installed = self.raft.install_snapshot(snapshot.clone(), self.now);
         if installed.is_err() {
-            self.transfers.arrived = Some(snapshot);
+            self.transfers.arrived = Some(Arrived::Checked(snapshot));
         }
     }
 
@@ -207,6 +229,7 @@ where
             return;
         }
         self.refuse_needless_offers();
+        let installed = self.applied.next()..=self.raft.commit();
         let transfers = &mut self.transfers;
         if let Some(Receiving {
             from,
@@ -225,7 +248,11 @@ where
                 id: manifest.id,
                 progressed_at: self.now,
             });
-            transfers.ask(TransferJob::Receive { from, manifest });
+            transfers.ask(TransferJob::Receive {
+                from,
+                manifest,
+                installed,
+            });
         }
     }
 
@@ -315,7 +342,7 @@ where
         let limit = self.raft.config().max_snapshot_bytes;
         let length = u32::try_from(bytes).ok();
         let length = length.filter(|length| *length as usize <= limit && files.len() == 1);
-        sending.is_old = true;
+        sending.whole_bytes = length;
         self.transfers.bulk.cancel(to, id);
         match length {
             Some(length) => self.transfers.ask(TransferJob::Read {
@@ -360,7 +387,11 @@ where
                 transfers.offers.push((from, manifest));
                 self.choose_offer();
             }
-            BulkEvent::Received { from, .. } => transfers.ask(TransferJob::Check { from }),
+            BulkEvent::Received { from, .. } => {
+                debug_assert!(transfers.arrived.is_none());
+                transfers.arrived = Some(Arrived::Unchecked);
+                transfers.ask(TransferJob::Check { from });
+            }
             BulkEvent::Abandoned { from, id, .. } => {
                 let offer = (from, id);
                 transfers
@@ -376,6 +407,11 @@ where
         let transfers = &mut self.transfers;
         match report {
             TransferReport::Opened { to, manifest } => match manifest {
+                // The transfer has ended meanwhile.
+                Some(manifest)
+                    if transfers.sending.get(&to).is_none_or(|sending| {
+                        sending.snapshot.position.index.0 != manifest.id.0
+                    }) => {}
                 Some(manifest) => {
                     if transfers.bulk.offer(to, manifest, self.now).is_err() {
                         self.stop_sending(to);
@@ -389,7 +425,7 @@ where
                 offset,
                 bytes,
             } => match (bytes, transfers.sending.get(&to)) {
-                (Some(data), Some(sending)) if sending.is_old => {
+                (Some(data), Some(sending)) if sending.is_whole(id, offset, &data) => {
                     let snapshot = Snapshot {
                         data,
                         ..sending.snapshot.clone()
@@ -403,14 +439,13 @@ where
                 }
                 (None, _) => self.replace_damaged(to),
             },
-            TransferReport::Ready { from, have } => {
-                let Some(receiving) = transfers.receiving.as_mut() else {
+            TransferReport::Ready { from, id, have } => {
+                let is_awaited = |of: &Receiving| (of.from, of.id) == (from, id);
+                if !transfers.receiving.as_ref().is_some_and(is_awaited) {
                     return;
-                };
-                let accepted = have.is_some_and(|have| {
-                    let id = receiving.id;
-                    transfers.bulk.accept(from, id, have, self.now).is_ok()
-                });
+                }
+                let accept = |have| transfers.bulk.accept(from, id, have, self.now).is_ok();
+                let accepted = have.is_some_and(accept);
                 if !accepted {
                     transfers.stop_receiving(from);
                 }
@@ -424,7 +459,7 @@ where
             TransferReport::NotWritten { from } => transfers.stop_receiving(from),
             TransferReport::Checked { from, snapshot } => {
                 transfers.stop_receiving(from);
-                transfers.arrived = snapshot;
+                transfers.arrived = snapshot.map(Arrived::Checked);
                 self.install_arrived();
             }
         }

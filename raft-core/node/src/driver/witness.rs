@@ -1,30 +1,113 @@
 //! A witness votes, but has no commands and no state.
+//!
+//! A member that joins as a witness does not know that at first: it gets entries without their commands and snapshots without data, whose
+//! memberships do not name it yet, or name an earlier member with its id. These look like the first entries and the empty snapshot of a learner. So the state machine gets nothing
+//! until something shows that this member has a state.
+
+use std::mem;
 
 use bytes::Bytes;
-use quorate_raft_core::Message;
+use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
+use quorate_raft_core::{Entry, Message, Snapshot};
 use quorate_transport::Transport;
 
-use super::Driver;
-use crate::Replicated;
+use super::{Driver, Step};
+use crate::apply::ApplyJob;
+use crate::batch::command;
 use crate::snapshots::SaveWhat;
+use crate::{ProposeFailed, ReadFailed, Replicated};
+
+/// Whether this member has a state.
+#[derive(Debug)]
+pub(crate) enum Standing {
+    HasState,
+    /// It is a witness, or may become one.
+    InDoubt {
+        /// The newest snapshot, which is empty. The state has not restored it.
+        withheld: Option<Box<Snapshot>>,
+    },
+}
+
+impl Standing {
+    /// Divides the newest snapshot at a start: into the standing, and the snapshot for the state.
+    pub(crate) fn at_start(newest: Option<Snapshot>) -> (Self, Option<Snapshot>) {
+        match newest {
+            Some(snapshot) if !snapshot.data.is_empty() => (Self::HasState, Some(snapshot)),
+            withheld => {
+                let withheld = withheld.map(Box::new);
+                (Self::InDoubt { withheld }, None)
+            }
+        }
+    }
+
+    pub(super) const fn has_state(&self) -> bool {
+        matches!(self, Self::HasState)
+    }
+}
 
 impl<S, T> Driver<S, T>
 where
     S: Replicated,
     T: Transport<Message = Message>,
 {
-    /// Saves an empty snapshot when one is due, so that the log of a witness can be purged, too.
-    pub(super) fn witness_when_due(&mut self) {
-        let applied = self.raft.applied();
-        let since = applied.0.saturating_sub(self.snapshots.newest.0);
-        let every = self.options.snapshot_every;
-        if every == 0 || since < every || self.snapshots.busy || !self.raft.is_witness() {
+    /// Ends the doubt if the log shows that this member has a state, or if `is_shown`. Returns whether it has one.
+    pub(super) fn settle_standing(&mut self, is_shown: bool) -> bool {
+        if let Standing::InDoubt { withheld } = &mut self.standing
+            && (is_shown || self.raft.is_known_to_have_state())
+        {
+            if let Some(snapshot) = withheld.take() {
+                self.apply.ask(ApplyJob::Restore(*snapshot));
+            }
+            self.standing = Standing::HasState;
+        }
+        self.standing.has_state()
+    }
+
+    /// Whether the state gets these entries. If not, they have no commands, so a state that gets later ones misses nothing.
+    pub(super) fn state_gets(&mut self, entries: &[Entry]) -> bool {
+        let is_command = |entry| command(entry).is_some();
+        self.standing.has_state() || self.settle_standing(entries.iter().any(is_command))
+    }
+
+    /// Installs a snapshot from the leader.
+    pub(super) fn restore(&mut self, snapshot: Snapshot) {
+        let had_state = self.standing.has_state() && !self.raft.is_witness();
+        let is_shown = had_state || !snapshot.data.is_empty();
+        let index = snapshot.position.index;
+        let withheld = Some(Box::new(snapshot));
+        self.standing = Standing::InDoubt { withheld };
+        if !self.settle_standing(is_shown) {
+            self.snapshots.durable = self.snapshots.durable.max(index);
+        }
+    }
+
+    /// Answers the callers that have asked before this member knew that it is a witness, and keeps its log short.
+    pub(super) fn serve_as_witness(&mut self) {
+        if !self.raft.is_witness() {
             return;
         }
-        if let Some(position) = self.raft.position_at(applied) {
-            self.snapshots.busy = true;
-            let what = SaveWhat::State(Bytes::new().into());
-            self.save_state(position, what);
+        let leader = self.raft.leader();
+        for read in mem::take(&mut self.reads_ahead).into_values() {
+            read.work.fail(ReadFailed::NotLeader { leader });
+        }
+        for reply in mem::take(&mut self.open).into_values() {
+            let _ = reply.send(Err(ProposeFailed::Unknown));
+        }
+        self.save_empty_snapshot_when_due();
+    }
+
+    fn save_empty_snapshot_when_due(&mut self) {
+        let applied = self.raft.applied();
+        let entries = applied.0.saturating_sub(self.snapshots.newest.0);
+        let bytes = entries.saturating_mul(ENTRY_HEADER_BYTES as u64);
+        let is_due = |every, since| every > 0 && since >= every;
+        let options = &self.options;
+        if (is_due(options.snapshot_every, entries) || is_due(options.snapshot_every_bytes, bytes))
+            && self.snapshots.is_idle()
+            && let Some(position) = self.raft.position_at(applied)
+        {
+            self.snapshots.step = Step::Freezing;
+            self.save_state(position, SaveWhat::State(Bytes::new().into()));
         }
     }
 }

@@ -52,15 +52,21 @@ impl Folders {
             self.files().establish(&self.removed)?;
             self.files().rename(&own, &removed).map_err(about(&own))?;
         }
-        let has_files = self.exists(&removed)?;
-        if has_files {
-            self.sync()?;
+        if self.exists(&removed)? {
+            self.sync(&self.removed)?;
+            self.sync(&self.groups)?;
         }
         log.remove(group)?;
-        if has_files {
+        if self.exists(&removed)? {
             self.files().remove(&removed).map_err(about(&removed))?;
-            // Otherwise, a crash would remove the next member of the group, too.
-            self.sync()?;
+        }
+        Ok(self.forget_removals()?)
+    }
+
+    /// Makes the end of all removals durable. Otherwise, a crash would remove the next member of a group, too.
+    fn forget_removals(&self) -> io::Result<()> {
+        if self.exists(&self.removed)? {
+            self.sync(&self.removed)?;
         }
         Ok(())
     }
@@ -73,11 +79,8 @@ impl Folders {
         Ok(self.files().kind(path).map_err(about(path))?.is_some())
     }
 
-    fn sync(&self) -> io::Result<()> {
-        let folders = [&self.removed, &self.groups];
-        folders
-            .into_iter()
-            .try_for_each(|path| self.files().sync_directory(path).map_err(about(path)))
+    fn sync(&self, path: &Path) -> io::Result<()> {
+        self.files().sync_directory(path).map_err(about(path))
     }
 
     pub(super) fn finish_removals(&self, log: &SharedLog) -> Result<(), StoreError> {
@@ -90,7 +93,8 @@ impl Folders {
                 self.remove(GroupId(id), log)?;
             }
         }
-        Ok(())
+        // An earlier process may have ended before this step.
+        Ok(self.forget_removals()?)
     }
 }
 

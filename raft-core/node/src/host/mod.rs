@@ -12,10 +12,9 @@ mod task;
 
 use std::fmt;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use quorate_clocks::{NodeId, SplitMix64};
+use quorate_clocks::NodeId;
 use quorate_raft_core::Membership;
 use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft, Parcel};
 use quorate_raft_log::{LogStore, SharedLog};
@@ -57,8 +56,6 @@ struct Open {
     crew: Crew,
     switch: Arc<Mutex<Switch>>,
     door: Arc<Door>,
-    /// Counts the starts of groups, so that each has another seed.
-    starts: AtomicU64,
 }
 
 impl Host {
@@ -98,7 +95,7 @@ impl Host {
         config.max_unknown = 0;
         config.max_groups = u32::MAX;
         config.max_beats = config.max_beats.min(carried_bytes / BEAT_BYTES);
-        let cores = MultiRaft::new(config, groups.seed, env.now())?;
+        let cores = MultiRaft::new(config, groups.seed ^ env.files().random(), env.now())?;
         let log = SharedLog::open_in(Arc::clone(env.files()), directory, options.log)?;
         let folders = Folders::new(Arc::clone(&env), directory);
         folders.finish_removals(&log).map_err(StartError::Store)?;
@@ -127,7 +124,6 @@ impl Host {
             crew,
             switch,
             door,
-            starts: AtomicU64::new(0),
         }));
         Ok(Self(Arc::new(Shared { id, open, ended })))
     }
@@ -204,13 +200,11 @@ impl Open {
     ) -> Result<Node<S>, StartError> {
         let mut log: Box<dyn LogStore> = Box::new(self.log.group(group)?);
         let folder = self.folders.of(group).map_err(StartError::Store)?;
-        let start = self.starts.fetch_add(1, Ordering::Relaxed);
         let mut config = self.options.raft.clone();
         config.founders = founders;
         let member = Member {
             options: Arc::clone(&self.options),
             config,
-            seed: self.options.seed ^ SplitMix64::new(start).next_u64(),
             opened: log.recover().map_err(StartError::Store)?,
             log,
             folder,

@@ -1,8 +1,10 @@
 use std::cmp::Reverse;
 use std::ffi::OsString;
+use std::fmt;
 use std::io::{self, BufReader};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use quorate_raft_core::{Index, Position, Snapshot, Term};
 use quorate_raft_log::files::{FileSystem, Kind, Mode, OpenFile};
@@ -11,16 +13,34 @@ use super::incoming;
 use super::source::{PIECE_BYTES, Source};
 use super::stored::{StateFile, Stored, is_plain};
 use crate::env::Env;
+use crate::work::lock;
 use crate::{RestoreError, StateMachine};
 
 const UNFINISHED: &str = "unfinished-";
+const COPY: &str = "copy-";
 const INCOMING: &str = "incoming-";
 
 /// The folder with the files of large snapshots. The [module](super) lists their names.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Folder {
     env: Arc<dyn Env>,
     path: PathBuf,
+    /// The state and a transfer to a follower can need the same received snapshot at the same time.
+    unpacking: Arc<Mutex<()>>,
+    _lock: Option<Arc<dyn Send + Sync>>,
+}
+
+/// Where the files for a follower are.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Shelf {
+    Snapshots,
+    Copies,
+}
+
+impl fmt::Debug for Folder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Folder").field(&self.path).finish()
+    }
 }
 
 impl Folder {
@@ -29,7 +49,15 @@ impl Folder {
         Self {
             env,
             path: log.join("snapshots"),
+            unpacking: Arc::default(),
+            _lock: None,
         }
+    }
+
+    /// Keeps the lock of the directory until the last clone is dropped.
+    pub(crate) fn locked_by(self, lock: Arc<dyn Send + Sync>) -> Self {
+        let _lock = Some(lock);
+        Self { _lock, ..self }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -59,15 +87,15 @@ impl Folder {
                 ));
             }
         };
-        let mut opened = self.open(snapshot.position, &files)?.into_iter();
-        let (Some(file), None) = (opened.next(), opened.next()) else {
+        let opened = self.open(Shelf::Snapshots, snapshot.position, &files)?;
+        let ([file], [listed]) = (&opened[..], &files[..]) else {
             let what = format!(
                 "it has {} files, but this kind of state has one",
                 files.len()
             );
             return Err(RestoreError::new(what));
         };
-        let source = Source::new(&*file, 0, u64::MAX)?;
+        let source = Source::new(&**file, 0, listed.bytes)?;
         let piece_bytes = source.left().min(PIECE_BYTES as u64) as usize;
         state.restore_from(&mut BufReader::with_capacity(piece_bytes, source))
     }
@@ -75,16 +103,14 @@ impl Folder {
     /// Opens and checks the files of a snapshot.
     pub(super) fn open(
         &self,
+        shelf: Shelf,
         position: Position,
         files: &[StateFile],
     ) -> io::Result<Vec<Box<dyn OpenFile>>> {
-        let folder = self.of(position);
-        if !self.exists(&folder)? {
-            incoming::unpack(self, position, files)?;
-        }
-        if let Some(first) = files.first() {
-            incoming::cut(self, &folder, first)?;
-        }
+        let folder = match shelf {
+            Shelf::Snapshots => self.unpack(position, files)?,
+            Shelf::Copies => self.copy(position),
+        };
         let open = |expected: &StateFile| {
             let path = folder.join(&expected.name);
             let file = self.files().open(&path, Mode::Read).and_then(|file| {
@@ -94,6 +120,17 @@ impl Folder {
             file.map_err(about(&path))
         };
         files.iter().map(open).collect()
+    }
+
+    /// Returns the folder of a snapshot that the log has. If it was received, its files get their places first.
+    fn unpack(&self, position: Position, files: &[StateFile]) -> io::Result<PathBuf> {
+        let _alone = lock(&self.unpacking);
+        let folder = self.of(position);
+        if !self.exists(&folder)? {
+            incoming::unpack(self, position, files)?;
+        }
+        incoming::cut(self, &folder, files.first())?;
+        Ok(folder)
     }
 
     /// The directories of durable state machines. Each is named after the snapshot from which its state began.
@@ -124,13 +161,15 @@ impl Folder {
     /// Turns the files of a snapshot into the directory of a state, unless that has happened.
     pub(crate) fn adopt(&self, position: Position, files: &[StateFile]) -> io::Result<PathBuf> {
         let place = self.states().join(name(position));
+        self.files().establish(&self.states())?;
         if !self.exists(&place)? {
-            self.open(position, files)?;
-            self.files().establish(&self.states())?;
+            self.open(Shelf::Snapshots, position, files)?;
+            // In its new place, nobody would finish the unpacking again.
+            self.files().sync_directory(&self.of(position))?;
             self.files().rename(&self.of(position), &place)?;
-            self.files().sync_directory(&self.states())?;
-            self.files().sync_directory(&self.path)?;
         }
+        // Also if an earlier process has moved the folder, because it may have ended before the sync.
+        self.files().sync_directory(&self.states())?;
         Ok(place)
     }
 
@@ -152,12 +191,24 @@ impl Folder {
         self.path.join(format!("{UNFINISHED}{}", name(position)))
     }
 
+    fn copy(&self, position: Position) -> PathBuf {
+        self.path.join(format!("{COPY}{}", name(position)))
+    }
+
     /// Creates an empty folder for the files of a snapshot.
-    pub(crate) fn begin(&self, position: Position) -> io::Result<PathBuf> {
-        let unfinished = self.unfinished(position);
-        self.remove(&unfinished)?;
-        self.files().establish(&unfinished)?;
-        Ok(unfinished)
+    pub(super) fn begin(&self, position: Position) -> io::Result<PathBuf> {
+        self.renew(self.unfinished(position))
+    }
+
+    /// Creates an empty folder for a copy of the state.
+    pub(crate) fn begin_copy(&self, position: Position) -> io::Result<PathBuf> {
+        self.renew(self.copy(position))
+    }
+
+    fn renew(&self, folder: PathBuf) -> io::Result<PathBuf> {
+        self.remove(&folder)?;
+        self.files().establish(&folder)?;
+        Ok(folder)
     }
 
     /// Durably moves a folder to the place of the snapshot at `position`. Its files are synced.
@@ -169,12 +220,12 @@ impl Folder {
         self.files().sync_directory(&self.path)
     }
 
-    /// Like [`finish`](Self::finish), for a copy by a durable state machine.
+    /// Lists the files of a copy. No record names them, so they need not be durable.
     pub(super) fn finish_copy(&self, position: Position) -> io::Result<Vec<StateFile>> {
-        let unfinished = self.unfinished(position);
+        let copy = self.copy(position);
         let mut files = Vec::new();
-        for name in self.files().list(&unfinished)? {
-            let path = unfinished.join(&name);
+        for name in self.files().list(&copy)? {
+            let path = copy.join(&name);
             let is_file = self.files().kind(&path)? == Some(Kind::File);
             let Some(name) = name.to_str().filter(|name| is_file && is_plain(name)) else {
                 let what = format!(
@@ -184,7 +235,6 @@ impl Folder {
                 return Err(io::Error::other(what));
             };
             let file = self.files().open(&path, Mode::Read)?;
-            file.sync()?;
             let source = Source::new(&*file, 0, u64::MAX)?;
             files.push(StateFile {
                 name: name.to_owned(),
@@ -194,20 +244,32 @@ impl Folder {
         }
         // The receiver copies all but the first.
         files.sort_unstable_by_key(|file| Reverse(file.bytes));
-        self.finish(&unfinished, position)?;
         Ok(files)
     }
 
-    /// Removes what was written since [`begin`](Self::begin).
-    pub(super) fn abandon(&self, position: Position) {
+    /// Removes what was written since [`begin`](Self::begin) or [`begin_copy`](Self::begin_copy).
+    pub(super) fn abandon(&self, shelf: Shelf, position: Position) {
         // If this fails, the next start removes it.
-        let _ = self.remove(&self.unfinished(position));
+        let _ = self.remove(&match shelf {
+            Shelf::Snapshots => self.unfinished(position),
+            Shelf::Copies => self.copy(position),
+        });
     }
 
-    /// Creates the folder of a transfer, if it does not exist.
-    pub(super) fn incoming(&self, index: Index, checksum: u64) -> io::Result<PathBuf> {
-        let name = format!("{INCOMING}{:020}-{checksum:08x}", index.0);
-        let folder = self.path.join(name);
+    /// Creates the folder of a transfer, if it does not exist. Removes those of other transfers to make room, except those of snapshots
+    /// that may be `installed` and not yet unpacked.
+    pub(super) fn incoming(
+        &self,
+        index: Index,
+        checksum: u64,
+        installed: &RangeInclusive<Index>,
+    ) -> io::Result<PathBuf> {
+        let own = format!("{INCOMING}{:020}-{checksum:08x}", index.0);
+        self.remove_if(|name, content| {
+            matches!(content, Content::Incoming(index) if !installed.contains(&index))
+                && name != own
+        })?;
+        let folder = self.path.join(own);
         self.files().establish(&folder)?;
         Ok(folder)
     }
@@ -221,12 +283,10 @@ impl Folder {
     }
 
     /// Removes everything that is older than the newest durable snapshot.
-    pub(crate) fn clean(&self, newest: Position) -> io::Result<()> {
-        self.remove_if(|of| match of {
-            Content::Whole(position) | Content::Unfinished(position) => {
-                position.index < newest.index
-            }
-            Content::Incoming(index) => index <= newest.index,
+    pub(crate) fn clean(&self, newest: Index) -> io::Result<()> {
+        self.remove_if(|_, of| match of {
+            Content::Whole(position) | Content::Unrecorded(position) => position.index < newest,
+            Content::Incoming(index) => index <= newest,
         })
     }
 
@@ -234,18 +294,18 @@ impl Folder {
     pub(crate) fn clean_at_start(&self, newest: Position) -> io::Result<()> {
         // The node may have ended before the received file was unpacked.
         let is_unpacked = self.exists(&self.of(newest))?;
-        self.remove_if(|of| match of {
+        self.remove_if(|_, of| match of {
             Content::Whole(position) => position != newest,
-            Content::Unfinished(_) => true,
+            Content::Unrecorded(_) => true,
             Content::Incoming(index) => {
                 index < newest.index || index == newest.index && is_unpacked
             }
         })
     }
 
-    fn remove_if(&self, is_obsolete: impl Fn(Content) -> bool) -> io::Result<()> {
+    fn remove_if(&self, is_obsolete: impl Fn(&str, Content) -> bool) -> io::Result<()> {
         for name in self.names()? {
-            if Content::of(&name).is_some_and(&is_obsolete) {
+            if Content::of(&name).is_some_and(|content| is_obsolete(&name, content)) {
                 self.remove(&self.path.join(name))?;
             }
         }
@@ -277,7 +337,8 @@ impl Folder {
 /// What a name in the folder stands for.
 enum Content {
     Whole(Position),
-    Unfinished(Position),
+    /// An unfinished snapshot, or a copy.
+    Unrecorded(Position),
     Incoming(Index),
 }
 
@@ -287,8 +348,11 @@ impl Content {
             let (index, _) = rest.split_once('-')?;
             return Some(Self::Incoming(Index(index.parse().ok()?)));
         }
-        match name.strip_prefix(UNFINISHED) {
-            Some(name) => position(name).map(Self::Unfinished),
+        match name
+            .strip_prefix(UNFINISHED)
+            .or_else(|| name.strip_prefix(COPY))
+        {
+            Some(name) => position(name).map(Self::Unrecorded),
             None => position(name).map(Self::Whole),
         }
     }

@@ -1,8 +1,10 @@
 //! A snapshot that is arriving from another member. The module [`outgoing`](super::outgoing) describes its bytes.
 //!
-//! All of it goes to one file. When the log has the record of the snapshot, this file becomes the first one of the snapshot.
+//! All of it goes to one file. The other files of the snapshot are copied out of it before the log gets the record. Afterwards, the received
+//! file becomes the first one, which needs no room.
 
 use std::io::{self, Read};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use quorate_raft_core::{Index, Position, Snapshot};
@@ -15,8 +17,12 @@ use super::outgoing::{LENGTH_BYTES, read_description};
 use super::source::Source;
 use super::stored::{StateFile, Stored};
 
-/// The file with everything that has arrived. The backslash makes it different from all files of a state.
-pub(super) const RECEIVED: &str = "received\\";
+/// The file with everything that has arrived. No file of a state has this name. Windows allows no backslash.
+pub(super) const RECEIVED: &str = if cfg!(windows) {
+    "received.quorate"
+} else {
+    "received\\"
+};
 
 #[derive(Debug)]
 pub(super) struct Incoming {
@@ -34,17 +40,17 @@ impl Incoming {
         folder: &Folder,
         manifest: Manifest,
         window: u64,
+        installed: &RangeInclusive<Index>,
     ) -> io::Result<(Self, u64)> {
-        let path = folder.incoming(Index(manifest.id.0), manifest.tag)?;
+        let path = folder.incoming(Index(manifest.id.0), manifest.tag, installed)?;
         let file = folder.files().open(&path.join(RECEIVED), Mode::Continue)?;
-        folder.files().sync_directory(&path)?;
         let incoming = Self {
             file,
             path,
             unsynced: 0,
         };
         let length = incoming.file.size()?;
-        let have = if length == manifest.length && incoming.finish().is_ok() {
+        let have = if length == manifest.length && incoming.check().is_ok() {
             length
         } else {
             length.min(manifest.length).saturating_sub(window)
@@ -67,20 +73,50 @@ impl Incoming {
         self.file.sync()
     }
 
-    /// Checks everything, and returns the record for the log.
-    pub(super) fn finish(&self) -> io::Result<Snapshot> {
+    /// Checks everything, and makes all files of the snapshot durable. Returns the record for the log.
+    pub(super) fn finish(&self, folder: &Folder) -> io::Result<Snapshot> {
+        let (snapshot, files) = self.check()?;
+        // The last chunks may be from an attempt that has ended before their sync.
+        self.file.sync()?;
+        let others = files.get(1..).unwrap_or_default();
+        for file in others {
+            folder.remove(&self.path.join(&file.name))?;
+        }
+        let bytes = others.iter().map(|file| file.bytes).sum();
+        if bytes > 0 {
+            check_room(folder, bytes)?;
+        }
+        copy_all_but_first(folder, &*self.file, &files, &self.path)?;
+        folder.files().sync_directory(&self.path)?;
+        Ok(snapshot)
+    }
+
+    fn check(&self) -> io::Result<(Snapshot, Vec<StateFile>)> {
         let (snapshot, files) = describe(&*self.file)?;
         let mut offset = 0;
         for expected in &files {
             check(&*self.file, offset, expected)?;
             offset += expected.bytes;
         }
-        Ok(snapshot)
+        Ok((snapshot, files))
     }
 
     pub(super) fn remove(self, folder: &Folder) -> io::Result<()> {
         folder.remove(&self.path)
     }
+}
+
+/// Fails unless the disk has room for `bytes` of a snapshot, and for the log.
+pub(super) fn check_room(folder: &Folder, bytes: u64) -> io::Result<()> {
+    let free = folder.files().free_bytes(folder.path())?;
+    let reserved = folder.env().limits().reserved_bytes;
+    if bytes.saturating_add(reserved) <= free {
+        return Ok(());
+    }
+    let what = format!(
+        "a snapshot from the leader needs {bytes} more bytes, and {free} are free, of which {reserved} are for the log"
+    );
+    Err(io::Error::new(io::ErrorKind::StorageFull, what))
 }
 
 /// Reads the description at the end of a received file.
@@ -94,8 +130,10 @@ fn describe(file: &dyn OpenFile) -> io::Result<(Snapshot, Vec<StateFile>)> {
     let begin = end.checked_sub(length.into()).ok_or_else(damaged)?;
     let mut description = Vec::new();
     Source::new(file, begin, length.into())?.read_to_end(&mut description)?;
-    let snapshot = read_description(description)?;
-    let Stored::Files(files) = Stored::decode(&snapshot.data).map_err(io::Error::other)? else {
+    let snapshot = read_description(description).map_err(|_| damaged())?;
+    let Stored::Files(files) = Stored::decode(&snapshot.data)
+        .map_err(|bad| io::Error::new(io::ErrorKind::InvalidData, bad))?
+    else {
         return Err(damaged());
     };
     let bytes = files.iter().map(|file| file.bytes);
@@ -110,19 +148,29 @@ fn describe(file: &dyn OpenFile) -> io::Result<(Snapshot, Vec<StateFile>)> {
 /// Moves a received snapshot to its final place. The log has its record, so it was checked.
 pub(super) fn unpack(folder: &Folder, position: Position, files: &[StateFile]) -> io::Result<()> {
     for arrived in folder.all_incoming(position.index)? {
-        let received = folder.files().open(&arrived.join(RECEIVED), Mode::Read)?;
-        let is_wanted = |(found, listed): &(Snapshot, Vec<StateFile>)| {
-            found.position == position && *listed == files
-        };
-        if describe(&*received).as_ref().is_ok_and(is_wanted) {
-            copy_all_but_first(folder, &*received, files, &arrived)?;
-            return folder.finish(&arrived, position);
+        let path = arrived.join(RECEIVED);
+        // A transfer may have ended before it had a file.
+        if !folder.exists(&path)? {
+            continue;
+        }
+        let received = folder.files().open(&path, Mode::Read)?;
+        match describe(&*received) {
+            Ok((found, listed)) if found.position == position && listed == files => {
+                // Older versions have installed the snapshot before they made the copies.
+                copy_all_but_first(folder, &*received, files, &arrived)?;
+                drop(received);
+                return folder.finish(&arrived, position);
+            }
+            Err(error) if error.kind() != io::ErrorKind::InvalidData => return Err(error),
+            // Another transfer of the same index.
+            Ok(_) | Err(_) => {}
         }
     }
     let what = format!("there are no files of the snapshot at {position}");
     Err(io::Error::new(io::ErrorKind::NotFound, what))
 }
 
+/// Keeps the copies that are complete.
 fn copy_all_but_first(
     folder: &Folder,
     received: &dyn OpenFile,
@@ -131,13 +179,15 @@ fn copy_all_but_first(
 ) -> io::Result<()> {
     let mut offset = files.first().map_or(0, |first| first.bytes);
     for file in files.iter().skip(1) {
-        let copy = folder.files().open(&to.join(&file.name), Mode::Create)?;
-        let mut copied = 0;
-        Source::new(received, offset, file.bytes)?.each_piece(|piece| {
-            copy.write_all_at(piece, copied)?;
-            copied += piece.len() as u64;
-            Ok(())
-        })?;
+        let copy = folder.files().open(&to.join(&file.name), Mode::Continue)?;
+        if check(&*copy, 0, file).is_err() {
+            let mut copied = 0;
+            Source::new(received, offset, file.bytes)?.each_piece(|piece| {
+                copy.write_all_at(piece, copied)?;
+                copied += piece.len() as u64;
+                Ok(())
+            })?;
+        }
         copy.sync()?;
         offset += file.bytes;
     }
@@ -145,15 +195,19 @@ fn copy_all_but_first(
 }
 
 /// Turns the received file in `path` into the first file of the snapshot. Until then, a crash loses nothing.
-pub(super) fn cut(folder: &Folder, path: &Path, first: &StateFile) -> io::Result<()> {
+pub(super) fn cut(folder: &Folder, path: &Path, first: Option<&StateFile>) -> io::Result<()> {
     let received = path.join(RECEIVED);
-    let place = path.join(&first.name);
-    if folder.exists(&place)? || !folder.exists(&received)? {
+    if !folder.exists(&received)? {
         return Ok(());
     }
+    // Without its description, the file is found only in this place. An earlier process may have moved it without a sync.
+    folder.files().sync_directory(folder.path())?;
+    let Some(first) = first else {
+        return folder.remove(&received);
+    };
     let file = folder.files().open(&received, Mode::Write)?;
     file.set_size(first.bytes)?;
     file.sync()?;
-    folder.files().rename(&received, &place)?;
-    folder.files().sync_directory(path)
+    drop(file);
+    folder.files().rename(&received, &path.join(&first.name))
 }

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `<index>-<term>/` | the files of a snapshot |
 //! | `unfinished-<index>-<term>/` | a snapshot that is being written |
+//! | `copy-<index>-<term>/` | a copy of the state for other members; a start removes it |
 //! | `incoming-<index>-<checksum>/` | a snapshot that is arriving from another member |
 //!
 //! A snapshot counts once the log has its record, and its files are durable before that. [`Folder::clean`] removes the files of
@@ -23,7 +24,7 @@ mod stored;
 mod tests;
 mod transfer;
 
-pub(crate) use folder::{Folder, about};
+pub(crate) use folder::{Folder, Shelf, about};
 pub use pace::Pace;
 pub(crate) use save::{Save, SaveJob, SaveReport, SaveWhat};
 pub(crate) use slots::TransferSlots;

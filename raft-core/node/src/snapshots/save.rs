@@ -12,7 +12,7 @@ use quorate_raft_core::{Membership, Position, Snapshot};
 use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 
 use super::stored::{StateFile, Stored};
-use super::{Folder, Pace};
+use super::{Folder, Pace, Shelf};
 use crate::inbox::Reports;
 use crate::work::Work;
 use crate::{Fault, Frozen, Rest};
@@ -32,17 +32,36 @@ pub(crate) struct SaveJob {
 pub enum SaveWhat {
     /// A state in memory.
     State(Frozen),
-    /// A state on disk, for a follower. The node has begun a folder for it.
+    /// A copy for followers. The node has begun a folder for it.
     Copy(Rest),
     /// Nothing: the state is durable.
     Nothing(Stored),
+}
+
+impl SaveWhat {
+    /// A copy of a state in memory.
+    pub(crate) fn copy_of(state: Frozen, folder: &Folder, position: Position) -> Self {
+        let folder = folder.clone();
+        Self::Copy(Rest::new(move |pace| {
+            let file = StateWriter::create(folder.files(), folder.begin_copy(position)?)?;
+            let mut out = Output {
+                folder: &folder,
+                pace,
+                position,
+                buffer: Vec::new(),
+                file: Some(file),
+            };
+            state.write_to(&mut out)?;
+            Ok(out.write_buffer()?)
+        }))
+    }
 }
 
 #[derive(Debug)]
 pub(crate) enum SaveReport {
     /// The state is durable. The log needs this record of it.
     Written(Snapshot),
-    /// A copy for followers is durable. `None` if the disk is full or the node stops.
+    /// A copy for followers is complete. `None` if the disk is full or the node stops.
     Copied(Option<Snapshot>),
     /// Nothing was written, because the disk is full or the node stops.
     GivenUp,
@@ -68,7 +87,14 @@ impl Work for Save {
         let is_copy = matches!(job.what, SaveWhat::Copy(_));
         let written = catch_unwind(AssertUnwindSafe(|| save(folder, pace, job)));
         if !matches!(written, Ok(Ok(_))) {
-            folder.abandon(position);
+            folder.abandon(
+                if is_copy {
+                    Shelf::Copies
+                } else {
+                    Shelf::Snapshots
+                },
+                position,
+            );
         }
         let report = match written {
             Ok(Ok(snapshot)) if is_copy => SaveReport::Copied(Some(snapshot)),

@@ -2,6 +2,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::codec::{Reader, Truncated};
 use quorate_raft_core::{Index, Position, Term};
 
+use super::incoming::RECEIVED;
 use crate::RestoreError;
 
 const MAGIC: &[u8; 8] = b"QRTSTATE";
@@ -152,7 +153,7 @@ impl From<BadRecord> for RestoreError {
 
 /// Whether a file of a state can have this name. It must stay within its folder on every system.
 pub(super) fn is_plain(name: &str) -> bool {
-    let is_special = matches!(name, "" | "." | "..");
+    let is_special = matches!(name, "" | "." | ".." | RECEIVED);
     !is_special && name.len() <= MAX_NAME_BYTES && !name.contains(['/', '\\', '\0'])
 }
 

@@ -10,10 +10,10 @@ use quorate_raft_core::{Index, Membership, Position, Snapshot, Term};
 use quorate_transport::bulk::Manifest;
 use tempfile::TempDir;
 
-use super::Folder;
 use super::incoming::{Incoming, RECEIVED};
 use super::outgoing::Outgoing;
 use super::stored::{StateFile, Stored};
+use super::{Folder, Shelf};
 use crate::env::System;
 
 const AT: Position = Position {
@@ -23,6 +23,8 @@ const AT: Position = Position {
 
 /// The chunks that can be lost in a crash.
 const WINDOW: usize = 100;
+
+const NONE: std::ops::RangeInclusive<Index> = Index(0)..=Index(0);
 
 /// The files of a state, the largest first.
 fn state() -> BTreeMap<String, Vec<u8>> {
@@ -47,7 +49,7 @@ fn read(directory: &Path) -> BTreeMap<String, Vec<u8>> {
 fn send() -> (Bytes, Vec<StateFile>, Manifest) {
     let directory = tempfile::tempdir().unwrap();
     let folder = Folder::in_directory(System::without_runtime(), directory.path());
-    let unfinished = folder.begin(AT).unwrap();
+    let unfinished = folder.begin_copy(AT).unwrap();
     for (name, content) in state() {
         fs::write(unfinished.join(name), content).unwrap();
     }
@@ -57,21 +59,20 @@ fn send() -> (Bytes, Vec<StateFile>, Manifest) {
         membership: Membership::default(),
         data: Stored::Files(files.clone()).encode(),
     };
-    let outgoing = Outgoing::open(&folder, &snapshot).unwrap();
+    let outgoing = Outgoing::open(&folder, Shelf::Copies, &snapshot).unwrap();
     let length = u32::try_from(outgoing.manifest.length).unwrap();
     let bytes = outgoing.read(0, length).unwrap();
     (bytes, files, outgoing.manifest)
 }
 
-/// A member that has received everything.
+/// A member that has received everything, and has made no copies.
 fn received() -> (TempDir, Vec<StateFile>) {
     let directory = tempfile::tempdir().unwrap();
     let (bytes, files, manifest) = send();
     let folder = Folder::in_directory(System::without_runtime(), directory.path());
-    let (mut incoming, _) = Incoming::begin(&folder, manifest, WINDOW as u64).unwrap();
+    let (mut incoming, _) = Incoming::begin(&folder, manifest, WINDOW as u64, &NONE).unwrap();
     incoming.write(&bytes, 0).unwrap();
     incoming.sync().unwrap();
-    incoming.finish().unwrap();
     (directory, files)
 }
 
@@ -81,7 +82,7 @@ fn a_transfer_continues_before_the_chunks_that_a_crash_may_have_lost() {
     for received in (0..bytes.len()).step_by(97) {
         let directory = tempfile::tempdir().unwrap();
         let folder = Folder::in_directory(System::without_runtime(), directory.path());
-        let begin = || Incoming::begin(&folder, manifest, WINDOW as u64).unwrap();
+        let begin = || Incoming::begin(&folder, manifest, WINDOW as u64, &NONE).unwrap();
         let (mut incoming, have) = begin();
         assert_eq!(have, 0);
         let durable = received.saturating_sub(WINDOW);
@@ -92,7 +93,7 @@ fn a_transfer_continues_before_the_chunks_that_a_crash_may_have_lost() {
         let (mut incoming, have) = begin();
         assert_eq!(have, durable as u64);
         incoming.write(&bytes[durable..], have).unwrap();
-        assert_eq!(incoming.finish().unwrap().position, AT);
+        assert_eq!(incoming.finish(&folder).unwrap().position, AT);
     }
 }
 

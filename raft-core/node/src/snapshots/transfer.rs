@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Position, Snapshot};
+use quorate_raft_core::{Index, Snapshot};
 use quorate_transport::bulk::{BulkWrite, Manifest, TransferId};
 use quorate_transport::{Receipt, Write};
 
-use super::incoming::Incoming;
+use super::incoming::{Incoming, check_room};
 use super::outgoing::Outgoing;
-use super::{Folder, Pace};
+use super::{Folder, Pace, Shelf};
 use crate::inbox::Reports;
 use crate::work::Work;
 
@@ -23,6 +23,7 @@ pub(crate) enum TransferJob {
     Open {
         to: NodeId,
         snapshot: Snapshot,
+        shelf: Shelf,
     },
     Read {
         to: NodeId,
@@ -38,6 +39,8 @@ pub(crate) enum TransferJob {
     Receive {
         from: NodeId,
         manifest: Manifest,
+        /// Snapshots at these indexes may wait for the state machine.
+        installed: RangeInclusive<Index>,
     },
     Write(Write<BulkWrite>),
     /// Check what has arrived.
@@ -50,7 +53,7 @@ pub(crate) enum TransferJob {
     },
     /// Remove everything older than the newest snapshot.
     Clean {
-        newest: Position,
+        newest: Index,
     },
 }
 
@@ -69,12 +72,16 @@ pub(crate) enum TransferReport {
         bytes: Option<Bytes>,
     },
     /// This many bytes are there from an earlier attempt. `None` if there is no room.
-    Ready { from: NodeId, have: Option<u64> },
+    Ready {
+        from: NodeId,
+        id: TransferId,
+        have: Option<u64>,
+    },
     /// Everything up to this receipt is durable.
     Written(Receipt),
     /// The disk has failed, or is full.
     NotWritten { from: NodeId },
-    /// The record for the log. `None` if the files are damaged.
+    /// The record for the log. `None` if the files are damaged, or there is no room to unpack them.
     Checked {
         from: NodeId,
         snapshot: Option<Snapshot>,
@@ -131,8 +138,12 @@ impl TransferFiles {
 
     fn run(&mut self, job: TransferJob) {
         match job {
-            TransferJob::Open { to, snapshot } => {
-                let opened = self.noted(Outgoing::open(&self.folder, &snapshot));
+            TransferJob::Open {
+                to,
+                snapshot,
+                shelf,
+            } => {
+                let opened = self.noted(Outgoing::open(&self.folder, shelf, &snapshot));
                 let manifest = opened.as_ref().map(|outgoing| outgoing.manifest);
                 self.outgoing.extend(opened.map(|outgoing| (to, outgoing)));
                 self.done.report(TransferReport::Opened { to, manifest });
@@ -158,19 +169,18 @@ impl TransferFiles {
             TransferJob::Close { to } => {
                 self.outgoing.remove(&to);
             }
-            TransferJob::Receive { from, manifest } => {
-                let have = self.receive(from, manifest);
-                let have = self.noted(have);
-                self.done.report(TransferReport::Ready { from, have });
+            TransferJob::Receive {
+                from,
+                manifest,
+                installed,
+            } => {
+                let have = self.receive(from, manifest, &installed);
+                let (id, have) = (manifest.id, self.noted(have));
+                self.done.report(TransferReport::Ready { from, id, have });
             }
             TransferJob::Check { from } => {
-                let Some(incoming) = self.incoming.remove(&from) else {
-                    return;
-                };
-                let snapshot = self.noted(incoming.finish());
-                if snapshot.is_none() {
-                    self.noted(incoming.remove(&self.folder));
-                }
+                let incoming = self.incoming.remove(&from);
+                let snapshot = incoming.and_then(|incoming| self.check(incoming));
                 self.done.report(TransferReport::Checked { from, snapshot });
             }
             TransferJob::Leave { from } => {
@@ -191,19 +201,29 @@ impl TransferFiles {
     }
 
     /// Returns the number of bytes that are there already.
-    fn receive(&mut self, from: NodeId, manifest: Manifest) -> io::Result<u64> {
-        let (incoming, have) = Incoming::begin(&self.folder, manifest, self.window)?;
-        let missing = manifest.length - have;
-        let free = self.folder.files().free_bytes(self.folder.path())?;
-        let reserved = self.folder.env().limits().reserved_bytes;
-        if missing.saturating_add(reserved) > free {
-            let what = format!(
-                "a snapshot from {from} needs {missing} more bytes, and {free} are free, of which {reserved} are for the log"
-            );
-            return Err(io::Error::new(io::ErrorKind::StorageFull, what));
-        }
+    fn receive(
+        &mut self,
+        from: NodeId,
+        manifest: Manifest,
+        installed: &RangeInclusive<Index>,
+    ) -> io::Result<u64> {
+        debug_assert!(self.incoming.is_empty(), "one snapshot arrives at a time");
+        let (incoming, have) = Incoming::begin(&self.folder, manifest, self.window, installed)?;
+        check_room(&self.folder, manifest.length - have)?;
         self.incoming.insert(from, incoming);
         Ok(have)
+    }
+
+    fn check(&self, incoming: Incoming) -> Option<Snapshot> {
+        let finished = incoming.finish(&self.folder);
+        // What has arrived is intact, and waits for room.
+        let lacks_room = |error: &io::Error| {
+            error.kind() == io::ErrorKind::StorageFull && error.raw_os_error().is_none()
+        };
+        if finished.as_ref().is_err_and(|error| !lacks_room(error)) {
+            self.noted(incoming.remove(&self.folder));
+        }
+        self.noted(finished)
     }
 
     fn write(&mut self, write: &BulkWrite) {
@@ -231,7 +251,10 @@ impl TransferFiles {
 
     fn check_written(&mut self, from: NodeId, written: io::Result<()>) {
         if self.noted(written).is_none() {
-            self.incoming.remove(&from);
+            // After a failed sync, reads can return bytes that the disk does not have.
+            if let Some(incoming) = self.incoming.remove(&from) {
+                self.noted(incoming.remove(&self.folder));
+            }
             self.done.report(TransferReport::NotWritten { from });
         }
     }

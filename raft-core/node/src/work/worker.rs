@@ -189,7 +189,7 @@ impl<W: Work> Shared<W> {
             let mut waiting = lock(&self.waiting);
             (waiting.pool.take(), std::mem::take(&mut waiting.jobs))
         };
-        let dropped = catch_unwind(AssertUnwindSafe(|| drop((work, left))));
+        let dropped = catch_unwind(AssertUnwindSafe(|| drop((left, work))));
         let panic = stepped.err().or_else(|| dropped.err());
         ended.report(Ended {
             name: W::NAME,
