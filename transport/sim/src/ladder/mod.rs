@@ -6,10 +6,12 @@ mod page;
 pub(crate) mod story;
 mod text;
 
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, NodeId};
+
+use crate::trace::Happening;
 
 /// A diagram of the last events: a lane for each node, an arrow for each message.
 ///
@@ -186,6 +188,38 @@ impl Ladder {
         }
         self.is_cut |= drop > 0;
         self
+    }
+
+    /// Leaves out the timeouts that have no visible effect. The last row stays, because a run may have failed there.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_idle_timeouts(mut self) -> Self {
+        let is_idle = |row: &Row| match (&row.marks[..], &row.words[..]) {
+            ([Mark::Point(lane)], [words]) => {
+                *words == Happening::<()>::Timeout(self.lanes[*lane].id).to_string()
+            }
+            _ => false,
+        };
+        let mut is_kept: Vec<bool> = self.rows.iter().map(|row| !is_idle(row)).collect();
+        let origins = self.origins_mut().map(|origin| *origin);
+        for row in origins.chain(is_kept.len().checked_sub(1)) {
+            is_kept[row] = true;
+        }
+        let kept: Vec<usize> = (0..is_kept.len()).filter(|row| is_kept[*row]).collect();
+        for origin in self.origins_mut() {
+            *origin = kept.partition_point(|row| row < origin);
+        }
+        self.rows = kept.iter().map(|row| self.rows[*row].clone()).collect();
+        self
+    }
+
+    /// The row in which each arrow begins.
+    fn origins_mut(&mut self) -> impl Iterator<Item = &mut usize> {
+        let marks = self.rows.iter_mut().flat_map(|row| &mut row.marks);
+        marks.filter_map(|mark| match mark {
+            Mark::Arrow { sent, .. } => sent.as_mut(),
+            _ => None,
+        })
     }
 
     /// Whether a node's clock differed from the true time.
