@@ -2,8 +2,8 @@
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    AppendOutcome, HardState, Introduction, Message, Payload, Position, Raft, Role, VoteReply,
-    VoteRequest,
+    AppendOutcome, HardState, Introduction, Message, Payload, Position, Raft, Role, Term,
+    VoteReply, VoteRequest,
 };
 
 /// Describes a Raft message in a few words. Use it for [`Process::label`](quorate_sim::Process::label) of a process of
@@ -126,12 +126,16 @@ pub(crate) fn vote(state: &HardState) -> String {
 
 /// The role and term of a member.
 pub(crate) fn show(raft: &Raft) -> String {
-    let role = match raft.role() {
-        Role::Follower if !raft.is_admitted() => "not admitted",
+    show_role(raft.role(), raft.is_admitted(), raft.term())
+}
+
+pub(crate) fn show_role(role: Role, is_admitted: bool, term: Term) -> String {
+    let role = match role {
+        Role::Follower if !is_admitted => "not admitted",
         Role::Follower => "follower",
         Role::PreCandidate => "pre-candidate",
         Role::Candidate => "candidate",
         Role::Leader => "LEADER",
     };
-    format!("{role} {}", raft.term())
+    format!("{role} {term}")
 }

@@ -4,8 +4,8 @@
 //!
 //! Ordinary tests only contain the orders of events that their author thought of. The bugs hide in the others: a member restores a
 //! snapshot that lacks a field, or answers a read from a cache that the snapshot did not replace. This crate runs your state
-//! machine on [`quorate-raft-core`](quorate_raft_core), the code that runs in production, in hundreds of random clusters. Members
-//! crash, messages are lost, and disks are slow. Every failure names the seed that reproduces it.
+//! machine in the [`Node`](quorate_raft_node::Node) that runs in production, with its log and its snapshot files, in hundreds of random
+//! clusters. Members lose power, messages are lost, and disks fail. Every failure names the seed that reproduces it.
 //!
 //! # Test your state machine
 //!
@@ -126,7 +126,8 @@
 //! # Limits
 //!
 //! * Runs are random samples, not a proof. A bug that needs a rare order of events may take many seeds.
-//! * The log on disk and the tokio driver are not part of a run. They have their own tests.
+//! * [`run()`] drives only [`quorate-raft-core`](quorate_raft_core), with a log in memory. A [`Trial`] runs whole nodes.
+//! * A trial does not simulate TCP, or the file operations of your own storage engine.
 
 mod branches;
 mod by_node;

@@ -7,7 +7,7 @@ use std::panic::{self, AssertUnwindSafe};
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Config, Index, Raft, Role};
-use quorate_sim::{Draws, Failure, Fault, Faults, Knob, Ladder, Process, World};
+use quorate_sim::{Draws, Failure, Fault, Faults, Knob, Ladder, World};
 
 use crate::client::{self, CLIENT, Client};
 use crate::cluster::{Cluster, tighten};
@@ -372,7 +372,7 @@ impl Probe {
     }
 }
 
-pub(crate) fn leader<P: Process<Machine = Raft>>(world: &World<P>) -> Option<NodeId> {
+pub(crate) fn leader(world: &World<Cluster>) -> Option<NodeId> {
     world
         .machines()
         .filter(|(_, raft)| raft.role() == Role::Leader)
@@ -389,7 +389,7 @@ fn end_of_waits(world: &World<Cluster>) -> Instant {
 }
 
 /// Whether the leader's whole log is committed, and every member knows it.
-pub(crate) fn has_caught_up<P: Process<Machine = Raft>>(world: &World<P>, leader: NodeId) -> bool {
+fn has_caught_up(world: &World<Cluster>, leader: NodeId) -> bool {
     let Some(leader) = world.machine(leader) else {
         return false;
     };

@@ -57,10 +57,12 @@ impl<P: Program> Lab<P> {
     pub fn new(seed: u64, plan: &Plan, program: P) -> Self {
         let mut random = SplitMix64::new(seed);
         let room = Arc::new(Mutex::new(Room::new(*plan)));
+        let mut limits = drawn_limits(&mut random);
+        program.fit(&mut limits);
         let wiring = Wiring {
             program,
             room: Arc::clone(&room),
-            limits: drawn_limits(&mut random),
+            limits,
             disks: BTreeMap::new(),
             codec: Codec::new(MAX_MESSAGE_BYTES),
         };
@@ -112,8 +114,17 @@ impl<P: Program> Lab<P> {
 
     /// Lets time pass. Fails at the first violation.
     pub fn pass(&mut self, span: Duration) -> Result<(), Failure> {
+        self.pass_while(span, &|| true)
+    }
+
+    /// Like [`pass`](Self::pass), but returns after the first step that makes `goes_on` false.
+    pub(crate) fn pass_while(
+        &mut self,
+        span: Duration,
+        goes_on: &dyn Fn() -> bool,
+    ) -> Result<(), Failure> {
         let end = self.world.now() + span;
-        loop {
+        while goes_on() {
             let chore_at = self.chores.first_key_value().map(|((at, _), _)| *at);
             let due = [chore_at, self.outside.due()].into_iter().flatten();
             let until = due.fold(end, Instant::min).max(self.world.now());
@@ -141,6 +152,27 @@ impl<P: Program> Lab<P> {
             self.run_woken();
             self.attend()?;
         }
+        Ok(())
+    }
+
+    /// Lets `spawn` start tasks on a computer, and runs them. Returns `false` if the computer is off or paused.
+    pub(crate) fn call(&mut self, id: NodeId, spawn: impl FnOnce()) -> Result<bool, Failure> {
+        let called = self.world.call(id, |running, now| {
+            spawn();
+            running.handle_timeout(now);
+        });
+        self.attend()?;
+        Ok(called.is_some())
+    }
+
+    /// The true time.
+    pub(crate) fn now(&self) -> Instant {
+        self.world.now()
+    }
+
+    /// Adds words to the ladder, if it is recorded.
+    pub(crate) fn note(&mut self, words: String) {
+        self.world.note(|| words);
     }
 
     /// Lets time pass until `is_done` succeeds. Fails with its last words after [`Plan::liveness`].
@@ -217,7 +249,8 @@ impl<P: Program> Lab<P> {
 
     /// The last events as a diagram.
     pub fn ladder(&self, rows: usize) -> Ladder {
-        self.world.ladder().last(rows)
+        // To the world, each step of a worker is a timeout.
+        self.world.ladder().without_idle_timeouts().last(rows)
     }
 
     /// Records all messages, file operations and notes from now on, for [`trace`](Self::trace).

@@ -31,6 +31,7 @@ use std::hash::Hash;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quorate_clocks::NodeId;
+use quorate_raft_node::env::Limits;
 use quorate_transport::Wire;
 
 pub use computer::Computer;
@@ -45,6 +46,11 @@ pub trait Program {
 
     /// Begins a process, for the first time or after a crash. It only [spawns](Computer::spawn) tasks, which do everything else.
     fn start(&mut self, computer: Computer, network: Network<Self::Message>);
+
+    /// Changes the limits that the seed has drawn for the drivers.
+    fn fit(&self, limits: &mut Limits) {
+        let _ = limits;
+    }
 
     /// Describes a message in a few words, for a ladder.
     fn label(&self, message: &Self::Message) -> String {

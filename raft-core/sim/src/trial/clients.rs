@@ -34,7 +34,7 @@ struct Request {
     operation: usize,
     /// `None` for a read.
     command: Option<Bytes>,
-    /// Whether a member has accepted the request and can still answer it.
+    /// Whether a member has the request and has not refused it.
     is_accepted: bool,
     given_up_at: Instant,
 }
@@ -108,7 +108,7 @@ impl<I: Debug, O: Debug> Clients<I, O> {
         }
     }
 
-    /// A member has accepted the request.
+    /// A member has got the request.
     pub(super) fn accepted(&mut self, operation: usize) {
         self.set_accepted(operation, true);
         if let Some(notes) = &mut self.notes {

@@ -11,7 +11,7 @@ use bytes::{Buf, BufMut, Bytes};
 
 /// All files below a directory, with their paths.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Files(Vec<(String, Vec<u8>)>);
+pub(super) struct Files(pub(super) Vec<(String, Vec<u8>)>);
 
 impl Files {
     pub(super) fn read(directory: &Path) -> io::Result<Self> {

@@ -1,18 +1,17 @@
 //! An instance of the user's state machine, in memory or on disk.
 
+use core::any::Any;
+
 use bytes::Bytes;
 use quorate_raft_core::Position;
-use quorate_raft_node::{Batch, Frozen, Replicated, StateMachine};
+use quorate_raft_node::{Batch, Frozen, StateMachine};
 
 /// What a member does with its state. Errors are complete messages.
 pub(super) trait Instance {
-    type View;
-    type Response;
-
     /// What reads look at.
-    fn view(&self) -> &Self::View;
+    fn view(&self) -> &dyn Any;
 
-    fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<Self::Response>, String>;
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<Response>, String>;
 
     fn digest(&self) -> Option<u64>;
 
@@ -29,34 +28,44 @@ pub(super) trait Instance {
 
     /// Another instance, as it is after a crash, and the last entry that it contains. `is_power_cut` also loses what was not
     /// synced. `None` if nothing stays.
-    fn crash(&self, is_power_cut: bool) -> Result<Option<Reopened<Self>>, String> {
+    fn crash(&self, is_power_cut: bool) -> Result<Option<(Machine, Position)>, String> {
         let _ = is_power_cut;
         Ok(None)
     }
 }
 
-pub(super) type Reopened<I> = (
-    Box<dyn Instance<View = <I as Instance>::View, Response = <I as Instance>::Response>>,
-    Position,
-);
+pub(super) type Machine = Box<dyn Instance>;
 
-/// An instance of the state machine `S`.
-pub(super) type Machine<S> =
-    Box<dyn Instance<View = <S as Replicated>::View, Response = <S as Replicated>::Response>>;
+/// A response of the user's state machine.
+pub(super) type Response = Box<dyn Any + Send>;
+
+pub(super) fn erase<R: Send + 'static>(responses: Vec<R>) -> Vec<Response> {
+    let boxed = responses.into_iter().map(|it| Box::new(it) as Response);
+    boxed.collect()
+}
+
+/// Applies a batch, and checks that each command has a response.
+pub(super) fn apply(machine: &mut Machine, batch: Batch<'_>) -> Result<Vec<Response>, String> {
+    let responses = machine.apply(batch)?;
+    let (found, commands) = (responses.len(), batch.commands().count());
+    if found != commands {
+        return Err(format!(
+            "batches: a batch got {found} responses instead of {commands}"
+        ));
+    }
+    Ok(responses)
+}
 
 /// A state in memory.
 pub(super) struct InMemory<S>(pub(super) S);
 
 impl<S: StateMachine> Instance for InMemory<S> {
-    type View = S;
-    type Response = <S as StateMachine>::Response;
-
-    fn view(&self) -> &S {
+    fn view(&self) -> &dyn Any {
         &self.0
     }
 
-    fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<Self::Response>, String> {
-        Ok(self.0.apply_batch(batch))
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<Response>, String> {
+        Ok(erase(self.0.apply_batch(batch)))
     }
 
     fn digest(&self) -> Option<u64> {

@@ -1,369 +1,149 @@
-//! What each node runs: the Raft core, a disk, and a state machine of the user.
+//! What each simulated computer runs: a [`Node`] with its log and its snapshots, around a [`Proxy`].
 
-use std::collections::BTreeMap;
+use core::fmt::Display;
+use core::time::Duration;
+use std::path::Path;
+use std::sync::Arc;
 
-use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{
-    Config, Entries, Entry, Event, Fate, Index, Membership, Message, Payload, Persist, Position,
-    Raft, ReadTicket, Role, Snapshot,
+use quorate_clocks::NodeId;
+use quorate_raft_node::env::{Env, Limits};
+use quorate_raft_node::{
+    Config, Durable, Log, LogOptions, Message, Node, NodeOptions, Replicated, StartError,
 };
-use quorate_raft_node::{Frozen, Replicated};
-use quorate_sim::{Draws, Knob, Life, Process};
-use quorate_transport::{FRAME_HEADER_BYTES, Wire};
 
-use super::clients::Clients;
-use super::instance::Machine;
-use super::state::{State, cannot_write};
-use super::{Specification, Trial};
-use crate::{Disk, Outcome, label};
+use super::board::{Board, News, tell, with};
+use super::handle::Started;
+use super::instance::Response;
+use super::proxy::{COMPARE_EVERY, Proxy};
+use crate::label;
+use crate::real::{Computer, Network, Program};
 
-const BATCH: Knob = Knob::named("batch");
+const DIRECTORY: &str = "/data";
 
-/// Each member takes a snapshot when it has applied a multiple of this index, so that the snapshots can be compared.
+/// The number of entries after which a member takes a snapshot.
 const SNAPSHOT_EVERY: u64 = 8;
-/// The same for states on disk, whose copies take longer.
-const COPY_EVERY: u64 = 16;
 /// The number of entries that stay in the log although a snapshot contains them.
 const KEPT_ENTRIES: u64 = 2;
-const MAX_BATCH: u64 = 5;
 
-/// The part of a member that a crash loses.
-struct Member<S: Replicated> {
-    machine: Machine<S>,
-    applied: Position,
-    /// A view that is not written yet.
-    frozen: Option<View>,
-    /// Proposals without an answer, with their requests.
-    proposals: BTreeMap<Position, usize>,
-    /// Reads without an answer, with their requests.
-    reads: BTreeMap<ReadTicket, usize>,
-    /// The reads that may be answered once this index is applied.
-    ready: Vec<(ReadTicket, Index)>,
+pub(super) struct Members {
+    pub(super) count: u64,
+    /// The size of a typical snapshot.
+    pub(super) snapshot_bytes: usize,
 }
 
-struct View {
-    position: Position,
-    membership: Membership,
-    digest: Option<u64>,
-    frozen: Frozen,
-}
-
-impl<S: Replicated> Member<S> {
-    const fn new(machine: Machine<S>, applied: Position) -> Self {
-        Self {
-            machine,
-            applied,
-            frozen: None,
-            proposals: BTreeMap::new(),
-            reads: BTreeMap::new(),
-            ready: Vec::new(),
-        }
+impl Members {
+    fn options(&self, computer: &Computer) -> NodeOptions {
+        let mut raft = Config::new(computer.id(), (1..=self.count).map(NodeId));
+        // Short elections, so that leaders change often. Few heartbeats, because each costs time.
+        raft.election_timeout = Duration::from_millis(250);
+        raft.heartbeat_interval = Duration::from_millis(100);
+        let mut options = NodeOptions::new(raft);
+        options.seed = computer.life().seed;
+        options.snapshot_every = SNAPSHOT_EVERY;
+        options.keep_entries = KEPT_ENTRIES;
+        options.digest_every = COMPARE_EVERY;
+        options
     }
 }
 
-pub(super) struct Members<'a, S: Replicated, M: Specification> {
-    trial: &'a Trial<S, M>,
-    config: Config,
-    draws: Draws,
-    snapshot_every: u64,
-    /// The true time, for the history.
-    pub(super) now: Instant,
-    pub(super) clients: Clients<M::Input, M::Output>,
-    members: BTreeMap<NodeId, Member<S>>,
-    /// The state at each compared index, as the first member had it there.
-    states: BTreeMap<Index, (NodeId, State)>,
-    pub(super) counts: Outcome,
-    failed: Option<String>,
-}
+impl Program for Members {
+    type Message = Message;
 
-impl<'a, S: Replicated, M: Specification> Members<'a, S, M> {
-    pub(super) fn new(trial: &'a Trial<S, M>, draws: Draws, config: Config) -> Self {
-        Self {
-            trial,
-            config,
-            draws,
-            snapshot_every: if trial.reopen.is_some() {
-                COPY_EVERY
-            } else {
-                SNAPSHOT_EVERY
-            },
-            now: Instant::ORIGIN,
-            clients: Clients::new(),
-            members: BTreeMap::new(),
-            states: BTreeMap::new(),
-            counts: Outcome::default(),
-            failed: None,
-        }
-    }
-
-    /// Keeps the first failure.
-    pub(super) fn check(&mut self, result: Result<(), String>) {
-        if let Err(what) = result {
-            self.failed.get_or_insert(what);
-        }
-    }
-
-    pub(super) fn failed(&self) -> Result<(), String> {
-        self.failed.clone().map_or(Ok(()), Err)
-    }
-
-    /// A member appended the command of a request.
-    pub(super) fn proposed(&mut self, id: NodeId, position: Position, request: usize) {
-        self.clients.accepted(request);
-        if let Some(member) = self.members.get_mut(&id) {
-            member.proposals.insert(position, request);
-        }
-    }
-
-    /// A member accepted a read.
-    pub(super) fn asked(&mut self, id: NodeId, ticket: ReadTicket, request: usize) {
-        self.clients.accepted(request);
-        if let Some(member) = self.members.get_mut(&id) {
-            member.reads.insert(ticket, request);
-        }
-        // It may be ready already.
-        self.answer_reads(id);
-    }
-
-    fn committed(
-        &mut self,
-        id: NodeId,
-        raft: &mut Raft,
-        disk: &mut Disk,
-        entries: &Entries,
-    ) -> Result<(), String> {
-        let entries: Vec<Entry> = entries.iter().map(|entry| entry.to_owned()).collect();
-        let mut rest = entries.as_slice();
-        while let Some(first) = rest.first() {
-            let len = self.batch(id, first.position.index).min(rest.len());
-            let (batch, later) = rest.split_at(len);
-            self.apply(id, batch)?;
-            self.write(id, raft, disk)?;
-            self.freeze(id, raft)?;
-            rest = later;
-        }
-        Ok(())
-    }
-
-    fn apply(&mut self, id: NodeId, entries: &[Entry]) -> Result<(), String> {
-        if let Some((member, last)) = self.members.get_mut(&id).zip(entries.last()) {
-            let responses = self.trial.apply(&mut member.machine, entries)?;
-            member.applied = last.position;
-            let is_command = |entry: &&Entry| matches!(entry.payload, Payload::Command(_));
-            for (entry, response) in entries.iter().filter(is_command).zip(responses) {
-                if let Some(request) = member.proposals.remove(&entry.position) {
-                    let input = &self.clients.history.operations[request].input;
-                    let output = (self.trial.output)(response, input);
-                    let is_answered = self.clients.answer(request, output, self.now);
-                    self.counts.acknowledged += u64::from(is_answered);
-                }
+    fn start(&mut self, computer: Computer, network: Network<Message>) {
+        let is_on_disk = with(|board| {
+            retire(board, computer.id());
+            board.reopen.is_some()
+        });
+        let (options, own) = (self.options(&computer), computer.clone());
+        computer.spawn(async move {
+            if is_on_disk {
+                let computer = own.clone();
+                let state = Durable::new(move |directory| Proxy::open(&computer, directory));
+                serve(&own, &network, options, state).await;
+            } else if let Ok(state) = Proxy::create(&own) {
+                serve(&own, &network, options, state).await;
             }
-            self.answer_reads(id);
-        }
-        Ok(())
-    }
-
-    fn answer_reads(&mut self, id: NodeId) {
-        let Some(member) = self.members.get_mut(&id) else {
-            return;
-        };
-        member.ready.retain(|(ticket, index)| {
-            if *index > member.applied.index {
-                return true;
-            }
-            let Some(request) = member.reads.remove(ticket) else {
-                return true;
-            };
-            let input = &self.clients.history.operations[request].input;
-            let output = (self.trial.read)(member.machine.view(), input);
-            let is_answered = self.clients.answer(request, output, self.now);
-            self.counts.reads += u64::from(is_answered);
-            false
         });
     }
 
-    /// The size of the next batch. It ends at the next snapshot.
-    fn batch(&self, id: NodeId, first: Index) -> usize {
-        let drawn = 1 + self.draws.below(BATCH, id.0, 0, first.0, MAX_BATCH);
-        let up_to_snapshot = self.snapshot_every - (first.0 - 1) % self.snapshot_every;
-        drawn.min(up_to_snapshot) as usize
-    }
-
-    /// Freezes the state where a snapshot is due.
-    fn freeze(&mut self, id: NodeId, raft: &Raft) -> Result<(), String> {
-        if let Some(member) = self.members.get_mut(&id)
-            && member.applied.index.0.is_multiple_of(self.snapshot_every)
-            && let Some(membership) = raft.membership_at(member.applied.index)
-        {
-            member.frozen = Some(View {
-                position: member.applied,
-                membership: membership.clone(),
-                digest: member.machine.digest(),
-                frozen: member.machine.freeze()?,
-            });
-        }
-        Ok(())
-    }
-
-    /// Writes the frozen view, as another thread would do while the state machine applies commands.
-    fn write(&mut self, id: NodeId, raft: &mut Raft, disk: &mut Disk) -> Result<(), String> {
-        let member = self.members.get_mut(&id);
-        let Some(view) = member.and_then(|member| member.frozen.take()) else {
-            return Ok(());
-        };
-        let position = view.position;
-        let data = view.frozen.into_bytes().map_err(cannot_write)?;
-        let state = State {
-            position,
-            digest: view.digest,
-            snapshot: data.clone(),
-        };
-        self.compare(id, state)?;
-        if let Some(member) = self.members.get_mut(&id) {
-            member.machine.sync()?;
-        }
-        let snapshot = Snapshot {
-            position,
-            membership: view.membership,
-            data,
-        };
-        raft.compact(disk.compact(snapshot, KEPT_ENTRIES));
-        Ok(())
-    }
-
-    /// Compares the last states of all members.
-    pub(super) fn compare_all(&mut self) -> Result<(), String> {
-        let members = self.members.iter_mut();
-        let states = members.map(|(id, member)| {
-            let state = State::of::<S>(&mut member.machine, member.applied)?;
-            Ok((*id, state))
-        });
-        let states: Result<Vec<_>, String> = states.collect();
-        let mut states = states?.into_iter();
-        states.try_for_each(|(id, state)| self.compare(id, state))
-    }
-
-    fn compare(&mut self, id: NodeId, state: State) -> Result<(), String> {
-        let index = state.position.index;
-        let first = || (id, state.clone());
-        let (first, expected) = self.states.entry(index).or_insert_with(first);
-        if !state.differs(expected, self.trial) {
-            return Ok(());
-        }
-        Err(format!(
-            "members: {first} and {id} have different states after entry {index}, although the commands were the same. Look for \
-             clocks, random numbers, and the order of a `HashMap`.\n  {first}: {}\n  {id}: {}",
-            expected.beside(&state),
-            state.beside(expected),
-        ))
-    }
-
-    /// Reopens the state of a member, or restores the last snapshot.
-    fn start_member(&mut self, life: Life, disk: &Disk) -> Result<Member<S>, String> {
-        let is_power_cut = life.seed.is_multiple_of(2);
-        if let Some(before) = self.members.remove(&life.id)
-            && let Some((machine, applied)) = before.machine.crash(is_power_cut)?
-        {
-            return Ok(Member::new(machine, applied));
-        }
-        let mut member = Member::new((self.trial.create)()?, Position::ZERO);
-        if let Some(Snapshot { position, data, .. }) = disk.snapshot() {
-            member.machine.restore(*position, data)?;
-            member.applied = *position;
-        }
-        Ok(member)
-    }
-
-    /// Replaces the state of a member.
-    fn restore(&mut self, id: NodeId, snapshot: &Snapshot) {
-        if let Some(member) = self.members.get_mut(&id) {
-            member.applied = snapshot.position;
-            // It is older.
-            member.frozen = None;
-            let restored = member.machine.restore(snapshot.position, &snapshot.data);
-            self.check(restored);
-        }
-        self.answer_reads(id);
-    }
-}
-
-impl<S: Replicated, M: Specification> Process for Members<'_, S, M> {
-    type Machine = Raft;
-    type Disk = Disk;
-
-    fn start(&mut self, life: Life, disk: &Disk) -> Raft {
-        let mut recovered = disk.recover(usize::MAX);
-        match self.start_member(life, disk) {
-            Ok(member) => {
-                recovered.applied = member.applied.index;
-                self.members.insert(life.id, member);
-            }
-            Err(what) => self.check(Err(what)),
-        }
-        let mut config = self.config.clone();
-        config.id = life.id;
-        Raft::new(config, recovered, life.seed, life.now)
-            .expect("the disk holds what the core wrote")
-    }
-
-    fn persist(&mut self, _: NodeId, disk: &mut Disk, write: &Persist) {
-        disk.write(write);
-    }
-
-    fn event(&mut self, id: NodeId, raft: &mut Raft, disk: &mut Disk, event: Event, now: Instant) {
-        match event {
-            Event::Committed { entries } => {
-                let result = self.committed(id, raft, disk, &entries);
-                self.check(result);
-            }
-            Event::Restore { snapshot } => {
-                self.counts.restored += 1;
-                self.restore(id, &snapshot);
-            }
-            Event::Load {
-                from,
-                to,
-                max_bytes,
-            } => raft.provide_entries(from, disk.load(from, to, max_bytes), now),
-            Event::SnapshotWanted { to } => {
-                raft.provide_snapshot(to, disk.snapshot().cloned(), now);
-            }
-            Event::ProposalLost { position, fate } => {
-                let member = self.members.get_mut(&id);
-                let request = member.and_then(|member| member.proposals.remove(&position));
-                if let (Some(request), Fate::Replaced) = (request, fate) {
-                    self.clients.refused(request);
-                }
-            }
-            Event::ReadReady { ticket, index } => {
-                if let Some(member) = self.members.get_mut(&id) {
-                    member.ready.push((ticket, index));
-                }
-                self.answer_reads(id);
-            }
-            Event::ReadLost { ticket, .. } => {
-                let member = self.members.get_mut(&id);
-                if let Some(request) = member.and_then(|member| member.reads.remove(&ticket)) {
-                    self.clients.refused(request);
-                }
-            }
-            Event::RoleChanged { role, .. } => {
-                self.counts.elections += u64::from(role == Role::Leader);
-            }
-            // The members of a trial stay the same.
-            _ => {}
-        }
-    }
-
-    fn size(&self, message: &Message) -> usize {
-        FRAME_HEADER_BYTES + message.encoded_len()
+    /// A node writes a snapshot in pieces of these sizes. Tiny pieces would make a large state slow.
+    fn fit(&self, limits: &mut Limits) {
+        limits.max_here_bytes = limits.max_here_bytes.max(self.snapshot_bytes);
+        limits.sync_step_bytes = limits.sync_step_bytes.max(self.snapshot_bytes as u64);
     }
 
     fn label(&self, message: &Message) -> String {
         label(message)
     }
 
-    fn show(&self, _: NodeId, raft: &Raft) -> String {
-        crate::label::show(raft)
+    fn show(&self, id: NodeId) -> String {
+        let Some(status) = with(|board| Some(board.nodes.get(&id)?.status().raft)) else {
+            return "starting".to_owned();
+        };
+        label::show_role(status.role, status.is_admitted, status.term)
+    }
+}
+
+/// Runs a node until it fails. Then the process exits, and the lab starts it again.
+async fn serve<S: Replicated<Response = Response>>(
+    computer: &Computer,
+    network: &Network<Message>,
+    options: NodeOptions,
+    state: S,
+) {
+    match start(computer, network, options, state) {
+        Ok(node) => {
+            let failed = node.failed();
+            let started = Started {
+                node,
+                computer: computer.clone(),
+            };
+            with(|board| board.nodes.insert(computer.id(), Box::new(started)));
+            if let Some(fault) = failed.await {
+                exit(computer, &fault);
+            }
+        }
+        Err(error) => exit(computer, &error),
+    }
+}
+
+fn start<S: Replicated>(
+    computer: &Computer,
+    network: &Network<Message>,
+    options: NodeOptions,
+    state: S,
+) -> Result<Node<S>, StartError> {
+    let log = LogOptions {
+        segment_bytes: 4 << 10,
+        ..LogOptions::default()
+    };
+    let (log, opened) = Log::open_in(Arc::clone(computer.files()), Path::new(DIRECTORY), log)?;
+    Node::start_in(computer.env(), options, log, opened, network.open(), state)
+}
+
+/// If the user's code has caused the error, the run has failed already.
+fn exit(computer: &Computer, error: &dyn Display) {
+    let what = format!("{} stops: {error}", computer.id());
+    if computer.is_dead() || computer.has_failed_io() || computer.was_full() {
+        computer.note(|| what);
+    } else {
+        tell(News::Failed(own_fault(&what)));
+    }
+    computer.exit();
+}
+
+/// The message for a failure that no state machine can cause.
+pub(super) fn own_fault(what: &str) -> String {
+    format!(
+        "quorate: {what}\nThis is a bug in Quorate, not in your state machine. Please report it."
+    )
+}
+
+/// Forgets the node of a member, and keeps its counts.
+pub(super) fn retire(board: &mut Board, id: NodeId) {
+    if let Some(node) = board.nodes.remove(&id) {
+        let counters = node.status().counters;
+        board.counts.elections += counters.elections_won;
+        board.counts.restored += counters.snapshots_restored;
     }
 }

@@ -1,12 +1,16 @@
 //! Simulates the state machine of a user, and judges what clients saw.
 
+mod board;
 mod clients;
+mod cluster;
 mod examine;
 mod files;
+mod handle;
 mod instance;
 mod kills;
 mod members;
 mod on_disk;
+mod proxy;
 mod random;
 mod report;
 mod run;
@@ -21,14 +25,12 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use quorate_consistency::Model;
-use quorate_raft_core::{Entry, Position};
-use quorate_raft_node::{
-    Batch, Durable, DurableStateMachine, Replicated, StateMachine, StoreError,
-};
+use quorate_raft_core::Position;
+use quorate_raft_node::{Durable, DurableStateMachine, Replicated, StateMachine, StoreError};
 use quorate_sim::Draws;
 
 use self::files::Files;
-use self::instance::{InMemory, Machine};
+use self::instance::{InMemory, Machine, Response};
 use self::on_disk::{OnDisk, Open};
 use self::script::Script;
 
@@ -37,9 +39,25 @@ use crate::Outcome;
 
 /// Tests your state machine in simulated Raft clusters where everything fails.
 ///
-/// Clients send commands to the leader and read from any member. Meanwhile members crash and restart, messages are lost or late, links
-/// are cut, disks are slow or full, and leaders change. Snapshots are taken every few commands, for restarts and for members that are
-/// behind. In the end, what clients saw must be linearizable according to your model. The [crate docs](crate) have an example.
+/// Each member is the [`Node`](quorate_raft_node::Node) that runs in production, with its log and its snapshot files on a simulated disk.
+/// What clients saw must be linearizable according to your model. The [crate docs](crate) have an example.
+///
+/// # What a seed runs
+///
+/// 1. **Three nodes with faults**, for one simulated second, or for five if the seed is a multiple of 4. Four clients propose on the
+///    leader, and read from any member with [`ReadLevel::Anywhere`](quorate_raft_node::ReadLevel::Anywhere). The seed chooses a mix of
+///    faults: processes die and lose power, also inside a file operation; disks are slow, full or fail; threads stall; messages are lost,
+///    late or duplicated; links are cut. Each node takes a snapshot about every 8 entries, for restarts and for members that are behind.
+/// 2. **The same nodes without faults**, until the clients have their answers and all members have caught up.
+/// 3. **Your state machine alone**, with 40 inputs. Batches, snapshots and crashes must not change its answers.
+///
+/// Time, tasks, threads, the network and the disk are simulated, and everything runs on the calling thread. It needs no tokio runtime, and
+/// also works inside one. The members stay the same, and there is no [`Host`](quorate_raft_node::Host).
+///
+/// Your code never sees an error of the simulated disk. A view of `freeze` writes into memory. A snapshot is read into memory, and then
+/// passed to `restore` or to `restore_from`. A state on disk has real files: see [`durable`](Self::durable).
+///
+/// # What it finds
 ///
 /// A trial fails with the name of the mistake, the few steps that show it, and the seed that repeats it:
 ///
@@ -52,16 +70,19 @@ use crate::Outcome;
 /// | `read after restore` | `restore` does not bring back what a read uses, such as a cache |
 /// | `old data` | `restore` keeps a part of the state before it |
 /// | `frozen view` | later commands change a view of `freeze` |
-/// | `position` | after a crash, a state on disk does not match its position |
+/// | `position` | a state on disk does not match its position, after a crash or in a copy |
 /// | `members` | members that applied the same commands have different states |
 /// | `linearizability` | a response or a read contradicts the model |
 ///
-/// States are compared by their [digests](StateMachine::digest). Without digests, states in memory are compared by their snapshots, unless
-/// these have the same bytes in another order, or change when they are restored and taken again.
+/// A failure with the name `quorate` is a bug in this library, and not in your state machine.
+///
+/// The members are compared after every 8th entry, and at the end. States are compared by their [digests](StateMachine::digest). Without
+/// digests, states in memory are compared by their snapshots, unless these have the same bytes in another order, or change when they are
+/// restored and taken again.
 pub struct Trial<S: Replicated, M: Model> {
-    create: Box<Create<S>>,
+    create: Rc<Create>,
     /// Only for state on disk.
-    reopen: Option<Box<Reopen<S>>>,
+    reopen: Option<Rc<Reopen>>,
     model: M,
     input: Box<Draw<M::Input>>,
     command: Box<Encode<M::Input>>,
@@ -72,8 +93,8 @@ pub struct Trial<S: Replicated, M: Model> {
     has_stable_snapshots: Cell<bool>,
 }
 
-type Create<S> = dyn Fn() -> Result<Machine<S>, String>;
-type Reopen<S> = dyn Fn(Files) -> Result<(Machine<S>, Position), String>;
+type Create = dyn Fn() -> Result<Machine, String>;
+type Reopen = dyn Fn(Files) -> Result<(Machine, Position), String>;
 type Draw<I> = dyn Fn(&mut Random) -> I;
 type Encode<I> = dyn Fn(&I) -> Option<Bytes>;
 type Read<S, I, O> = dyn Fn(&S, &I) -> O;
@@ -99,8 +120,8 @@ where
     ///
     /// `quorate-consistency` has models for maps, registers, counters, queues and more.
     pub fn new(create: impl Fn() -> S + 'static, model: M) -> Self {
-        let create = move || -> Result<Machine<S>, _> { Ok(Box::new(InMemory(create()))) };
-        Self::of(Box::new(create), model)
+        let create = move || -> Result<Machine, _> { Ok(Box::new(InMemory(create()))) };
+        Self::of(Rc::new(create), model)
     }
 }
 
@@ -111,11 +132,17 @@ where
 {
     /// A trial of a state on disk. `open` opens it in a directory, as for [`Durable::new`].
     ///
-    /// After a crash, a member opens its files as they were then, or at the last sync. In the end, the trial starts the current test in
-    /// other processes, and kills them while they apply commands. So call [`seeds`](Self::seeds) on the thread of the test, and only once.
+    /// The nodes run it as a [`Durable`]. Your engine gets a real temporary directory for each state directory on the simulated disk. The
+    /// files of a copy move to the simulated disk, travel to the other member as in production, and move to a real directory there.
+    ///
+    /// The engine's own file operations are not simulated, and never fail on purpose. After a crash, a member opens a copy of its files
+    /// as they were between two calls: at the crash, or at the last sync.
+    ///
+    /// To find the mistakes inside a call, the trial finally starts the current test in other processes, and kills them while they apply
+    /// commands. So call [`seeds`](Self::seeds) on the thread of the test, and only once.
     pub fn durable(open: impl Fn(&Path) -> Result<D, StoreError> + 'static, model: M) -> Self {
         let open: Rc<Open<D>> = Rc::new(open);
-        let reopen = move |files| -> Result<(Machine<Durable<D>>, _), _> {
+        let reopen = move |files| -> Result<(Machine, _), _> {
             let state = OnDisk::open(&open, files)?;
             let applied = state.applied();
             Ok((Box::new(state), applied))
@@ -123,10 +150,10 @@ where
         let create = reopen.clone();
         let create = move || create(Files::default()).map(|(state, _)| state);
         Self {
-            reopen: Some(Box::new(reopen)),
+            reopen: Some(Rc::new(reopen)),
             // The files of equal states can differ, for example in a count of syncs.
             has_stable_snapshots: Cell::new(false),
-            ..Self::of(Box::new(create), model)
+            ..Self::of(Rc::new(create), model)
         }
     }
 }
@@ -136,7 +163,7 @@ where
     S: Replicated,
     M: Model<Key: Debug, Input: Debug, Output: Debug + PartialEq + 'static>,
 {
-    fn of(create: Box<Create<S>>, model: M) -> Self {
+    fn of(create: Rc<Create>, model: M) -> Self {
         Self {
             create,
             reopen: None,
@@ -172,7 +199,8 @@ where
         self
     }
 
-    /// Sets how a read looks at the state, as in [`Node::read`](quorate_raft_node::Node::read).
+    /// Sets how a read looks at the state, as in [`Node::read`](quorate_raft_node::Node::read). It runs when that call has returned, on the
+    /// state of the same member.
     #[must_use]
     pub fn read(mut self, read: impl Fn(&S::View, &M::Input) -> M::Output + 'static) -> Self {
         self.read = Box::new(read);
@@ -199,7 +227,7 @@ where
 
     /// Runs these seeds, and returns what happened in all of them together.
     ///
-    /// 200 seeds take some seconds. A seed with a state on disk can take a second.
+    /// In a debug build, a seed takes some tens of milliseconds. A seed with a state on disk can take a second.
     ///
     /// # Panics
     ///
@@ -241,19 +269,13 @@ impl<S: Replicated, M: Model> Trial<S, M> {
         Step { input, command }
     }
 
-    fn apply(
-        &self,
-        machine: &mut Machine<S>,
-        entries: &[Entry],
-    ) -> Result<Vec<S::Response>, String> {
-        let batch = Batch::new(entries);
-        let responses = machine.apply(batch)?;
-        let (found, commands) = (responses.len(), batch.commands().count());
-        if found != commands {
-            return Err(format!(
-                "batches: a batch got {found} responses instead of {commands}"
-            ));
-        }
-        Ok(responses)
+    fn output_of(&self, response: Response, input: &M::Input) -> M::Output {
+        let response = response.downcast().expect("the instance is an `S`");
+        (self.output)(*response, input)
+    }
+
+    fn read_in(&self, machine: &Machine, input: &M::Input) -> M::Output {
+        let view = machine.view().downcast_ref();
+        (self.read)(view.expect("the instance is an `S`"), input)
     }
 }

@@ -1,9 +1,10 @@
 //! A state on disk, and what a crash leaves of it.
 
+use std::any::Any;
 use std::fmt::Display;
 use std::path::Path;
 use std::rc::Rc;
-use std::{env, io};
+use std::{env, fs, io};
 
 use bytes::Bytes;
 use quorate_raft_core::Position;
@@ -11,12 +12,16 @@ use quorate_raft_node::{Batch, DurableStateMachine, Frozen, Pace, StoreError};
 use tempfile::TempDir;
 
 use super::files::Files;
-use super::instance::{Instance, Reopened};
+use super::instance::{Instance, Machine, Response, erase};
 
 /// Where to create directories, for a process that is killed.
 pub(super) const PLACE: &str = "QUORATE_TRIAL_DIRECTORY";
 /// A directory in memory, where a sync takes no time. Crashes are simulated, so nothing needs to be durable.
 const MEMORY: &str = "/dev/shm";
+
+/// The second thing to check if a state is behind its position.
+const SAVES_POSITION: &str =
+    "`apply` saves the position of each batch, also of one without commands.";
 
 pub(super) type Open<D> = dyn Fn(&Path) -> Result<D, StoreError>;
 
@@ -57,17 +62,14 @@ impl<D: DurableStateMachine> OnDisk<D> {
 }
 
 impl<D: DurableStateMachine> Instance for OnDisk<D> {
-    type View = D;
-    type Response = D::Response;
-
-    fn view(&self) -> &D {
+    fn view(&self) -> &dyn Any {
         &self.state
     }
 
-    fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<D::Response>, String> {
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<Response>, String> {
         let responses = self.state.apply(batch).map_err(failed("apply a batch"))?;
         self.applied = batch.last();
-        Ok(responses)
+        Ok(erase(responses))
     }
 
     fn digest(&self) -> Option<u64> {
@@ -81,17 +83,14 @@ impl<D: DurableStateMachine> Instance for OnDisk<D> {
         Ok(Frozen::new(move |out| {
             let finished = rest.finish(&Pace::new(0));
             finished.map_err(|error| io::Error::other(error.to_string()))?;
+            check_names(directory.path())?;
             out.write_all(&Files::read(directory.path())?.encode())
         }))
     }
 
     fn restore(&mut self, position: Position, snapshot: &Bytes) -> Result<(), String> {
         *self = Self::open(&self.open, Files::decode(snapshot))?;
-        if self.applied == position {
-            Ok(())
-        } else {
-            Err(wrong_position("a copy", position, self.applied))
-        }
+        check_copy(position, self.applied)
     }
 
     fn sync(&mut self) -> Result<(), String> {
@@ -100,7 +99,7 @@ impl<D: DurableStateMachine> Instance for OnDisk<D> {
         Ok(())
     }
 
-    fn crash(&self, is_power_cut: bool) -> Result<Option<Reopened<Self>>, String> {
+    fn crash(&self, is_power_cut: bool) -> Result<Option<(Machine, Position)>, String> {
         let (files, synced) = &self.synced;
         let files = if is_power_cut {
             files.clone()
@@ -109,12 +108,20 @@ impl<D: DurableStateMachine> Instance for OnDisk<D> {
         };
         let reopened = Self::open(&self.open, files)?;
         let applied = reopened.applied;
-        let possible = applied.clamp(*synced, self.applied);
-        if applied == possible {
-            Ok(Some((Box::new(reopened), applied)))
-        } else {
-            Err(wrong_position("a state", possible, applied))
+        if applied < *synced {
+            return Err(format!(
+                "position: a state was synced up to {synced}, but says {applied} after a crash. `sync` must make all applied \
+                 batches durable. If it does, check that {SAVES_POSITION}"
+            ));
         }
+        if applied > self.applied {
+            return Err(format!(
+                "position: a state has applied everything up to {}, but says {applied} after a crash. `applied` must return \
+                 `Batch::last` of the last batch that was saved.",
+                self.applied
+            ));
+        }
+        Ok(Some((Box::new(reopened), applied)))
     }
 }
 
@@ -128,11 +135,33 @@ pub(super) fn new_directory() -> Result<TempDir, String> {
     directory.map_err(failed("create a directory"))
 }
 
-fn wrong_position(what: &str, expected: Position, found: Position) -> String {
-    format!(
-        "position: {what} contains everything up to {expected}, but says {found}. `apply` must save the position of each batch, also of \
-         one without commands."
-    )
+/// Checks the position that an opened copy says it has.
+pub(super) fn check_copy(expected: Position, found: Position) -> Result<(), String> {
+    if found == expected {
+        return Ok(());
+    }
+    Err(format!(
+        "position: a copy contains everything up to {expected}, but says {found}. `copy` must write the whole state with its \
+         position, as they are during the call. If it does, check that {SAVES_POSITION}"
+    ))
+}
+
+/// Fails for a copy that a node would refuse to send.
+#[allow(
+    clippy::disallowed_methods,
+    reason = "a durable state machine has files"
+)]
+fn check_names(copy: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(copy)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        if entry.path().is_dir() || name.to_str().is_none_or(|name| name.contains('\\')) {
+            return Err(io::Error::other(format!(
+                "`copy` has created {name:?}. A copy can contain only files, with names in UTF-8 without backslashes"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn failed<E: Display>(to: &'static str) -> impl FnOnce(E) -> String {

@@ -18,7 +18,7 @@ use crate::{Outcome, Plan, Plant, Shrunk};
 /// The number of inputs without a cluster.
 pub(super) const STEPS: u64 = 40;
 /// The number of events in a message, and on a page.
-const ROWS: usize = 25;
+const ROWS: usize = 30;
 const PAGE_ROWS: usize = 300;
 
 /// Runs a seed. An error is the whole message.
@@ -35,15 +35,18 @@ pub(super) fn run<S: Replicated, M: Specification>(
         operated: false,
         operations: (0, u64::MAX),
         only: None,
-        safety: Duration::from_secs(5),
+        // Short runs try many mixes of faults in little time. Long runs reach large states.
+        safety: Duration::from_secs(if seed.is_multiple_of(4) { 5 } else { 1 }),
         liveness: Duration::from_secs(30),
     };
-    let ran = Run::new(trial, seed, &plan).run();
+    let snapshot_bytes = played.end.as_ref().map_or(0, |end| end.snapshot.len());
+    let begin = |plan: &Plan| Run::new(trial, seed, plan, snapshot_bytes);
+    let ran = begin(&plan).run();
     // Most mistakes also show without a cluster, where they are easier to understand. This comes after the run, so that
     // clocks have moved on.
     script.examine(&played).map_err(|what| alone(seed, &what))?;
     ran.map_err(|failure| {
-        let run = |plan: &Plan| Run::new(trial, seed, plan).run();
+        let run = |plan: &Plan| begin(plan).run();
         let small = if failure.kind() == PANIC {
             // Each further run would print the panic again.
             Shrunk {
@@ -54,7 +57,7 @@ pub(super) fn run<S: Replicated, M: Specification>(
         } else {
             shrink_run(&plan, &failure, run)
         };
-        describe(trial, seed, &small)
+        describe(trial, &small, || begin(&small.plan))
     })
 }
 
@@ -63,12 +66,14 @@ pub(super) fn alone(seed: u64, what: &str) -> String {
     format!("{what}\nSeed {seed}, without a cluster. Run it alone with `.seeds([{seed}])`.")
 }
 
-fn describe<S: Replicated, M: Specification>(
-    trial: &Trial<S, M>,
-    seed: u64,
+/// `begin` begins the small run again.
+fn describe<'a, S: Replicated, M: Specification>(
+    trial: &'a Trial<S, M>,
     small: &Shrunk,
+    begin: impl Fn() -> Run<'a, S, M>,
 ) -> String {
-    let draw = |rows| Run::new(trial, seed, &small.plan).draw(small.failure.at, rows);
+    let seed = small.failure.seed;
+    let draw = |rows| begin().draw(small.failure.at, rows);
     let what = small.failure.what.trim_end();
     let (nodes, faults) = (small.plan.nodes, &small.failure.faults);
     let mut text = format!(
@@ -77,7 +82,7 @@ fn describe<S: Replicated, M: Specification>(
     );
     if let Some(directory) = &trial.pages {
         let events = draw(PAGE_ROWS).title(format!("Seed {seed}")).verdict(what);
-        let mut run = Run::new(trial, seed, &small.plan);
+        let mut run = begin();
         // It fails as before.
         let _ = run.run();
         let verdict = run.verdict();

@@ -3,10 +3,10 @@
 use std::panic::{self, AssertUnwindSafe};
 
 use quorate_raft_core::{Entry, Index, Payload, Position, Term};
-use quorate_raft_node::Replicated;
+use quorate_raft_node::{Batch, Replicated};
 use quorate_sim::{Draws, Knob};
 
-use super::instance::Machine;
+use super::instance::{Machine, apply};
 use super::state::{State, cannot_write};
 use super::{Specification, Step, Trial};
 use crate::simulation::panicked;
@@ -123,7 +123,7 @@ impl<'a, S: Replicated, M: Specification> Script<'a, S, M> {
             }
         }
         self.apply(&mut machine, way, after, outputs)?;
-        State::of::<S>(&mut machine, last(steps))
+        State::of(&mut machine, last(steps))
     }
 
     /// Divides steps into batches. A read ends a batch.
@@ -134,7 +134,7 @@ impl<'a, S: Replicated, M: Specification> Script<'a, S, M> {
     /// Adds the answers to `outputs`.
     pub(super) fn apply(
         &self,
-        machine: &mut Machine<S>,
+        machine: &mut Machine,
         way: Way,
         steps: &[usize],
         outputs: &mut Vec<M::Output>,
@@ -149,12 +149,12 @@ impl<'a, S: Replicated, M: Specification> Script<'a, S, M> {
                 },
             };
             let entries: Vec<Entry> = batch.iter().map(entry).collect();
-            let mut responses = self.trial.apply(machine, &entries)?.into_iter();
+            let mut responses = apply(machine, Batch::new(&entries))?.into_iter();
             for step in batch {
                 let Step { input, command } = &self.steps[*step];
                 let answer = match command {
-                    Some(_) => responses.next().map(|it| (self.trial.output)(it, input)),
-                    None => Some((self.trial.read)(machine.view(), input)),
+                    Some(_) => responses.next().map(|it| self.trial.output_of(it, input)),
+                    None => Some(self.trial.read_in(machine, input)),
                 };
                 outputs.extend(answer);
             }

@@ -23,10 +23,7 @@ pub(super) struct State {
 
 impl State {
     /// The state of an instance that has applied everything up to `position`.
-    pub(super) fn of<S: Replicated>(
-        machine: &mut Machine<S>,
-        position: Position,
-    ) -> Result<Self, String> {
+    pub(super) fn of(machine: &mut Machine, position: Position) -> Result<Self, String> {
         Ok(Self {
             position,
             digest: machine.digest(),
@@ -55,7 +52,7 @@ impl State {
         let again = |state: &Self| {
             let mut machine = (trial.create)()?;
             machine.restore(state.position, &state.snapshot)?;
-            Self::of::<S>(&mut machine, state.position)
+            Self::of(&mut machine, state.position)
         };
         let is_stable = |state: &Self| {
             (0..TIMES).all(|_| again(state).is_ok_and(|again| again.snapshot == state.snapshot))

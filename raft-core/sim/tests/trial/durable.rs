@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::thread;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use quorate_raft_node::{
 };
 use quorate_raft_sim::{Outcome, Trial};
 
-use super::{Key, Map, with_map};
+use super::{Key, Map, checksum, with_map};
 
 #[derive(Clone, Copy, PartialEq)]
 enum Mistake {
@@ -21,6 +22,13 @@ enum Mistake {
     EarlyPosition,
     /// A batch without commands is not saved.
     SkipsEmptyBatches,
+    /// Only a sync should save the state, and it does nothing.
+    EmptySync,
+    EmptyCopy,
+    /// A copy has a directory beside its file.
+    DirectoryInCopy,
+    /// After 50 entries, the digest contains the path of the file.
+    OwnDigest,
 }
 
 /// A map in a file that each batch replaces. The first line has the position, and the number of syncs, which differs between members.
@@ -92,13 +100,16 @@ impl DurableStateMachine for Store {
             return Ok(responses);
         }
         self.at = batch.last();
-        if self.mistake != Mistake::EarlyPosition {
+        if !matches!(self.mistake, Mistake::EarlyPosition | Mistake::EmptySync) {
             self.save(&self.map)?;
         }
         Ok(responses)
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
+        if self.mistake == Mistake::EmptySync {
+            return Ok(());
+        }
         self.syncs += 1;
         if self.mistake == Mistake::EarlyPosition {
             self.save(&self.older)?;
@@ -109,23 +120,36 @@ impl DurableStateMachine for Store {
     }
 
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
+        if self.mistake == Mistake::EmptyCopy {
+            return Ok(Rest::none());
+        }
+        if self.mistake == Mistake::DirectoryInCopy {
+            fs::create_dir(directory.join("tables"))?;
+        }
         let (file, content) = (directory.join("state"), self.content(&self.map));
         Ok(Rest::new(move |pace| {
             fs::write(file, &content)?;
             Ok(pace.wrote(content.len() as u64)?)
         }))
     }
+
+    fn digest(&self) -> Option<u64> {
+        let is_own = self.mistake == Mistake::OwnDigest && self.at.index > Index(50);
+        Some(checksum((&self.map.0, is_own.then_some(&self.file))))
+    }
 }
 
 fn run(mistake: Mistake, seeds: u64) -> Outcome {
-    let trial = Trial::durable(move |directory| Store::open(directory, mistake), Key);
+    // The closure need not be `Send`.
+    let mistake = Rc::new(mistake);
+    let trial = Trial::durable(move |directory| Store::open(directory, *mistake), Key);
     let trial = with_map(trial, |store: &Store, key| store.map.get(key));
     trial.seeds(0..seeds)
 }
 
 #[test]
 fn a_correct_state_on_disk_passes() {
-    let outcome = run(Mistake::None, 20);
+    let outcome = run(Mistake::None, 50);
     assert!(
         outcome.stats.restarts > 20 && outcome.restored > 10,
         "{outcome}"
@@ -148,4 +172,28 @@ fn a_position_that_is_saved_early_is_found() {
 #[should_panic(expected = "position: a copy contains everything up to ")]
 fn a_position_that_skips_empty_batches_is_found() {
     run(Mistake::SkipsEmptyBatches, 20);
+}
+
+#[test]
+#[should_panic(expected = "after a crash. `sync` must make all applied batches durable")]
+fn a_sync_that_saves_nothing_is_named() {
+    run(Mistake::EmptySync, 20);
+}
+
+#[test]
+#[should_panic(expected = "but says 0/t0. `copy` must write the whole state")]
+fn an_empty_copy_is_named() {
+    run(Mistake::EmptyCopy, 20);
+}
+
+#[test]
+#[should_panic(expected = "`copy` has created \"tables\". A copy can contain only files")]
+fn a_copy_that_a_node_refuses_is_named() {
+    run(Mistake::DirectoryInCopy, 1);
+}
+
+#[test]
+#[should_panic(expected = "members: ")]
+fn digests_that_differ_after_a_while_are_found() {
+    run(Mistake::OwnDigest, 20);
 }

@@ -43,6 +43,8 @@ fn a_violation_is_explained_and_drawn() {
             "events.html and history.html",
         ],
     );
+    // A single node sends nothing, so its timeouts would only hide the requests.
+    assert!(!message.contains("timeout\n"), "{message}");
     let page = |name| fs::read_to_string(directory.join(name)).unwrap();
     assert_says(&page("events.html"), &["Seed 3", "linearizability"]);
     assert_says(&page("history.html"), &["not linearizable"]);

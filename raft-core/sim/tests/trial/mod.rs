@@ -29,6 +29,7 @@ mod mistakes;
 
 use std::any::Any;
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Read;
 
 use bytes::Bytes;
@@ -99,7 +100,13 @@ impl StateMachine for Map {
     }
 }
 
-/// Any map. With one type for all of them, the simulator is compiled once instead of once for each test.
+fn checksum(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Any map. With one type for all of them, the generic part of a trial is compiled once instead of once for each test.
 struct Boxed(Box<dyn AnyMap>);
 
 trait AnyMap: StateMachine<Response = Option<String>> + Any {}

@@ -1,0 +1,116 @@
+//! What the members of a run share with its clients.
+//!
+//! A node needs values that are `Send`, and the closures of a trial are not. All simulated threads of a run are the caller's thread, so
+//! the user's values stay in a thread-local board, and the nodes have only [proxies](super::proxy).
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::panic::{self, AssertUnwindSafe};
+use std::path::PathBuf;
+use std::rc::Rc;
+
+use quorate_clocks::NodeId;
+use quorate_raft_core::Position;
+
+use super::handle::Handle;
+use super::instance::{Machine, Response};
+use super::state::State;
+use super::{Create, Reopen};
+use crate::Outcome;
+use crate::simulation::panicked;
+
+thread_local! {
+    static BOARD: RefCell<Option<Board>> = const { RefCell::new(None) };
+}
+
+pub(super) struct Board {
+    pub(super) create: Rc<Create>,
+    /// Only for state on disk.
+    pub(super) reopen: Option<Rc<Reopen>>,
+    /// The newest instance of each member. It outlives a crash, because the next start needs its files.
+    pub(super) replicas: BTreeMap<NodeId, Replica>,
+    /// The newest node of each member. Its process may have died.
+    pub(super) nodes: BTreeMap<NodeId, Box<dyn Handle>>,
+    pub(super) news: VecDeque<News>,
+    /// The counts of the nodes that are no longer in `nodes`.
+    pub(super) counts: Outcome,
+}
+
+pub(super) struct Replica {
+    pub(super) machine: Machine,
+    pub(super) applied: Position,
+    /// The simulated directory of a state on disk.
+    pub(super) directory: Option<PathBuf>,
+}
+
+/// Requests are named by their place in the history.
+pub(super) enum News {
+    /// The command of a request was applied.
+    Applied(usize, Response),
+    /// The state of this member is current enough for a read.
+    Readable(usize, NodeId),
+    /// The request had no effect and never will.
+    Refused(usize),
+    /// A member has this state. The others must have an equal one at its position.
+    Reached(NodeId, State),
+    /// The run has failed. The message is complete.
+    Failed(String),
+}
+
+/// The thread has a board until this is dropped.
+pub(super) struct Installed(());
+
+impl Installed {
+    pub(super) fn new(create: Rc<Create>, reopen: Option<Rc<Reopen>>) -> Self {
+        let before = BOARD.replace(Some(Board {
+            create,
+            reopen,
+            replicas: BTreeMap::new(),
+            nodes: BTreeMap::new(),
+            news: VecDeque::new(),
+            counts: Outcome::default(),
+        }));
+        debug_assert!(before.is_none(), "a thread has one run at a time");
+        Self(())
+    }
+}
+
+impl Drop for Installed {
+    fn drop(&mut self) {
+        BOARD.take();
+    }
+}
+
+impl Board {
+    pub(super) fn replica(&mut self, id: NodeId) -> &mut Replica {
+        let replica = self.replicas.get_mut(&id);
+        replica.expect("a node opens its state before it uses it")
+    }
+
+    /// Asks for a comparison of a member's state with that of the others.
+    pub(super) fn show_state(&mut self, id: NodeId) -> Result<(), String> {
+        let is_on_disk = self.reopen.is_some();
+        let replica = self.replica(id);
+        // States on disk are compared only by their digests.
+        if !is_on_disk || replica.machine.digest().is_some() {
+            let state = State::of(&mut replica.machine, replica.applied)?;
+            self.news.push_back(News::Reached(id, state));
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn with<R>(act: impl FnOnce(&mut Board) -> R) -> R {
+    BOARD.with_borrow_mut(|board| act(board.as_mut().expect("a run stays on its thread")))
+}
+
+pub(super) fn tell(news: News) {
+    with(|board| board.news.push_back(news));
+}
+
+/// Runs code of the user. An error or a panic fails the run, before the node can report it as a fault of its own.
+pub(super) fn attempt<R>(act: impl FnOnce(&mut Board) -> Result<R, String>) -> Result<R, String> {
+    let result = panic::catch_unwind(AssertUnwindSafe(|| with(act)));
+    let result = result.unwrap_or_else(|payload| Err(panicked(&*payload)));
+    result.inspect_err(|what| tell(News::Failed(what.clone())))
+}

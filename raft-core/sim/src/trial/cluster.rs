@@ -1,0 +1,136 @@
+//! The members of a run, as its clients see them.
+//!
+//! Nothing here depends on the user's types. So the node and the simulator are compiled once, in this crate.
+
+use std::panic::{self, AssertUnwindSafe};
+use std::rc::Rc;
+
+use bytes::Bytes;
+use quorate_clocks::{Instant, NodeId};
+use quorate_raft_node::{NodeStatus, Role};
+use quorate_sim::{Failure, Ladder};
+
+use super::board::{Installed, attempt, with};
+use super::members::{Members, own_fault, retire};
+use super::{Create, Reopen};
+use crate::real::Lab;
+use crate::simulation::panicked;
+use crate::{Outcome, Plan};
+
+pub(super) struct Cluster {
+    lab: Lab<Members>,
+    /// Dropped after the lab, whose tasks use the board.
+    _board: Installed,
+}
+
+impl Cluster {
+    pub(super) fn new(
+        seed: u64,
+        plan: &Plan,
+        create: Rc<Create>,
+        reopen: Option<Rc<Reopen>>,
+        snapshot_bytes: usize,
+    ) -> Self {
+        let _board = Installed::new(create, reopen);
+        let members = Members {
+            count: plan.nodes,
+            snapshot_bytes,
+        };
+        let lab = Lab::new(seed, plan, members);
+        Self { lab, _board }
+    }
+
+    /// The true time.
+    pub(super) fn now(&self) -> Instant {
+        self.lab.now()
+    }
+
+    /// Runs up to this time, or to the end of the first step that has [`News`](super::board::News).
+    pub(super) fn pass(&mut self, until: Instant) -> Result<(), Failure> {
+        let span = until.since(self.now());
+        self.guard(|lab| lab.pass_while(span, &|| with(|board| board.news.is_empty())))
+    }
+
+    /// The members that a client would ask: a leader for a command, and a member that knows a leader for a read.
+    pub(super) fn servers(&self, is_command: bool) -> Vec<NodeId> {
+        let is_meant = |status: &NodeStatus| {
+            status.raft.role == Role::Leader || !is_command && status.raft.leader.is_some()
+        };
+        with(|board| {
+            let meant = board.nodes.iter().filter(|(_, it)| it.runs_with(&is_meant));
+            meant.map(|(id, _)| *id).collect()
+        })
+    }
+
+    /// Sends a command, or without one a read. Returns `false` if the member is paused.
+    pub(super) fn send(
+        &mut self,
+        to: NodeId,
+        request: usize,
+        command: Option<Bytes>,
+    ) -> Result<bool, Failure> {
+        let send = || with(|board| board.nodes[&to].send(request, command));
+        self.guard(|lab| lab.call(to, send))
+    }
+
+    /// Ends all faults.
+    pub(super) fn calm(&mut self) -> Result<(), Failure> {
+        self.guard(|lab| {
+            lab.calm();
+            Ok(())
+        })
+    }
+
+    /// Whether all members run, and have applied the whole log of a leader.
+    pub(super) fn has_caught_up(&self) -> bool {
+        let (ids, leaders) = (self.lab.ids(), self.servers(true));
+        with(|board| {
+            let Some(leader) = leaders.first() else {
+                return false;
+            };
+            let last = board.nodes[leader].status().raft.last;
+            ids.iter().all(|id| {
+                let node = board.nodes.get(id);
+                node.is_some_and(|node| node.runs_with(&|_| true))
+                    && board.replicas[id].applied == last
+            })
+        })
+    }
+
+    /// Adds the last states of all members to the news, and returns the counts of the run. The members must have caught up.
+    pub(super) fn finish(&mut self) -> Result<Outcome, Failure> {
+        for id in self.lab.ids() {
+            attempt(|board| board.show_state(id)).map_err(|what| self.failure(what))?;
+            with(|board| retire(board, id));
+        }
+        let mut outcome = self.lab.run(|_| Ok(()))?.outcome;
+        outcome.add(&with(|board| board.counts));
+        Ok(outcome)
+    }
+
+    pub(super) fn failure(&self, what: String) -> Failure {
+        self.lab.failure(what)
+    }
+
+    pub(super) fn record_ladder(&mut self, rows: usize) {
+        self.lab.record_ladder(rows);
+    }
+
+    pub(super) fn note(&mut self, words: String) {
+        self.lab.note(words);
+    }
+
+    pub(super) fn ladder(&self, rows: usize) -> Ladder {
+        self.lab.ladder(rows)
+    }
+
+    /// The proxies catch the errors and panics of the user's code. So all others in the lab are Quorate's own.
+    fn guard<R>(
+        &mut self,
+        act: impl FnOnce(&mut Lab<Members>) -> Result<R, Failure>,
+    ) -> Result<R, Failure> {
+        let result = panic::catch_unwind(AssertUnwindSafe(|| act(&mut self.lab)));
+        let result = result.unwrap_or_else(|payload| Err(self.failure(panicked(&*payload))));
+        result.map_err(|failure| self.failure(own_fault(&failure.what)))
+    }
+}
