@@ -18,14 +18,20 @@ pub(super) struct Content {
 #[derive(Clone, Debug)]
 enum Edit {
     Resize(usize),
-    /// An earlier `Resize` has made room for the bytes.
+    /// Like `Resize`, for a write beyond the end. A power failure can keep a part of this growth.
+    Grow(usize),
+    /// An earlier edit has made room for the bytes.
     Write(usize, Vec<u8>),
 }
 
 impl Edit {
     fn apply(&self, file: &mut Vec<u8>) {
         match self {
-            Self::Resize(size) => file.resize(*size, 0),
+            Self::Resize(size) | Self::Grow(size) => {
+                // Without optimisation, `resize` is much slower.
+                file.truncate(*size);
+                file.extend_from_slice(&vec![0; size - file.len()]);
+            }
             Self::Write(at, bytes) => file[*at..*at + bytes.len()].copy_from_slice(bytes),
         }
     }
@@ -44,7 +50,9 @@ impl Content {
 
     pub(super) fn write(&mut self, at: usize, bytes: &[u8]) {
         if !bytes.is_empty() {
-            self.resize(self.cached.len().max(at + bytes.len()));
+            if at + bytes.len() > self.cached.len() {
+                self.edit(Edit::Grow(at + bytes.len()));
+            }
             self.edit(Edit::Write(at, bytes.to_vec()));
         }
     }
@@ -62,7 +70,8 @@ impl Content {
 
     /// Marks the unsynced bytes as written, as Linux does after a failed sync. The size can still become durable.
     pub(super) fn forget(&mut self) {
-        self.unsynced.retain(|edit| matches!(edit, Edit::Resize(_)));
+        self.unsynced
+            .retain(|edit| !matches!(edit, Edit::Write(..)));
     }
 
     /// Changes the cached bytes, and makes all of them durable.
@@ -80,16 +89,16 @@ impl Content {
         for edit in self.unsynced.drain(..) {
             edit.apply(&mut self.cached);
             match edit {
-                Edit::Resize(new) if survival.keeps(random) => {
+                Edit::Resize(new) | Edit::Grow(new) if survival.keeps(random) => {
                     self.durable.truncate(new);
                     size = new;
                 }
                 // The file has grown by only some of its new sectors.
-                Edit::Resize(new) if new > size && survival.keeps(random) => {
+                Edit::Grow(new) if new > size && survival.keeps(random) => {
                     let part = size + random.index(new - size);
                     size = size.max(part - part % SECTOR_BYTES);
                 }
-                Edit::Resize(_) => {}
+                Edit::Resize(_) | Edit::Grow(_) => {}
                 Edit::Write(at, bytes) => {
                     for start in (at - at % SECTOR_BYTES..at + bytes.len()).step_by(SECTOR_BYTES) {
                         if survival.keeps(random) {
