@@ -7,3 +7,4 @@ mod formats;
 mod guards;
 mod members;
 mod processes;
+mod simulation;
