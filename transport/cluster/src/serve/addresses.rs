@@ -147,6 +147,11 @@ impl Addresses {
         )
     }
 
+    /// Whether this node knows nothing of another one. It has joined or was away, and will get the addresses with the log.
+    pub(super) fn is_stranger(&self, members: &Membership, id: NodeId) -> bool {
+        members.contact(id).is_none() && !self.peers.contains_key(&id)
+    }
+
     /// Whether the membership lacks the URL at which clients reach this node.
     pub(super) fn is_news(&self, members: &Membership) -> bool {
         let recorded = members.contact(self.id);

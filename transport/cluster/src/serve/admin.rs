@@ -107,7 +107,7 @@ pub(super) async fn ready(State(app): State<Arc<App>>) -> Answered {
     }
     let limit = 2 * app.election_timeout;
     let read = app.node.read(ReadLevel::Anywhere, |_, _| ());
-    match tokio::time::timeout(limit, read).await {
+    match app.env.timeout(limit, read).await {
         Ok(Ok(())) => Ok(typed("text/plain; charset=utf-8", "ok\n")),
         Ok(Err(ReadFailed::NoLeader)) => Err(not_ready(match app.node.status().raft.leader {
             Some(leader) => format!("node {} leads, but has not answered this node", leader.0),

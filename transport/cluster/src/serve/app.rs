@@ -5,9 +5,10 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
-use quorate_clocks::{Incarnation, NodeId, SystemClock};
+use quorate_clocks::{Incarnation, NodeId};
 use quorate_consistency::session::Session;
 use quorate_raft_node::Node;
+use quorate_raft_node::env::Env;
 use quorate_tcp::TcpStats;
 use tokio::sync::{Semaphore, watch};
 
@@ -33,7 +34,8 @@ pub(super) struct App {
     pub(super) cluster: String,
     pub(super) node: Node<Replica>,
     pub(super) log_clock: Arc<LogClock>,
-    pub(super) system_clock: SystemClock,
+    /// The only way to clocks, timers and tasks, so that a simulation can replace them.
+    pub(super) env: Arc<dyn Env>,
     pub(super) addresses: Addresses,
     /// Whether the node is shutting down.
     pub(super) is_stopping: AtomicBool,
@@ -46,7 +48,7 @@ pub(super) struct App {
     /// `None` without `--allow-faults`.
     pub(super) faults: Option<FaultSwitch>,
     pub(super) metrics: Requests,
-    pub(super) tcp: TcpStats,
+    pub(super) tcp: Option<TcpStats>,
     /// For reads and writes, but not for operators.
     pub(super) requests: Permits,
     /// For the bytes of bodies that are still arriving. A slow client takes only room for what it has sent.
@@ -93,6 +95,13 @@ impl App {
         };
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let members = self.node.status().raft.membership;
+        if self.addresses.is_stranger(&members, leader) {
+            let detail = format!(
+                "node {} is the leader, but this node has not received its address yet. Retry later",
+                leader.0
+            );
+            return Failure::new(ProblemKind::NoLeader, detail);
+        }
         let location = self
             .addresses
             .url(&members, leader)

@@ -6,15 +6,29 @@ use tokio::sync::watch;
 
 use crate::api::KeyChange;
 
-/// Maximum number of changes that are kept.
-// Unit tests use a small limit, to reach it.
-const MAX_CHANGES: usize = if cfg!(test) { 8 } else { 65_536 };
-/// Maximum size of the names and values in these changes, in bytes.
-const MAX_BYTES: usize = if cfg!(test) { 100 } else { 64 << 20 };
-/// How many changes a watcher looks at before others get the lock.
-const PIECE: usize = if cfg!(test) { 3 } else { 1_024 };
-/// How many bytes of names and values a watcher takes at a time. One change may be larger.
-const PIECE_BYTES: usize = if cfg!(test) { 50 } else { 256 << 10 };
+/// How many changes a node keeps, and how many a watcher takes at a time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ChangeLimits {
+    /// Maximum number of changes that are kept.
+    pub(crate) kept: usize,
+    /// Maximum size of the names and values in these changes, in bytes.
+    pub(crate) kept_bytes: usize,
+    /// How many changes a watcher looks at before others get the lock.
+    pub(crate) piece: usize,
+    /// How many bytes of names and values a watcher takes at a time. One change may be larger.
+    pub(crate) piece_bytes: usize,
+}
+
+impl Default for ChangeLimits {
+    fn default() -> Self {
+        Self {
+            kept: 65_536,
+            kept_bytes: 64 << 20,
+            piece: 1_024,
+            piece_bytes: 256 << 10,
+        }
+    }
+}
 
 /// The newest changes that this node has applied, in the order of their revisions.
 ///
@@ -22,6 +36,7 @@ const PIECE_BYTES: usize = if cfg!(test) { 50 } else { 256 << 10 };
 /// a snapshot, knows fewer.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
+    limits: ChangeLimits,
     newest: VecDeque<KeyChange>,
     bytes: usize,
     /// `newest` has every change after this revision. `None` if a snapshot was restored, and nothing is known since.
@@ -42,8 +57,9 @@ pub(super) struct Piece {
 
 impl Changes {
     /// The changes of a node that has applied nothing.
-    pub(super) fn new() -> Self {
+    pub(super) fn new(limits: ChangeLimits) -> Self {
         Self {
+            limits,
             forgotten: Some(0),
             ..Self::default()
         }
@@ -59,7 +75,7 @@ impl Changes {
         let forgotten = self.forgotten.get_or_insert(revision - 1);
         self.bytes += size(&change);
         self.newest.push_back(change);
-        while self.newest.len() > MAX_CHANGES || self.bytes > MAX_BYTES {
+        while self.newest.len() > self.limits.kept || self.bytes > self.limits.kept_bytes {
             let Some(oldest) = self.newest.pop_front() else {
                 break;
             };
@@ -95,13 +111,13 @@ impl Changes {
         let mut piece = Piece {
             changes: Vec::new(),
             position,
-            is_last: self.newest.len() - seen <= PIECE,
+            is_last: self.newest.len() - seen <= self.limits.piece,
         };
         let mut bytes = 0;
-        for change in self.newest.range(seen..).take(PIECE) {
+        for change in self.newest.range(seen..).take(self.limits.piece) {
             if change.key.starts_with(prefix) {
                 bytes += size(change);
-                if bytes > PIECE_BYTES && !piece.changes.is_empty() {
+                if bytes > self.limits.piece_bytes && !piece.changes.is_empty() {
                     piece.is_last = false;
                     break;
                 }
@@ -120,6 +136,13 @@ fn size(change: &KeyChange) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const SMALL: ChangeLimits = ChangeLimits {
+        kept: 8,
+        kept_bytes: 100,
+        piece: 3,
+        piece_bytes: 50,
+    };
 
     fn change(revision: u64, key: &str, bytes: usize) -> KeyChange {
         KeyChange {
@@ -146,7 +169,7 @@ mod tests {
 
     #[test]
     fn a_watcher_sees_each_change_after_its_position_once() {
-        let mut changes = Changes::new();
+        let mut changes = Changes::new(SMALL);
         for revision in [2, 3, 5, 7, 11] {
             let key = if revision == 5 { "b" } else { "ab" };
             changes.push(change(revision, key, 1));
@@ -159,7 +182,7 @@ mod tests {
 
     #[test]
     fn who_has_missed_a_change_is_told() {
-        let mut changes = Changes::new();
+        let mut changes = Changes::new(SMALL);
         for revision in 1..=10 {
             changes.push(change(revision, "a", 1));
         }
@@ -176,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_hides_what_was_before() {
-        let mut changes = Changes::new();
+        let mut changes = Changes::new(SMALL);
         changes.push(change(5, "a", 1));
         let mut news = changes.subscribe();
         changes.clear();

@@ -240,6 +240,19 @@ impl ServeError {
             | Self::Start {
                 source: StartError::Removed { .. },
             } => 7,
+            // The cause may pass, and exit code 4 would keep the node from being restarted.
+            Self::Start {
+                source:
+                    StartError::Claim(ClaimError::Write(_) | ClaimError::Store(_))
+                    | StartError::Store(_)
+                    | StartError::Log(OpenError::Io { .. }),
+            } => 3,
+            Self::Start {
+                source: StartError::Restore { source, .. },
+            } if source.is_of_disk() => 3,
+            Self::Start {
+                source: StartError::Thread { .. },
+            } => 6,
             Self::Identity(_) | Self::Log { .. } | Self::Start { .. } => 4,
             Self::Listen { .. } | Self::Http { .. } | Self::Transport { .. } => 5,
             Self::Failed { .. } | Self::HttpFailed { .. } => 6,

@@ -3,6 +3,7 @@
 use std::error::Error;
 
 use quorate_raft_core::{HardState, Membership, Persist, Position, Snapshot};
+use quorate_raft_log::files::System;
 use quorate_raft_log::{Log, LogOptions};
 
 use super::ServeOptions;
@@ -35,6 +36,6 @@ pub(crate) fn found(
         ..Persist::default()
     })?;
     log.sync()?;
-    Identity::begin(&options.data, &options.cluster, None)?;
+    Identity::begin(&System, &options.data, &options.cluster, None)?;
     Ok(())
 }

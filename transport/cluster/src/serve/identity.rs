@@ -2,11 +2,11 @@
 //!
 //! The log knows to which node it belongs.
 
-use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use quorate_clocks::Incarnation;
+use quorate_raft_log::files::{FileSystem, Mode};
 
 const FILE: &str = "identity";
 /// Renamed to [`FILE`] when it is complete.
@@ -16,6 +16,8 @@ const FIRST_LINE: &str = "quorate identity 1";
 const ANY_FIRST_LINE: &str = "quorate identity ";
 /// The log had a first record when this file was written.
 const LAST_LINE: &str = "log=begun";
+/// No more of the file is read. A valid one is far shorter.
+const MAX_BYTES: u64 = 64 << 10;
 pub(super) const LOG_DIRECTORY: &str = "log";
 /// An old copy of the log or of this file must not be put back: the node would forget writes that it has acknowledged.
 pub(super) const REPLACE: &str = "replace this node: start a new one with an unused --id, an empty --data directory and --join ADDR, \
@@ -81,8 +83,12 @@ pub enum IdentityError {
 
 impl Identity {
     /// Reads the file. Returns `None` if the node was never started on `dir`.
-    pub(super) fn find(dir: &Path, cluster: &str) -> Result<Option<Self>, IdentityError> {
-        let found = Self::read(dir)?;
+    pub(super) fn find(
+        files: &dyn FileSystem,
+        dir: &Path,
+        cluster: &str,
+    ) -> Result<Option<Self>, IdentityError> {
+        let found = Self::read(files, dir)?;
         match found {
             Some(found) if found.cluster != cluster => Err(IdentityError::Foreign {
                 dir: dir.to_owned(),
@@ -98,6 +104,7 @@ impl Identity {
     /// Call this when the log has its first record, and before the node votes or acknowledges anything. From then on,
     /// an empty log means that data was lost.
     pub(super) fn begin(
+        files: &dyn FileSystem,
         dir: &Path,
         cluster: &str,
         last: Option<&Self>,
@@ -107,16 +114,20 @@ impl Identity {
             cluster: cluster.to_owned(),
             incarnation: Incarnation(starts.saturating_add(1)),
         };
-        identity.write(dir)?;
+        identity.write(files, dir)?;
         Ok(identity)
     }
 
-    fn read(dir: &Path) -> Result<Option<Self>, IdentityError> {
+    fn read(files: &dyn FileSystem, dir: &Path) -> Result<Option<Self>, IdentityError> {
         let path = dir.join(FILE);
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => text,
+        let bytes = files.open(&path, Mode::Read).and_then(|file| {
+            let mut bytes = vec![0; file.size()?.min(MAX_BYTES) as usize];
+            file.read_exact_at(&mut bytes, 0).map(|()| bytes)
+        });
+        let text = match bytes.map(String::from_utf8) {
+            Ok(Ok(text)) => text,
             Err(source) if source.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(source) if source.kind() == io::ErrorKind::InvalidData => {
+            Ok(Err(_)) => {
                 return Err(IdentityError::Damaged {
                     path,
                     what: "it is not UTF-8".to_owned(),
@@ -172,18 +183,18 @@ impl Identity {
     }
 
     /// Replaces the file in one step: a crash leaves the old or the new one.
-    fn write(&self, dir: &Path) -> Result<(), IdentityError> {
+    fn write(&self, files: &dyn FileSystem, dir: &Path) -> Result<(), IdentityError> {
         let text = format!(
             "{FIRST_LINE}\nincarnation={}\ncluster={}\n{LAST_LINE}\n",
             self.incarnation.0, self.cluster
         );
         let path = dir.join(NEW_FILE);
         let result = (|| {
-            let mut file = fs::File::create(&path)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&path, dir.join(FILE))?;
-            fs::File::open(dir)?.sync_all()
+            let file = files.open(&path, Mode::Create)?;
+            file.write_all_at(text.as_bytes(), 0)?;
+            file.sync()?;
+            files.rename(&path, &dir.join(FILE))?;
+            files.sync_directory(dir)
         })();
         result.map_err(|source| IdentityError::Io {
             verb: "write",
@@ -205,11 +216,15 @@ fn newer_line(text: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
+    use quorate_raft_log::files::System;
+
     use super::*;
 
     fn start(dir: &Path, cluster: &str) -> Result<Identity, IdentityError> {
-        let last = Identity::find(dir, cluster)?;
-        Identity::begin(dir, cluster, last.as_ref())
+        let last = Identity::find(&System, dir, cluster)?;
+        Identity::begin(&System, dir, cluster, last.as_ref())
     }
 
     #[test]

@@ -6,7 +6,6 @@ use std::time::Duration;
 use quorate_clocks::NodeId;
 use tokio::time::{Instant, sleep};
 
-use super::addresses::Advertised;
 use super::{ServeError, ServeOptions};
 use crate::api::{AddMember, Members};
 use crate::client::{Client, Outcome, Route};
@@ -21,8 +20,8 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// The leader makes the node a voter when it has caught up: see [`maintain`](super::members::maintain).
 pub(super) async fn join(
     options: &ServeOptions,
-    own: &Advertised,
     server: &str,
+    request: &AddMember,
 ) -> Result<BTreeMap<NodeId, String>, ServeError> {
     let failed = |what: String| ServeError::Join {
         server: server.to_owned(),
@@ -34,7 +33,7 @@ pub(super) async fn join(
     let deadline = Instant::now() + PATIENCE;
     let mut logged = String::new();
     let members = loop {
-        let failure = match ask(&mut client, options, own).await {
+        let failure = match ask(&mut client, options, request).await {
             Outcome::Ok(members) if members.cluster != options.cluster => {
                 return Err(failed(format!(
                     "its name is {:?}, not {:?}. Use --cluster {}",
@@ -63,15 +62,10 @@ pub(super) async fn join(
 }
 
 /// Changes nothing in a cluster with another name.
-async fn ask(client: &mut Client, options: &ServeOptions, own: &Advertised) -> Outcome<Members> {
+async fn ask(client: &mut Client, options: &ServeOptions, request: &AddMember) -> Outcome<Members> {
     match client.members(Route::Leader).await {
         Outcome::Ok(members) if members.cluster == options.cluster => {}
         other => return other,
     }
-    let member = AddMember {
-        id: options.id.0,
-        address: own.raft.clone(),
-        http: (!own.http.is_empty()).then(|| own.http.clone()),
-    };
-    client.add_member(&member).await
+    client.add_member(request).await
 }

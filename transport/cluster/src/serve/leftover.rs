@@ -16,6 +16,7 @@ use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
+use super::app::App;
 use crate::sync::{Lock, lock};
 
 /// How much is received and thrown away.
@@ -24,7 +25,7 @@ const MAX_BYTES: usize = 8 << 20;
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
 /// Delays an answer until the client has sent its whole body.
-pub(super) async fn receive(request: Request, next: Next) -> Response {
+pub(super) async fn receive(app: &App, request: Request, next: Next) -> Response {
     if request.body().is_end_stream() {
         return next.run(request).await;
     }
@@ -41,7 +42,7 @@ pub(super) async fn receive(request: Request, next: Next) -> Response {
     let response = next.run(request).await;
     let rest = lock(&rest).take();
     if let Some(rest) = rest {
-        let _ = tokio::time::timeout(MAX_WAIT, discard(rest)).await;
+        let _ = app.env.timeout(MAX_WAIT, discard(rest)).await;
     }
     response
 }

@@ -10,7 +10,6 @@ use axum::http::Uri;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{ChangeError, Membership, MembershipChange, Role, Status};
 use quorate_raft_node::{ChangeFailed, NodeStatus};
-use tokio::time::Instant;
 
 use super::answer::{Answered, json};
 use super::app::App;
@@ -190,7 +189,7 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
     }
     let alone = Membership::of_voters([app.id]).map_err(|error| conflict(error.to_string()))?;
     let forced = app.node.force_membership(alone);
-    match tokio::time::timeout(app.request_timeout, forced).await {
+    match app.env.timeout(app.request_timeout, forced).await {
         Ok(Ok(_)) => list(State(app)).await,
         Ok(Err(failed)) => Err(change_failed(failed)),
         Err(_) => Err(unknown_outcome(&app)),
@@ -308,14 +307,19 @@ async fn change(
             if raft.role != Role::Leader {
                 return Err(app.redirect(raft.leader, uri));
             }
+            // The status has the newest members in the log. Until they are committed, another leader can replace them.
+            let is_complete = raft.membership_index <= raft.commit && !raft.membership.is_joint();
             reason = None;
             reason = match next(&raft)? {
-                Next::Done => return Ok(()),
+                Next::Done if is_complete => return Ok(()),
+                Next::Done => None,
                 Next::Wait(why) => Some(why),
                 Next::Change(change) => match app.node.change_membership(change).await {
-                    Ok(_) | Err(ChangeFailed::Refused(ChangeError::NothingChanges)) => {
+                    Ok(_) => return Ok(()),
+                    Err(ChangeFailed::Refused(ChangeError::NothingChanges)) if is_complete => {
                         return Ok(());
                     }
+                    Err(ChangeFailed::Refused(ChangeError::NothingChanges)) => None,
                     Err(failed) if is_temporary(&failed) => Some(change_failed(failed)),
                     Err(failed) => return Err(change_failed(failed)),
                 },
@@ -326,7 +330,7 @@ async fn change(
             }
         }
     };
-    match tokio::time::timeout(app.request_timeout, changes).await {
+    match app.env.timeout(app.request_timeout, changes).await {
         Ok(changed) => changed,
         Err(_) => Err(reason.unwrap_or_else(|| unknown_outcome(app))),
     }
@@ -422,9 +426,9 @@ pub(super) fn all_read_v3(leader: &NodeStatus) -> bool {
 
 /// While this node leads, lets new members vote when they have caught up, and records the disks and addresses of the members.
 /// Ends with the node.
-pub(super) async fn maintain(app: Arc<App>) {
+pub(super) async fn maintain(app: &App) {
     let mut statuses = app.node.subscribe();
-    let mut record_at = Instant::now();
+    let mut record_at = app.env.now();
     loop {
         let raft = app.node.status().raft;
         let change = MembershipChange::of(raft.membership_index, &raft.membership);
@@ -436,17 +440,17 @@ pub(super) async fn maintain(app: Arc<App>) {
                 Ok(_) => tracing::info!(id = id.0, "a new member has caught up, and votes now"),
                 Err(error) => tracing::debug!(id = id.0, %error, "a new member cannot vote yet"),
             }
-        } else if has_news(&app, &raft) && Instant::now() >= record_at {
+        } else if has_news(app, &raft) && app.env.now() >= record_at {
             let change = change.clients_at(app.id, &app.addresses.own.http);
             match app.node.change_membership(change).await {
                 // It has no effect while a member runs a version that cannot read records.
-                Ok(_) => record_at = Instant::now() + RECORD_EVERY,
+                Ok(_) => record_at = app.env.now() + RECORD_EVERY,
                 Err(error) => {
                     tracing::debug!(%error, "cannot record the disks and addresses of the members yet");
                 }
             }
         }
-        let changed = tokio::time::timeout(RECORD_EVERY, statuses.changed());
+        let changed = app.env.timeout(RECORD_EVERY, statuses.changed());
         if matches!(changed.await, Ok(Err(_))) {
             return;
         }

@@ -7,6 +7,7 @@ mod text;
 use std::sync::Arc;
 
 use axum::extract::State;
+use quorate_tcp::TcpStats;
 
 pub(super) use self::requests::{Durations, Requests};
 use self::text::Text;
@@ -102,7 +103,7 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
         "The log's time. It stands still while there is no leader.",
         sizes.log_time.as_nanos() as f64 / 1e9,
     );
-    let tcp = app.tcp.counts();
+    let tcp = app.tcp.as_ref().map(TcpStats::counts).unwrap_or_default();
     for (name, help, value) in [
         (
             "quorate_raft_dropped_messages_total",

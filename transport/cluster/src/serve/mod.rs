@@ -33,6 +33,7 @@
 mod addresses;
 mod admin;
 mod answer;
+mod any_transport;
 mod app;
 mod backup;
 mod changes;
@@ -47,6 +48,7 @@ mod join;
 mod leftover;
 mod limits;
 mod list;
+mod member;
 mod members;
 mod metrics;
 mod options;
@@ -60,6 +62,7 @@ mod replica;
 mod request;
 mod router;
 mod server;
+mod start;
 mod watch;
 mod write;
 
@@ -71,6 +74,9 @@ pub use options::{MemberOptions, PeerAddresses, ServeOptions};
 pub use replica::Replica;
 pub use server::Server;
 
+pub(crate) use any_transport::AnyTransport;
 use failure::Failure;
 pub(crate) use founder::found;
+pub(crate) use member::{Links, Member};
 pub(crate) use options::MAX_CLUSTER_BYTES;
+pub(crate) use start::Settings;

@@ -100,7 +100,7 @@ pub(super) fn log_time_now(app: &App, applied: Instant) -> Instant {
     if raft.role != Role::Leader {
         return applied;
     }
-    let now = app.system_clock.now();
+    let now = app.env.now();
     applied.max(app.log_clock.stamp(raft.term.0, now))
 }
 
@@ -136,7 +136,7 @@ pub(super) async fn read<R: Send + 'static>(
 ) -> Result<(R, Freshness), Failure> {
     let _permit = app.admit()?;
     let reading = read_at(app, &head, level, &view);
-    let Ok(read) = tokio::time::timeout(app.request_timeout, reading).await else {
+    let Ok(read) = app.env.timeout(app.request_timeout, reading).await else {
         return Err(Failure::new(
             ProblemKind::ReadTimeout,
             format!(
@@ -228,7 +228,11 @@ async fn catch_up(app: &App, head: &Head) -> Result<bool, Failure> {
         Admit::Redirect | Admit::EpochChanged { .. } => return Ok(false),
     };
     let wait = app.session_wait.min(app.request_timeout);
-    match tokio::time::timeout(wait, app.node.wait_applied(Index(required))).await {
+    match app
+        .env
+        .timeout(wait, app.node.wait_applied(Index(required)))
+        .await
+    {
         Ok(Ok(())) => Ok(true),
         Ok(Err(_)) => Err(Failure::stopped()),
         Err(_) => match leader(app) {

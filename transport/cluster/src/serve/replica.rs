@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_raft_core::Index;
 use quorate_raft_node::{Frozen, RestoreError, StateMachine};
 
-use super::changes::Changes;
+use super::changes::{ChangeLimits, Changes};
 use crate::service::{Answer, CodecError, LogClock, Service};
 use crate::sync::{Lock, lock};
 
@@ -21,10 +21,14 @@ pub struct Replica {
 impl Replica {
     /// A replica of the empty service.
     pub fn new(log_clock: Arc<LogClock>) -> Self {
+        Self::with_limits(log_clock, ChangeLimits::default())
+    }
+
+    pub(super) fn with_limits(log_clock: Arc<LogClock>, limits: ChangeLimits) -> Self {
         Self {
             service: Service::new(),
             log_clock,
-            changes: Arc::new(Lock::new(Changes::new())),
+            changes: Arc::new(Lock::new(Changes::new(limits))),
         }
     }
 

@@ -316,7 +316,10 @@ fn not_an_object() -> Failure {
 }
 
 async fn read(app: &App, body: Body, what: &str, max: usize) -> Result<Bytes, Failure> {
-    let read = tokio::time::timeout(BODY_TIMEOUT, read_all(app, body, max)).await;
+    let read = app
+        .env
+        .timeout(BODY_TIMEOUT, read_all(app, body, max))
+        .await;
     let bytes = read.unwrap_or_else(|_| {
         Err(Failure::malformed(format!(
             "the body did not arrive within {} s",

@@ -75,13 +75,13 @@ async fn method_not_allowed() -> Failure {
 /// This does not limit the number of requests, so that operators always get an answer. [`App::admit`] limits reads and
 /// writes.
 async fn observe(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
-    let start = app.system_clock.now();
+    let start = app.env.now();
     let route = route_of(request.uri().path());
     let method = method_of(request.method());
     // Not layers of their own, which would cost each request several allocations.
     let mut response = match other_sites::check(request.method(), request.uri(), request.headers())
     {
-        Ok(()) => leftover::receive(request, next).await,
+        Ok(()) => leftover::receive(&app, request, next).await,
         Err(failure) => failure.into_response(),
     };
     let headers = response.headers_mut();
@@ -90,7 +90,7 @@ async fn observe(State(app): State<Arc<App>>, request: Request, next: Next) -> R
         HeaderValue::from(app.id.0),
     );
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    let took = app.system_clock.now().since(start);
+    let took = app.env.now().since(start);
     app.metrics
         .record(route, method, response.status().as_u16(), took);
     response

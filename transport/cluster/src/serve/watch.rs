@@ -1,7 +1,9 @@
 //! `GET /v1/watch/kv`: the changes of keys as server-sent events.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -9,9 +11,9 @@ use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue};
 use bytes::Bytes;
 use futures_util::stream;
+use quorate_raft_node::env::Timer;
 use quorate_raft_node::{ReadFailed, ReadLevel};
 use tokio::sync::{OwnedSemaphorePermit, watch};
-use tokio::time::{Interval, MissedTickBehavior};
 
 use super::Failure;
 use super::answer::{Answered, typed};
@@ -37,8 +39,8 @@ pub(super) async fn watch_keys(State(app): State<Arc<App>>, head: Head) -> Answe
     })?;
     let news = lock(&app.changes).subscribe();
     let position = begin(&app, since).await?;
-    let mut heartbeat = tokio::time::interval(HEARTBEAT);
-    heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut heartbeat = app.env.timer();
+    heartbeat.set(Some(app.env.now()));
     let watcher = Watcher {
         stopping: app.stopping.clone(),
         app,
@@ -71,7 +73,10 @@ async fn begin(app: &App, since: Option<u64>) -> Result<u64, Failure> {
         && since.is_none_or(|since| since > applied)
     {
         // This node may lack the last revisions, also if it has just become the leader.
-        let current = tokio::time::timeout(app.session_wait, current_position(app)).await;
+        let current = app
+            .env
+            .timeout(app.session_wait, current_position(app))
+            .await;
         state = current.map_err(|_| behind(app, since, applied))?;
     }
     let (applied, forgotten) = state.map_err(|failed| match failed {
@@ -144,7 +149,7 @@ struct Watcher {
     position: u64,
     news: watch::Receiver<u64>,
     stopping: watch::Receiver<bool>,
-    heartbeat: Interval,
+    heartbeat: Box<dyn Timer>,
     _place: OwnedSemaphorePermit,
 }
 
@@ -162,17 +167,28 @@ impl Watcher {
             }
             if has_moved {
                 if piece.is_last {
-                    tokio::time::sleep(PAUSE).await;
+                    self.app.env.sleep(PAUSE).await;
                 }
                 continue;
             }
+            let heartbeat = poll_fn(|cx| {
+                if self.heartbeat.is_due(cx) {
+                    Poll::Ready(())
+                } else {
+                    Poll::Pending
+                }
+            });
             tokio::select! {
+                biased;
+                _ = self.stopping.changed() => break,
+                () = heartbeat => {
+                    self.heartbeat.set(Some(self.app.env.now() + HEARTBEAT));
+                    // Without data, it is no event for the client, but a browser remembers the id.
+                    return Ok(Some(format!("id: {}\n\n", self.position).into()));
+                }
                 news = self.news.changed() => if news.is_err() {
                     break;
                 },
-                _ = self.stopping.changed() => break,
-                // Without data, it is no event for the client, but a browser remembers the id.
-                _ = self.heartbeat.tick() => return Ok(Some(format!("id: {}\n\n", self.position).into())),
             }
         }
         Ok(None)

@@ -10,7 +10,6 @@ use axum::http::{HeaderName, HeaderValue};
 use axum::response::IntoResponse;
 use quorate_raft_core::Role;
 use quorate_raft_node::ProposeFailed;
-use tokio::time::MissedTickBehavior;
 
 use super::Failure;
 use super::answer::{Answered, to_outcome};
@@ -165,7 +164,7 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
     };
     let is_lease = matches!(operation, Operation::Acquire { .. });
     let command = Command {
-        stamp: app.log_clock.stamp(raft.term.0, app.system_clock.now()),
+        stamp: app.log_clock.stamp(raft.term.0, app.env.now()),
         idempotency_key: idempotency_key.clone(),
         operation,
     };
@@ -175,7 +174,7 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         command.encode()
     };
     let proposal = app.node.propose(bytes);
-    let applied = match tokio::time::timeout(app.request_timeout, proposal).await {
+    let applied = match app.env.timeout(app.request_timeout, proposal).await {
         Ok(Ok(applied)) => applied,
         Ok(Err(failed)) => return Err(not_applied(app, &head, failed)),
         Err(_) => {
@@ -248,17 +247,17 @@ fn unknown_outcome(why: &str) -> Failure {
 
 /// While this node leads, sets the limits of the cluster, and proposes an [`Operation::Tick`] when [`LogClock::tick`] asks for one. Runs
 /// forever.
-pub(super) async fn tick(app: Arc<App>) {
-    let mut interval = tokio::time::interval(LogClock::TICK);
-    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+pub(super) async fn tick(app: &App) {
+    let mut due = app.env.now();
     loop {
-        interval.tick().await;
+        app.env.sleep_until(due).await;
+        due = app.env.now() + LogClock::TICK;
         let node = app.node.status();
         if node.raft.role != Role::Leader {
             continue;
         }
         app.set_limits(&node).await;
-        let now = app.system_clock.now();
+        let now = app.env.now();
         if let Some(stamp) = app.log_clock.tick(node.raft.term.0, now) {
             let command = Command {
                 stamp,

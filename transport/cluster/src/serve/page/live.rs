@@ -48,7 +48,7 @@ impl Cache {
     pub(super) async fn answer(&self, app: &App) -> Answered {
         // Requests that come meanwhile wait for the same answer.
         let mut cached = self.0.lock().await;
-        let now = app.system_clock.now();
+        let now = app.env.now();
         let faults = app.faults.as_ref().map(FaultSwitch::get);
         let is_new = |one: &&Cached| now.since(one.made) < MAX_AGE && one.faults == faults;
         let body = match cached.as_ref().filter(is_new) {

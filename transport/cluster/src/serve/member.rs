@@ -1,0 +1,210 @@
+//! A running node without its sockets: the Raft node, the routes and the background tasks.
+
+use std::future::pending;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
+use std::time::Duration;
+
+use axum::Router;
+use quorate_raft_core::Rejection;
+use quorate_raft_node::env::Env;
+use quorate_raft_node::{Fault, Node, NodeStatus, TransferError, TransferFailed};
+use quorate_tcp::TcpStats;
+use tokio::sync::{Semaphore, watch};
+
+use super::addresses::Addresses;
+use super::any_transport::AnyTransport;
+use super::app::App;
+use super::list::MAX_SENT_BYTES;
+use super::members::maintain;
+use super::permits::Permits;
+use super::router::router;
+use super::start::Prepared;
+use super::write::tick;
+use super::{FaultSwitch, Replica, ServeError};
+use crate::api::MAX_VALUE_BYTES;
+use crate::service::LogClock;
+
+/// How long running requests may take to finish when the node stops.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// What connects a node to the other nodes and to its clients.
+pub(crate) struct Links {
+    pub(crate) transport: AnyTransport,
+    /// `None` if the transport is not TCP.
+    pub(crate) tcp: Option<TcpStats>,
+    /// `None` without `--allow-faults`.
+    pub(crate) faults: Option<FaultSwitch>,
+    /// Maximum number of connections of clients.
+    pub(crate) max_connections: usize,
+}
+
+/// A running node. Its background tasks end when it is dropped.
+pub(crate) struct Member {
+    app: Arc<App>,
+    data: PathBuf,
+    stop: watch::Sender<bool>,
+}
+
+impl Member {
+    /// The Raft node runs in `node_env`, which must have the same files as the `Env` of `prepared`.
+    pub(crate) fn start(
+        prepared: Prepared,
+        node_env: Arc<dyn Env>,
+        links: Links,
+    ) -> Result<Self, ServeError> {
+        let Prepared {
+            env,
+            settings,
+            log,
+            opened,
+            identity,
+        } = prepared;
+        let log_clock = Arc::new(LogClock::default());
+        let replica = Replica::with_limits(log_clock.clone(), settings.changes);
+        let changes = replica.shared_changes();
+        let node = Node::start_in(
+            node_env,
+            settings.node,
+            log,
+            opened,
+            links.transport,
+            replica,
+        )
+        .map_err(|source| ServeError::Start { source })?;
+        let options = settings.options;
+        let (stop, stopping) = watch::channel(false);
+        let app = Arc::new(App {
+            id: options.id,
+            incarnation: identity.incarnation,
+            cluster: options.cluster,
+            node,
+            log_clock,
+            env,
+            addresses: Addresses {
+                id: options.id,
+                own: settings.own,
+                peers: options.peers,
+            },
+            is_stopping: AtomicBool::new(false),
+            stopping,
+            running_keys: Default::default(),
+            request_timeout: options.request_timeout,
+            election_timeout: options.election_timeout,
+            session_wait: options.session_wait,
+            faults: links.faults,
+            metrics: Default::default(),
+            tcp: links.tcp,
+            requests: Permits::new(options.max_requests),
+            bodies: Permits::new(options.max_bodies.saturating_mul(MAX_VALUE_BYTES)),
+            sent: Arc::new(Semaphore::new(MAX_SENT_BYTES)),
+            changes,
+            wanted_limits: settings.wanted_limits,
+            limits_wait: Once::new(),
+            backup: Arc::new(Semaphore::new(1)),
+            // The others are for requests.
+            watchers: Arc::new(Semaphore::new(links.max_connections / 4)),
+        });
+        app.env.spawn(Box::pin(work_until_stop(app.clone())));
+        let data = options.data;
+        Ok(Self { app, data, stop })
+    }
+
+    pub(crate) fn node(&self) -> &Node<Replica> {
+        &self.app.node
+    }
+
+    /// Answers the requests of clients.
+    pub(crate) fn router(&self) -> Router {
+        router(self.app.clone())
+    }
+
+    /// Becomes true when the node must accept no more requests.
+    pub(crate) fn stopping(&self) -> watch::Receiver<bool> {
+        self.app.stopping.clone()
+    }
+
+    /// Waits until the node fails, or is removed from the cluster.
+    pub(crate) async fn failed(&self) -> ServeError {
+        tokio::select! {
+            biased;
+            fault = self.app.node.failed() => match fault {
+                Some(source) => self.fault(source),
+                None => pending().await,
+            },
+            () = removed(&self.app) => self.fault(Fault::Rejected(Rejection::Removed { by: self.app.id })),
+        }
+    }
+
+    /// The first step of a shutdown: transfers the leadership, sets [`stopping`](Self::stopping), and waits up to 5 s for `requests`,
+    /// the end of the running requests.
+    pub(crate) async fn drain(&self, requests: impl Future) {
+        self.app.is_stopping.store(true, Ordering::Release);
+        self.hand_over().await;
+        let _ = self.stop.send(true);
+        if self.app.env.timeout(GRACE, requests).await.is_err() {
+            tracing::warn!(
+                grace_ms = GRACE.as_millis() as u64,
+                "some requests did not finish in time. Their clients get no answer"
+            );
+        }
+    }
+
+    /// The second step of a shutdown: stops the Raft node, and unlocks the data directory.
+    pub(crate) async fn stop(self) -> Result<(), ServeError> {
+        let stopped = self.app.node.shutdown().await;
+        stopped.map_err(|source| self.fault(source))
+    }
+
+    /// Takes at most an election timeout, or a few if the successor stops, too.
+    async fn hand_over(&self) {
+        match self.app.node.hand_over().await {
+            Ok(leader) => tracing::info!(leader = leader.0, "another node leads now"),
+            Err(
+                TransferFailed::NoSuccessor
+                | TransferFailed::Refused(TransferError::NotLeader { .. }),
+            ) => {}
+            Err(error) => tracing::warn!(
+                %error,
+                "cannot transfer the leadership. Writes wait until the other nodes have elected a leader"
+            ),
+        }
+    }
+
+    fn fault(&self, source: Fault) -> ServeError {
+        match source {
+            Fault::Rejected(source) => ServeError::Rejected {
+                id: self.app.id,
+                data: self.data.clone(),
+                source,
+            },
+            source => ServeError::Failed { source },
+        }
+    }
+}
+
+async fn work_until_stop(app: Arc<App>) {
+    let mut stopping = app.stopping.clone();
+    tokio::select! {
+        biased;
+        // It fails if the member was dropped, which is a stop, too.
+        _ = stopping.wait_for(|stop| *stop) => {}
+        () = tick(&app) => {}
+        () = maintain(&app) => {}
+    }
+}
+
+/// Waits until this node has learned from its own log that it was removed.
+async fn removed(app: &App) {
+    let is_removed = |node: &NodeStatus| {
+        let members = &node.raft.membership;
+        // A node that joins with a number that was removed before also sees its removal, but it has a leader.
+        members.removed().contains(&app.id)
+            && node.raft.membership_index <= node.raft.commit
+            && node.raft.leader.is_none()
+    };
+    if app.node.subscribe().wait_for(is_removed).await.is_err() {
+        pending().await
+    }
+}

@@ -1,0 +1,218 @@
+//! The steps of a start that need no sockets: from the options to the open data directory.
+//!
+//! [`Server`](super::Server) and `quorate sim --real` both take these steps, and go on with a [`Member`](super::Member).
+
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use quorate_raft_core::{Config, HardState, Membership, Persist, Recovered, Term};
+use quorate_raft_log::files::{FileSystem, Kind};
+use quorate_raft_log::{Log, LogOptions, OpenError, Opened, WriteError};
+use quorate_raft_node::env::Env;
+use quorate_raft_node::{FlightRecorder, NodeOptions};
+
+use super::addresses::Advertised;
+use super::changes::ChangeLimits;
+use super::identity::{Identity, LOG_DIRECTORY};
+use super::limits::WantedLimits;
+use super::{IdentityError, MemberOptions, ServeError, ServeOptions};
+use crate::api::AddMember;
+use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};
+
+/// The options of a node, and the settings of its parts that follow from them.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    pub(super) options: ServeOptions,
+    pub(super) own: Advertised,
+    pub(super) join: Option<String>,
+    pub(super) wanted_limits: WantedLimits,
+    /// [`open`](Self::open) sets its seed.
+    pub(crate) node: NodeOptions,
+    pub(crate) log: LogOptions,
+    pub(crate) changes: ChangeLimits,
+}
+
+/// A node whose data directory is open and locked.
+pub(crate) struct Prepared {
+    pub(super) env: Arc<dyn Env>,
+    pub(super) settings: Settings,
+    pub(super) log: Log,
+    pub(super) opened: Opened,
+    pub(super) identity: Identity,
+}
+
+impl Settings {
+    /// `raft` and `http` are the addresses on which the node listens.
+    pub(crate) fn new(
+        member: MemberOptions,
+        raft: SocketAddr,
+        http: SocketAddr,
+    ) -> Result<Self, ServeError> {
+        let own = Advertised::new(
+            member.advertise.as_deref(),
+            member.advertise_http.as_deref(),
+            raft,
+            http,
+            !member.serve.peers.is_empty(),
+        )
+        .map_err(ServeError::usage)?;
+        Ok(Self {
+            wanted_limits: WantedLimits::of(&member),
+            node: node_options(&member, &own),
+            log: LogOptions::default(),
+            changes: ChangeLimits::default(),
+            options: member.serve,
+            join: member.join,
+            own,
+        })
+    }
+
+    /// At the first start with `--join`, returns the address of the cluster and the request that makes this node a learner. The
+    /// request must succeed before [`open`](Self::open).
+    pub(crate) fn request_to_join(
+        &self,
+        env: &dyn Env,
+    ) -> Result<Option<(&str, AddMember)>, ServeError> {
+        let Self { options, own, .. } = self;
+        let Some(server) = &self.join else {
+            return Ok(None);
+        };
+        let identity = Identity::find(&**env.files(), &options.data, &options.cluster)?;
+        let request = AddMember {
+            id: options.id.0,
+            address: own.raft.clone(),
+            http: (!own.http.is_empty()).then(|| own.http.clone()),
+        };
+        Ok(identity.is_none().then_some((server, request)))
+    }
+
+    /// Opens the data directory, and counts the start in it.
+    pub(crate) fn open(mut self, env: Arc<dyn Env>) -> Result<Prepared, ServeError> {
+        let (log, opened, identity) = open(env.files(), &self)?;
+        check_addresses(&self.options, &self.own, &log, &opened)?;
+        // It differs for each node and each start, so that nodes do not start elections or reconnect at the same time.
+        self.node.seed = (self.options.id.0 << 32) ^ identity.incarnation.0;
+        Ok(Prepared {
+            env,
+            settings: self,
+            log,
+            opened,
+            identity,
+        })
+    }
+}
+
+fn node_options(member: &MemberOptions, own: &Advertised) -> NodeOptions {
+    let options = &member.serve;
+    let mut raft = match member.join {
+        Some(_) => Config::joining(options.id),
+        None => Config::new(options.id, options.voters()),
+    };
+    raft.clock_drift_ppm = u32::from(member.clock_drift) * 10_000;
+    raft.election_timeout = options.election_timeout;
+    raft.heartbeat_interval = options.election_timeout / 5;
+    raft.max_command_bytes = MAX_COMMAND_BYTES;
+    let mut node = NodeOptions::new(raft);
+    node.address = own.raft.clone();
+    node.client_address = own.http.clone();
+    node.snapshot_every = options.snapshot_every;
+    node.keep_entries = options.snapshot_every / 4;
+    node.state_version = COMMAND_VERSION.into();
+    node.flight_recorder = (options.flight_recorder_bytes > 0).then(|| FlightRecorder {
+        path: options.data.join("raft.flight"),
+        max_bytes: options.flight_recorder_bytes,
+    });
+    node
+}
+
+/// Opens and locks the data directory. Changes nothing in the directory of another node or cluster.
+fn open(
+    files: &Arc<dyn FileSystem>,
+    settings: &Settings,
+) -> Result<(Log, Opened, Identity), ServeError> {
+    let options = &settings.options;
+    let kind_of_data = || files.kind(&options.data).ok().flatten();
+    let no_directory = |source| ServeError::DataDirectory {
+        dir: options.data.clone(),
+        source,
+    };
+    if kind_of_data() == Some(Kind::File) {
+        return Err(no_directory(ErrorKind::NotADirectory.into()));
+    }
+    let last = Identity::find(&**files, &options.data, &options.cluster)?;
+    let dir = options.data.join(LOG_DIRECTORY);
+    let log_options = LogOptions {
+        must_exist: last.is_some(),
+        ..settings.log.clone()
+    };
+    let (mut log, mut opened) =
+        Log::open_in(files.clone(), &dir, log_options).map_err(|source| {
+            let dir = dir.clone();
+            match source {
+                OpenError::Missing { .. } => IdentityError::LogLost { dir }.into(),
+                // The log creates the data directory, too, and makes it durable.
+                OpenError::Io { source, .. } if kind_of_data().is_none() => no_directory(source),
+                source => ServeError::Log { dir, source },
+            }
+        })?;
+    // `Node::start` checks this, too, but only after `Identity::begin` has changed the directory.
+    log.founders(options.id, &settings.node.raft.founders)
+        .map_err(|source| ServeError::NotOwner { source })?;
+    // An empty log must mean that data was lost. So a new log gets a first record before the node takes part: a term
+    // without a vote.
+    let first = HardState {
+        term: Term(1),
+        vote: None,
+    };
+    let begun = Recovered {
+        hard_state: first,
+        ..Recovered::default()
+    };
+    if opened.recovered == Recovered::default() {
+        if last.is_some() {
+            return Err(IdentityError::LogLost { dir }.into());
+        }
+        begin(&mut log, first).map_err(|source| ServeError::Begin { dir, source })?;
+        opened.recovered = begun;
+    } else if last.is_none() && opened.recovered != begun {
+        let dir = options.data.clone();
+        return Err(IdentityError::Missing { dir }.into());
+    }
+    let identity = Identity::begin(&**files, &options.data, &options.cluster, last.as_ref())?;
+    Ok((log, opened, identity))
+}
+
+/// Refuses to start a member that the others cannot reach, or that could reach none of them.
+fn check_addresses(
+    options: &ServeOptions,
+    own: &Advertised,
+    log: &Log,
+    opened: &Opened,
+) -> Result<(), ServeError> {
+    let founders = log.founders(options.id, &Membership::default());
+    let founders = founders.map_err(|source| ServeError::NotOwner { source })?;
+    let newest = opened.recovered.memberships.last();
+    let members = newest.map_or(&founders, |(_, members)| members);
+    if !options.peers.is_empty() || members.members().iter().all(|id| *id == options.id) {
+        return Ok(());
+    }
+    if own.raft.is_empty() {
+        return Err(ServeError::no_address(options.listen));
+    }
+    let mut contacts = members.contacts().iter();
+    if contacts.all(|(id, contact)| *id == options.id || contact.address.is_empty()) {
+        return Err(ServeError::usage(
+            "the addresses of the other nodes are not in the log yet. Start this node with its original list of --peer",
+        ));
+    }
+    Ok(())
+}
+
+fn begin(log: &mut Log, first: HardState) -> Result<(), WriteError> {
+    log.write(&Persist {
+        hard_state: Some(first),
+        ..Persist::default()
+    })?;
+    log.sync()
+}
