@@ -30,7 +30,7 @@ pub use self::members::{MembersArgs, MembersCommand};
 pub use self::replay::ReplayArgs;
 pub use self::serve::{LogFormat, MemberArgs, Peer, ServeArgs};
 pub use self::status::StatusArgs;
-pub use crate::sim::args::SimArgs;
+pub use crate::sim::args::{SimArgs, SimOptions};
 
 /// A replicated key-value and lock service, with tools that attack, simulate and check it.
 ///
@@ -119,11 +119,12 @@ pub enum Command {
     Check(CheckArgs),
     /// Simulate clusters on faulty networks, disks and clocks, and check every promise after every step.
     ///
-    /// The simulated nodes run the same Raft code as `quorate serve`. The seed and these options determine the run, on
-    /// every machine and with any number of threads.
+    /// The simulated nodes run the same Raft code as `quorate serve`, and with --real all its code except for the sockets.
+    /// The seed and these options determine the run, on every machine and with any number of threads.
     #[command(after_help = "EXAMPLES:\n  \
         quorate sim                                      run 100 seeds\n  \
         quorate sim --seeds 0..1000000 --nodes 5         run a million seeds with five nodes\n  \
+        quorate sim --real --seeds 0..1000               simulate the whole service with its files\n  \
         quorate sim --seed 7 --trace                     print every event of one run\n  \
         quorate sim --futures 20                         also run 20 variations of each seed\n  \
         quorate sim --plant skips-command --shrink       show what a violation looks like\n  \

@@ -38,6 +38,7 @@
 //! | attack a cluster, and check what its clients saw | `quorate demo`, see [`demo`] |
 //! | check a recorded history of any store, or the isolation of its transactions | `quorate check`, see [`check`] |
 //! | run simulated clusters with random faults | `quorate sim`, see [`sim`] |
+//! | simulate this service with its files, and cut the power inside any file operation | `quorate sim --real`, see [`sim`] |
 //! | repeat the last steps of a node that failed | `quorate replay`, see [`replay`] |
 //! | replicate a state machine of your own | the crate `quorate-raft-node` |
 //!

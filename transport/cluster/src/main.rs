@@ -18,10 +18,13 @@ fn main() -> ExitCode {
     invocation.run()
 }
 
-/// Writes log lines to stderr. `RUST_LOG` sets the level; the default is `info` for `quorate serve`, otherwise `warn`.
+/// Writes log lines to stderr. `RUST_LOG` sets the level; the default is `info` for `quorate serve`, nothing for
+/// `quorate sim --real`, otherwise `warn`.
 fn show_log(invocation: &Invocation) {
     let (default, format) = match invocation {
         Invocation::Serve(_, member) => ("info", member.log_format),
+        // Simulated nodes would warn about each fault.
+        Invocation::Sim(options) if options.is_real => ("off", None),
         _ => ("warn", None),
     };
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default));

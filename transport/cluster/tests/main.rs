@@ -13,3 +13,4 @@ mod pages;
 mod replay;
 mod serve;
 mod sim;
+mod sim_real;

@@ -5,12 +5,12 @@ use std::process::Command;
 use quorate_raft_sim::Plant;
 
 #[derive(Debug, Eq, PartialEq)]
-struct Said {
-    code: Option<i32>,
-    out: String,
+pub(crate) struct Said {
+    pub(crate) code: Option<i32>,
+    pub(crate) out: String,
 }
 
-fn sim(options: &str) -> (Said, String) {
+pub(crate) fn sim(options: &str) -> (Said, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
         .arg("sim")
         .args(options.split_whitespace())
@@ -24,7 +24,7 @@ fn sim(options: &str) -> (Said, String) {
 }
 
 /// The rest of the line that starts with this word.
-fn line<'a>(out: &'a str, word: &str) -> &'a str {
+pub(crate) fn line<'a>(out: &'a str, word: &str) -> &'a str {
     let lines = out.lines().find_map(|line| line.strip_prefix(word));
     lines
         .unwrap_or_else(|| panic!("no line begins with {word:?}: {out}"))

@@ -10,7 +10,7 @@ use clap::{Args, CommandFactory, FromArgMatches};
 use super::variables::{name_variables, with_variable};
 use super::{
     BackupArgs, CheckOptions, Cli, Command, CompletionsArgs, DemoArgs, KvArgs, LeaseArgs,
-    MemberArgs, MembersArgs, PictureArgs, RestoreArgs, ServeArgs, StatusArgs,
+    MemberArgs, MembersArgs, PictureArgs, RestoreArgs, ServeArgs, SimArgs, SimOptions, StatusArgs,
 };
 
 /// What `quorate` was asked to do. Only its binary needs this.
@@ -26,6 +26,7 @@ pub enum Invocation {
     Completions(CompletionsArgs),
     Demo(DemoArgs, PictureArgs),
     Check(CheckOptions),
+    Sim(SimOptions),
     Backup(BackupArgs),
     Restore(RestoreArgs),
     /// Any other command.
@@ -60,6 +61,10 @@ impl Invocation {
                 Self::Completions(CompletionsArgs::from_arg_matches(shell)?)
             }
             Some(("check", check)) => Self::Check(CheckOptions::from_arg_matches(check)?),
+            Some(("sim", sim)) => Self::Sim(SimOptions {
+                args: SimArgs::from_arg_matches(sim)?,
+                is_real: sim.get_flag("real"),
+            }),
             Some(("backup", backup)) => Self::Backup(BackupArgs::from_arg_matches(backup)?),
             Some(("restore", restore)) => Self::Restore(RestoreArgs::from_arg_matches(restore)?),
             command => {
@@ -93,6 +98,7 @@ pub(crate) fn command() -> clap::Command {
                 .long_about(check.get_long_about().cloned().unwrap_or_default())
                 .after_help(check.get_after_help().cloned().unwrap_or_default())
         })
+        .mut_subcommand("sim", SimOptions::augment)
         .subcommand(MembersArgs::command())
         .subcommand(BackupArgs::command())
         .subcommand(RestoreArgs::command())

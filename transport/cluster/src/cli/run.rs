@@ -33,6 +33,7 @@ impl Invocation {
                 return runtime.block_on(demo::run_and_draw(args, pictures));
             }
             Self::Check(options) => return check::run_any(options),
+            Self::Sim(options) => return sim::run_any(&options),
             Self::Backup(args) => return runtime.block_on(backup::save(args)),
             Self::Restore(args) => return backup::restore(&args),
             Self::Other(command) => command,

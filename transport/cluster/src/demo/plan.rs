@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::random;
 
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub(super) enum Phase {
+pub(crate) enum Phase {
     /// No attack.
     Healthy,
     /// The leader is killed with SIGKILL, and started again halfway.

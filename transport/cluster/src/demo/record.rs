@@ -21,26 +21,26 @@ pub(super) const GARBAGE: u64 = u64::MAX;
 
 /// The time of a request, in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub(super) struct Span {
+pub(crate) struct Span {
     /// Before the client sent the request.
-    pub(super) call: u64,
+    pub(crate) call: u64,
     /// After the client got the answer or gave up.
-    pub(super) ret: u64,
+    pub(crate) ret: u64,
 }
 
 /// One operation on a key. Operations that certainly failed are not recorded.
 #[derive(Clone, Debug)]
-pub(super) struct Op {
+pub(crate) struct Op {
     /// The number of the client. Each client is one session.
-    pub(super) session: u64,
-    pub(super) phase: Phase,
-    pub(super) span: Span,
-    pub(super) key: Arc<str>,
-    pub(super) action: Action,
+    pub(crate) session: u64,
+    pub(crate) phase: Phase,
+    pub(crate) span: Span,
+    pub(crate) key: Arc<str>,
+    pub(crate) action: Action,
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(super) enum Action {
+pub(crate) enum Action {
     /// A read that got an answer.
     Read {
         level: Level,
@@ -70,7 +70,7 @@ pub(super) enum Action {
 
 /// The result of a change.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Change {
+pub(crate) enum Change {
     /// Made, at this revision.
     Made(u64),
     /// Refused, because the key has this revision, or zero if it is absent.
@@ -81,24 +81,24 @@ pub(super) enum Change {
 
 /// An increment that was sent until it got an answer, always with the same idempotency key.
 #[derive(Clone, Debug)]
-pub(super) struct Addition {
-    pub(super) session: u64,
-    pub(super) span: Span,
-    pub(super) counter: Arc<str>,
-    pub(super) amount: i64,
+pub(crate) struct Addition {
+    pub(crate) session: u64,
+    pub(crate) span: Span,
+    pub(crate) counter: Arc<str>,
+    pub(crate) amount: i64,
     /// The sum and its revision.
-    pub(super) acknowledged: Option<(i64, u64)>,
-    pub(super) attempts: u32,
+    pub(crate) acknowledged: Option<(i64, u64)>,
+    pub(crate) attempts: u32,
     /// Set if the increment was repeated after its answer: whether it got the same answer again.
-    pub(super) replay: Option<bool>,
+    pub(crate) replay: Option<bool>,
 }
 
 /// An acknowledged write under a lease.
 #[derive(Clone, Debug)]
-pub(super) struct GuardedWrite {
-    pub(super) key: Arc<str>,
-    pub(super) token: u64,
-    pub(super) revision: u64,
+pub(crate) struct GuardedWrite {
+    pub(crate) key: Arc<str>,
+    pub(crate) token: u64,
+    pub(crate) revision: u64,
 }
 
 /// A lease holder was paused until its lease ended. Another one got a lease and wrote. Then the first wrote again.

@@ -8,10 +8,11 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use clap::{Args, ValueEnum};
+use clap::{Arg, ArgAction, Args, ValueEnum};
 use quorate_raft_sim::{Plan, Plant};
 use quorate_sim::{Fault, Faults};
 
+use super::real;
 use super::scene::{Scene, scenes};
 
 /// The options of `quorate sim`.
@@ -63,7 +64,7 @@ pub struct SimArgs {
     #[arg(long, value_name = "NAME", default_value_t = Plant::Nothing)]
     pub plant: Plant,
     /// Reduce a failing run to the fewest nodes, faults and operations and the shortest time that still fail. Without this
-    /// option, only unnecessary faults are removed.
+    /// option, only unnecessary faults are removed, and with --real nothing.
     #[arg(long)]
     pub shrink: bool,
     /// The number of last events to draw as a ladder diagram when a promise is broken.
@@ -84,6 +85,17 @@ pub struct SimArgs {
     pub threads: Option<NonZeroUsize>,
 }
 
+/// The options of `quorate sim`, which also simulates the whole service. Only its binary needs this.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+#[allow(missing_docs)]
+pub struct SimOptions {
+    pub args: SimArgs,
+    /// `--real`.
+    pub is_real: bool,
+}
+
 impl SimArgs {
     /// The seeds to run.
     pub(super) fn seeds(&self) -> Range<u64> {
@@ -92,33 +104,64 @@ impl SimArgs {
             None => self.seeds.0.clone(),
         }
     }
+}
+
+impl SimOptions {
+    /// Adds `--real` to the command that has the [`SimArgs`].
+    pub(crate) fn augment(sim: clap::Command) -> clap::Command {
+        let real = Arg::new("real")
+            .long("real")
+            .action(ArgAction::SetTrue)
+            .conflicts_with_all(["protocol", "scene", "futures", "branch", "plant"])
+            .help("Simulate the whole service instead of the Raft core")
+            .long_help(
+                "Simulate the whole service instead of the Raft core: the code of `quorate serve` with its log, snapshots and HTTP \
+                 routes, but without sockets. Processes die and lose power inside file operations. Clients write, read, watch and \
+                 hold leases, while operators add, replace, remove and restart nodes. --seconds is 10 by default, and --operations \
+                 counts simulated milliseconds. These faults do not apply: amnesia, churn, lying-syncs, bit-rot, misdirected-writes.",
+            );
+        sim.arg(real).mut_arg("seconds", |seconds| {
+            seconds.default_value_if("real", "true", "10")
+        })
+    }
+
+    /// The plan of a seed if no option changes it.
+    fn drawn(&self, seed: u64, nodes: u64) -> Plan {
+        if self.is_real {
+            real::plan(seed, nodes)
+        } else {
+            Plan::swarm(seed, nodes)
+        }
+    }
 
     /// What runs with a seed.
     pub(super) fn plan(&self, seed: u64) -> Plan {
-        let drawn = Plan::swarm(seed, self.nodes.of(seed));
-        let faults = match &self.faults.0 {
+        let drawn = self.drawn(seed, self.args.nodes.of(seed));
+        let faults = match &self.args.faults.0 {
             None => drawn.faults,
             Some(kinds) => drawn.faults.only(kinds),
         };
-        let operations = match &self.operations {
+        let operations = match &self.args.operations {
             None => drawn.operations,
             Some(Numbers(range)) => (range.start, range.end - 1),
         };
         Plan {
             faults,
             operations,
-            plant: self.plant,
-            operated: !self.no_operators,
-            safety: self.seconds,
+            plant: self.args.plant,
+            operated: !self.args.no_operators,
+            safety: self.args.seconds,
             ..drawn
         }
     }
 
     /// Whether all faults are enabled, and the run is long enough that each happens in some seed.
     pub(super) fn is_everything_on(&self) -> bool {
-        let drawn = Plan::swarm(0, 3);
-        let is_whole = self.faults.0.is_none() && self.operations.is_none() && !self.no_operators;
-        is_whole && self.seconds >= drawn.safety
+        let drawn = self.drawn(0, 3);
+        let is_whole = self.args.faults.0.is_none()
+            && self.args.operations.is_none()
+            && !self.args.no_operators;
+        is_whole && self.args.seconds >= drawn.safety
     }
 
     /// The command that repeats a run.
@@ -132,7 +175,10 @@ impl SimArgs {
                 command.push_str(value);
             }
         };
-        let drawn = Plan::swarm(seed, plan.nodes);
+        let drawn = self.drawn(seed, plan.nodes);
+        if self.is_real {
+            option("real", "");
+        }
         option("nodes", &plan.nodes.to_string());
         if plan.faults != drawn.faults {
             option("faults", &names(&plan.faults));
@@ -341,6 +387,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
+    use crate::cli::Invocation;
 
     #[derive(Debug, Parser)]
     struct Command {
@@ -348,9 +395,14 @@ mod tests {
         args: SimArgs,
     }
 
-    fn parse(words: &str) -> SimArgs {
-        let words = ["sim"].into_iter().chain(words.split_whitespace());
-        Command::try_parse_from(words).unwrap().args
+    fn parse(words: &str) -> SimOptions {
+        let words = ["quorate", "sim"]
+            .into_iter()
+            .chain(words.split_whitespace());
+        match Invocation::try_parse_from(words).unwrap() {
+            Invocation::Sim(options) => options,
+            other => panic!("{other:?}"),
+        }
     }
 
     /// What is printed to see a run again runs the very same.
@@ -365,14 +417,17 @@ mod tests {
             "--plant goes-back --no-operators",
             "--seconds 0.017 --operations 3..9",
             "--seed 1 --branch 1204:17,1730:2",
+            "--real",
+            "--real --seconds 15 --faults loss,crashes --no-operators",
         ] {
-            let args = parse(words);
+            let options = parse(words);
             for seed in 0..50 {
-                let plan = args.plan(seed);
-                let command = args.command(seed, &plan, &args.branch.0);
+                let plan = options.plan(seed);
+                let command = options.command(seed, &plan, &options.args.branch.0);
                 let again = parse(command.strip_prefix("quorate sim").unwrap());
-                assert_eq!(again.seeds(), seed..seed + 1);
-                assert_eq!(again.branch, args.branch);
+                assert_eq!(again.args.seeds(), seed..seed + 1);
+                assert_eq!(again.args.branch, options.args.branch);
+                assert_eq!(again.is_real, options.is_real);
                 let mut same = again.plan(seed);
                 // What a kind of fault leaves behind that does not happen does not matter.
                 let kinds = plan.faults.kinds();

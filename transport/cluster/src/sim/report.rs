@@ -5,7 +5,8 @@ use std::fmt::{self, Display};
 use quorate_raft_sim::{INVARIANTS, Outcome, Shrunk};
 use quorate_sim::{Failure, Ladder};
 
-use super::args::{SimArgs, names};
+use super::args::{SimOptions, names};
+use super::real;
 use super::sweep::Swept;
 use crate::numbers::grouped;
 
@@ -87,13 +88,14 @@ const GROUPS: [(&str, &[&str]); 5] = [
 
 /// The lines about seeds that passed.
 pub(super) struct Passed<'a> {
-    pub(super) args: &'a SimArgs,
+    pub(super) options: &'a SimOptions,
     pub(super) swept: &'a Swept,
 }
 
 impl Display for Passed<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { args, swept } = self;
+        let Self { options, swept } = self;
+        let (args, sum) = (&options.args, &swept.sum.outcome);
         let seeds = args.seeds();
         writeln!(
             f,
@@ -103,14 +105,25 @@ impl Display for Passed<'_> {
             seeds.end,
             args.nodes
         )?;
+        let (when, checks) = if options.is_real {
+            ("in", &real::CHECKS[..])
+        } else {
+            ("after each of", &INVARIANTS[..])
+        };
         writeln!(
             f,
-            "checked after each of {} steps: {}; after the faults, every cluster recovered",
-            grouped(swept.sum.stats.steps),
-            INVARIANTS.join(", ")
+            "checked {when} {} steps: {}; after the faults, every cluster recovered",
+            grouped(sum.stats.steps),
+            checks.join(", ")
         )?;
-        counts(f, &swept.sum)?;
-        writeln!(f, "fingerprint {:016x}", swept.sum.trace_hash)
+        counts(f, sum)?;
+        if options.is_real {
+            write!(f, "rare paths\n{}", swept.sum)?;
+            for path in swept.sum.never(&real::RARE_PATHS) {
+                writeln!(f, "{:>9}  {path}", 0)?;
+            }
+        }
+        writeln!(f, "fingerprint {:016x}", sum.trace_hash)
     }
 }
 
@@ -171,7 +184,7 @@ fn line<'a>(
 
 /// The lines about a seed that failed.
 pub(super) struct Broken<'a> {
-    pub(super) args: &'a SimArgs,
+    pub(super) options: &'a SimOptions,
     /// Seeds that passed before this one.
     pub(super) passed: u64,
     pub(super) failure: &'a Failure,
@@ -184,7 +197,7 @@ pub(super) struct Broken<'a> {
 impl Display for Broken<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
-            args,
+            options,
             passed,
             failure,
             shrunk,
@@ -200,7 +213,7 @@ impl Display for Broken<'_> {
             branches,
             ..
         } = failure;
-        let plan = &shrunk.plan;
+        let (args, plan) = (&options.args, &shrunk.plan);
         writeln!(f, "BROKEN      {what}")?;
         let future = match branches.last() {
             None => String::new(),
@@ -214,12 +227,14 @@ impl Display for Broken<'_> {
             plural(*passed, "seed")
         )?;
         writeln!(f, "faults      {}", names(faults))?;
-        writeln!(
-            f,
-            "needs       {}; found in {}",
-            names(&plan.faults),
-            plural(shrunk.runs, "run")
-        )?;
+        if args.shrink || !options.is_real {
+            writeln!(
+                f,
+                "needs       {}; found in {}",
+                names(&plan.faults),
+                plural(shrunk.runs, "run")
+            )?;
+        }
         if args.shrink {
             let (first, last) = plan.operations;
             let last = match last {
@@ -248,14 +263,14 @@ impl Display for Broken<'_> {
             )?;
         }
         let branches = &shrunk.failure.branches;
-        writeln!(f, "reproduce   {}", args.command(*seed, plan, branches))?;
+        writeln!(f, "reproduce   {}", options.command(*seed, plan, branches))?;
         write!(f, "\n{ladder}")
     }
 }
 
 /// The lines about one of several seeds that failed.
 pub(super) struct Brief<'a> {
-    pub(super) args: &'a SimArgs,
+    pub(super) options: &'a SimOptions,
     pub(super) failure: &'a Failure,
 }
 
@@ -267,8 +282,8 @@ impl Display for Brief<'_> {
             branches,
             ..
         } = self.failure;
-        let plan = self.args.plan(*seed);
-        let command = self.args.command(*seed, &plan, branches);
+        let plan = self.options.plan(*seed);
+        let command = self.options.command(*seed, &plan, branches);
         let end = what
             .char_indices()
             .nth(100)

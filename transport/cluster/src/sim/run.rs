@@ -8,12 +8,15 @@ use std::process::ExitCode;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quorate_raft_sim::Plan;
+use quorate_raft_sim::real::Report;
 use quorate_raft_sim::{
     Shrunk, draw, no_way_back, run_along, run_branches, run_traced, shrink, shrink_faults,
 };
 use quorate_sim::{Failure, Ladder};
 
-use super::args::{Protocol, SimArgs};
+use super::args::{Protocol, SimArgs, SimOptions};
+use super::real;
 use super::report::{Brief, Broken, NeverHappened, Passed};
 use super::scene::Scene;
 use super::sweep::{Swept, sweep};
@@ -25,6 +28,24 @@ const MANY_SEEDS: u64 = 500;
 /// Runs the simulation, and returns the exit code: 0 if all seeds passed, 1 if one broke a guarantee, or if many seeds
 /// passed but never caused an event that they must test, 2 if a page could not be written.
 pub fn run(args: &SimArgs) -> ExitCode {
+    run_any(&SimOptions {
+        args: args.clone(),
+        is_real: false,
+    })
+}
+
+/// Like [`run`], also with `--real`.
+pub(crate) fn run_any(options: &SimOptions) -> ExitCode {
+    let args = &options.args;
+    let mut named = args.faults.0.iter().flatten();
+    if options.is_real
+        && let Some(fault) = named.find(|fault| real::LEFT_OUT.contains(fault))
+    {
+        eprintln!(
+            "quorate sim: --real does not simulate the fault {fault}. Remove it from --faults, or run without --real"
+        );
+        return ExitCode::from(2);
+    }
     if let Some(scene) = args.scene {
         return play(scene, args.html.as_deref());
     }
@@ -32,23 +53,29 @@ pub fn run(args: &SimArgs) -> ExitCode {
     if args.trace
         && let Some(seed) = args.seed
     {
-        let (_, lines) = run_traced(seed, &args.plan(seed), &args.branch.0);
+        let plan = options.plan(seed);
+        let lines = if options.is_real {
+            real::trace(seed, &plan)
+        } else {
+            run_traced(seed, &plan, &args.branch.0).1
+        };
         for line in lines {
             say(format_args!("{line}\n"));
         }
     }
     let begin = Instant::now();
     let swept = sweep(&args.seeds(), threads(args), args.keep_going, |seed| {
-        let plan = args.plan(seed);
+        let plan = options.plan(seed);
         match args.branch.0.as_slice() {
-            [] => run_branches(seed, &plan, args.futures),
-            branches => run_along(seed, &plan, branches),
+            _ if options.is_real => real::run(seed, &plan),
+            [] => run_branches(seed, &plan, args.futures).map(Report::from),
+            branches => run_along(seed, &plan, branches).map(Report::from),
         }
     });
     match swept.failures.first_key_value() {
-        None => report_success(args, &swept, begin.elapsed()),
+        None => report_success(options, &swept, begin.elapsed()),
         Some((_, first)) => {
-            report_failures(args, &swept, first);
+            report_failures(options, &swept, first);
             ExitCode::from(1)
         }
     }
@@ -61,27 +88,39 @@ fn play(scene: Scene, path: Option<&Path>) -> ExitCode {
     ExitCode::from(if written { 0 } else { 2 })
 }
 
-fn report_success(args: &SimArgs, swept: &Swept, took: Duration) -> ExitCode {
-    say(Passed { args, swept });
+fn report_success(options: &SimOptions, swept: &Swept, took: Duration) -> ExitCode {
+    let args = &options.args;
+    say(Passed { options, swept });
     // These figures differ from run to run, so they go to stderr.
     let rate = |count: u64| grouped((count as f64 / took.as_secs_f64()) as u64);
+    let (unit, seconds) = if options.is_real {
+        ("min", 60)
+    } else {
+        ("s", 1)
+    };
     eprintln!(
-        "quorate sim: {:.1} s, {} seeds/s, {} steps/s",
+        "quorate sim: {:.1} s, {} seeds/{unit}, {} steps/s",
         took.as_secs_f64(),
-        rate(swept.passed),
-        rate(swept.sum.stats.steps)
+        rate(swept.passed * seconds),
+        rate(swept.sum.outcome.stats.steps)
     );
     let mut written = true;
     if args.html.is_some()
         && let Some(seed) = args.seed
     {
-        let plan = args.plan(seed);
-        let branches = &args.branch.0;
-        let (_, ladder) = draw(seed, &plan, branches, usize::from(args.rows));
-        written = write_page(args, &ladder.command(args.command(seed, &plan, branches)));
+        let (plan, branches) = (options.plan(seed), &args.branch.0);
+        let ladder = last_events(options, seed, &plan, branches);
+        written = write_page(
+            args,
+            &ladder.command(options.command(seed, &plan, branches)),
+        );
     }
-    if args.is_everything_on() && swept.passed >= MANY_SEEDS {
-        let never = swept.sum.never();
+    if options.is_everything_on() && swept.passed >= MANY_SEEDS {
+        let never = if options.is_real {
+            swept.sum.never(&real::RARE_PATHS)
+        } else {
+            swept.sum.outcome.never()
+        };
         if !never.is_empty() {
             say(NeverHappened(&never));
             return ExitCode::from(1);
@@ -91,22 +130,28 @@ fn report_success(args: &SimArgs, swept: &Swept, took: Duration) -> ExitCode {
 }
 
 /// Explains the first failure, and lists the others.
-fn report_failures(args: &SimArgs, swept: &Swept, first: &Failure) {
+fn report_failures(options: &SimOptions, swept: &Swept, first: &Failure) {
+    let args = &options.args;
     for failure in swept.failures.values().skip(1) {
-        say(Brief { args, failure });
+        say(Brief { options, failure });
     }
-    let (seed, plan) = (first.seed, args.plan(first.seed));
+    let (seed, plan) = (first.seed, options.plan(first.seed));
     // The sweep has already printed the message of a panic. The runs below would repeat it.
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| ()));
-    let shrunk: Shrunk = if args.shrink {
-        shrink(seed, &plan, first)
-    } else {
-        shrink_faults(seed, &plan, first)
+    let shrunk = match (options.is_real, args.shrink) {
+        (false, true) => shrink(seed, &plan, first),
+        (false, false) => shrink_faults(seed, &plan, first),
+        (true, true) => real::shrink(&plan, first),
+        (true, false) => Shrunk {
+            plan,
+            failure: first.clone(),
+            runs: 0,
+        },
     };
     let (small, branches) = (&shrunk.plan, &shrunk.failure.branches);
     let rows = usize::from(args.rows);
-    let lost = if branches.is_empty() {
+    let lost = if branches.is_empty() && !options.is_real {
         no_way_back(seed, small, rows)
     } else {
         None
@@ -115,12 +160,12 @@ fn report_failures(args: &SimArgs, swept: &Swept, first: &Failure) {
     // happens.
     let (lost, ladder) = match lost {
         Some((lost, ladder)) => (Some(lost), ladder),
-        None => (None, draw(seed, small, branches, rows).1),
+        None => (None, last_events(options, seed, small, branches)),
     };
-    let ladder = ladder.command(args.command(seed, small, branches));
+    let ladder = ladder.command(options.command(seed, small, branches));
     std::panic::set_hook(hook);
     say(Broken {
-        args,
+        options,
         ladder: &ladder,
         passed: swept.passed,
         failure: first,
@@ -128,6 +173,15 @@ fn report_failures(args: &SimArgs, swept: &Swept, first: &Failure) {
         lost: lost.as_ref(),
     });
     write_page(args, &ladder);
+}
+
+fn last_events(options: &SimOptions, seed: u64, plan: &Plan, branches: &[(u64, u64)]) -> Ladder {
+    let rows = usize::from(options.args.rows);
+    if options.is_real {
+        real::draw(seed, plan, rows)
+    } else {
+        draw(seed, plan, branches, rows).1
+    }
 }
 
 /// Writes the picture to the file of `--html`, if given. Returns false if it could not.

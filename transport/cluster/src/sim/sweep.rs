@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use quorate_raft_sim::Outcome;
+use quorate_raft_sim::real::Report;
 use quorate_sim::Failure;
 
 #[derive(Debug, Default, PartialEq)]
@@ -17,7 +17,7 @@ pub(super) struct Swept {
     pub(super) passed: u64,
     /// The counts of all seeds that passed. Empty if the sweep stopped at a failure: the threads may also have run some
     /// later seeds, and which ones differs between runs.
-    pub(super) sum: Outcome,
+    pub(super) sum: Report,
     /// By seed. Without `keep_going`, only the first one.
     pub(super) failures: BTreeMap<u64, Failure>,
 }
@@ -35,7 +35,7 @@ pub(super) fn sweep(
     seeds: &Range<u64>,
     threads: NonZeroUsize,
     keep_going: bool,
-    run: impl Fn(u64) -> Result<Outcome, Failure> + Sync,
+    run: impl Fn(u64) -> Result<Report, Failure> + Sync,
 ) -> Swept {
     let bar = bar(seeds.end.saturating_sub(seeds.start));
     // Threads take seeds in order, so every seed below a failed one runs too.
@@ -47,9 +47,9 @@ pub(super) fn sweep(
         let take = |seed| (seed < end.load(order)).then(|| seed + 1);
         while let Ok(seed) = next.fetch_update(order, order, take) {
             match run(seed) {
-                Ok(outcome) => {
+                Ok(report) => {
                     mine.passed += 1;
-                    mine.sum.add(&outcome);
+                    mine.sum.add(&report);
                 }
                 Err(failure) => {
                     mine.failures.insert(seed, failure);
@@ -76,7 +76,7 @@ pub(super) fn sweep(
     if !keep_going && let Some((seed, failure)) = swept.failures.pop_first() {
         swept = Swept {
             passed: seed - seeds.start,
-            sum: Outcome::default(),
+            sum: Report::default(),
             failures: BTreeMap::from([(seed, failure)]),
         };
     }
@@ -109,7 +109,7 @@ mod tests {
                 safety: std::time::Duration::from_secs(3),
                 ..Plan::swarm(seed, 3)
             };
-            run(seed, &plan)
+            run(seed, &plan).map(Report::from)
         })
     }
 
@@ -117,7 +117,7 @@ mod tests {
     fn what_comes_of_seeds_does_not_depend_on_the_threads() {
         let alone = swept(1, false, Plant::Nothing);
         assert_eq!((alone.passed, alone.failures.len()), (24, 0));
-        assert!(alone.sum.acknowledged > 0);
+        assert!(alone.sum.outcome.acknowledged > 0);
         for threads in [2, 5] {
             assert_eq!(swept(threads, false, Plant::Nothing), alone);
         }

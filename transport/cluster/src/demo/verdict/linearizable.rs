@@ -11,6 +11,7 @@ use super::writes::{Acknowledged, Writes};
 use super::{Judgement, Verdict, at, grouped, shown, written};
 use crate::check::explain::explain;
 use crate::demo::history::Record;
+use crate::demo::plan::Phase;
 use crate::demo::record::{Action, Op};
 
 /// Far more than a correct history needs, which takes a few steps per operation.
@@ -90,8 +91,12 @@ fn describe((op, _, missed): &StaleRead<'_>) -> String {
     else {
         return String::new();
     };
+    let attack = match op.phase {
+        Phase::Healthy => String::new(),
+        phase => format!(" ({})", phase.name()),
+    };
     format!(
-        "{}: client {} read {} at level {level} at {} from node {}, but {} was already acknowledged at {} ({})",
+        "{}: client {} read {} at level {level} at {} from node {}, but {} was already acknowledged at {}{attack}",
         op.key,
         op.session,
         shown(value),
@@ -99,7 +104,6 @@ fn describe((op, _, missed): &StaleRead<'_>) -> String {
         node.unwrap_or_default(),
         written(*missed),
         at(missed.ret),
-        op.phase.name()
     )
 }
 

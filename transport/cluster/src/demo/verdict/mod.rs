@@ -12,11 +12,12 @@ mod writes;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::history::Record;
-use super::record::{Action, Recorded};
+use super::history::{Record, records};
+use super::record::{Action, Addition, GuardedWrite, Op, Recorded};
 use super::settle::Settled;
 use super::tally::Row;
 use super::timeline::StaleRead;
@@ -116,6 +117,27 @@ pub(super) fn judge(
     ]
 }
 
+/// Checks the history of simulated clients. `last` has the values of the counters at the end. The result begins with the promise.
+pub(crate) fn first_violation(
+    ops: &[Op],
+    additions: &[Addition],
+    guarded: &[GuardedWrite],
+    last: &BTreeMap<Arc<str>, i64>,
+) -> Option<String> {
+    let (records, writes) = (records(ops, additions), Writes::of(ops));
+    let verdicts = [
+        revisions::judge(ops),
+        counters::judge(additions, last),
+        linearizable::judge(ops, &records, &writes),
+        sessions::judge(ops, &records, &writes, 0),
+        staleness::judge(ops, &writes, 0),
+        fencing::judge(ops, &[], guarded),
+    ];
+    let describe =
+        |verdict: &Verdict| Some(format!("{}: {}", verdict.promise, verdict.details.first()?));
+    verdicts.iter().find_map(describe)
+}
+
 fn measure_staleness(recorded: &mut Recorded, writes: &Writes) {
     for op in &recorded.ops {
         let Action::Read {
@@ -163,7 +185,7 @@ fn written(write: Acknowledged) -> String {
 pub(super) mod tests {
     use super::*;
     use crate::demo::plan::Phase;
-    use crate::demo::record::{Change, Op, Span};
+    use crate::demo::record::{Change, Span};
     use quorate_consistency::Level;
 
     fn op(session: u64, key: &str, call: u64, ret: u64, action: Action) -> Op {

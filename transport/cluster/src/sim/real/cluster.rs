@@ -1,0 +1,242 @@
+//! What the nodes and the clients of a run share: the settings, the way from a client to a node, and the records.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::MutexGuard;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::{HeaderMap, StatusCode};
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use hyper::body::Body as _;
+use hyper::service::Service as _;
+use hyper_util::service::TowerToHyperService;
+use quorate_clocks::{NodeId, SplitMix64};
+use quorate_raft_node::Node;
+use quorate_raft_sim::Plan;
+use quorate_raft_sim::real::Computer;
+use quorate_sim::Fault;
+use tokio::sync::{mpsc, oneshot};
+
+use super::book::Book;
+use crate::api::{Problem, ProblemKind};
+use crate::serve::{MemberOptions, PeerAddresses, Replica, ServeError, ServeOptions, Settings};
+use crate::sync::{Lock, lock};
+
+pub(super) const DATA: &str = "/data";
+/// A request that takes longer is answered with an error.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) struct Cluster {
+    pub(super) seed: u64,
+    pub(super) founders: u64,
+    /// The number of entries between two snapshots.
+    pub(super) snapshot_every: u64,
+    /// The longest pause of a client between two operations.
+    pub(super) pause: Duration,
+    /// Whether leases and the bounds of staleness must hold.
+    pub(super) has_steady_clocks: bool,
+    doors: Lock<BTreeMap<NodeId, Door>>,
+    book: Lock<Book>,
+}
+
+/// A node that accepts requests.
+#[derive(Clone)]
+pub(super) struct Door {
+    pub(super) computer: Computer,
+    pub(super) node: Node<Replica>,
+    pub(super) router: Router,
+    pub(super) orders: mpsc::UnboundedSender<Order>,
+    /// Each running request has a clone.
+    pub(super) running: mpsc::Sender<Infallible>,
+}
+
+/// What an operator does on the computer of a node.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Order {
+    Restart,
+    HandOver,
+    StartTwice,
+}
+
+/// The node accepts requests until this is dropped.
+pub(super) struct Listening<'a>(&'a Cluster, NodeId);
+
+/// The answer to a request.
+#[derive(Debug)]
+pub(super) struct Answer {
+    pub(super) status: StatusCode,
+    pub(super) headers: HeaderMap,
+    pub(super) body: Bytes,
+    /// `None` after a success.
+    pub(super) problem: Option<Problem>,
+    /// The body of a stream, in pieces. The node sends the next one only after the client has taken the one before.
+    pub(super) stream: Option<mpsc::Receiver<Bytes>>,
+}
+
+impl Cluster {
+    pub(super) fn new(seed: u64, plan: &Plan) -> Self {
+        let mut random = SplitMix64::new(seed.rotate_left(32));
+        let unsteady = [
+            Fault::ClockSteps,
+            Fault::BackwardClocks,
+            Fault::ClockFreezes,
+        ];
+        Self {
+            seed,
+            founders: plan.nodes,
+            snapshot_every: pick(&mut random, &[4, 10, 20]),
+            pause: Duration::from_millis(pick(&mut random, &[200, 400, 800])),
+            has_steady_clocks: !unsteady.iter().any(|fault| plan.faults.has(*fault)),
+            doors: Lock::default(),
+            book: Lock::new(Book::new(plan.nodes)),
+        }
+    }
+
+    /// The settings of `quorate serve`, with limits so small that a short run reaches them. All nodes draw the same.
+    pub(super) fn settings(&self, id: NodeId) -> Result<Settings, ServeError> {
+        let random = &mut SplitMix64::new(!self.seed);
+        let mut options = MemberOptions::from(ServeOptions {
+            election_timeout: Duration::from_millis(400),
+            request_timeout: REQUEST_TIMEOUT,
+            session_wait: Duration::from_millis(300),
+            snapshot_every: self.snapshot_every,
+            max_requests: pick(random, &[2, 100, 100]),
+            ..ServeOptions::new(id.0, DATA)
+        });
+        options.max_data = pick(random, &[Some(400), None, None, None]);
+        options.max_leases = pick(random, &[Some(1), None, None, None]);
+        options.max_idempotency_keys = pick(random, &[Some(40), None, None, None]);
+        if id.0 > self.founders {
+            options.join = Some(http_address(NodeId(1)).to_string());
+        } else {
+            let peers = (1..=self.founders).map(NodeId).filter(|peer| *peer != id);
+            let addresses = |peer| PeerAddresses {
+                raft: raft_address(peer).to_string(),
+                http: Some(http_address(peer).to_string()),
+            };
+            options.serve.peers = peers.map(|peer| (peer, addresses(peer))).collect();
+        }
+        let mut settings = Settings::new(options, raft_address(id), http_address(id))?;
+        settings.node.digest_every = pick(random, &[3, 16]);
+        settings.node.raft.snapshot_chunk_bytes = pick(random, &[500, 4_000]);
+        settings.node.raft.max_append_bytes = pick(random, &[100, 4_000]);
+        settings.node.raft.window_bytes = pick(random, &[500, 1 << 20]);
+        settings.log.segment_bytes = 4 << 10;
+        settings.changes.kept = pick(random, &[3, 10, 1_000]);
+        settings.changes.kept_bytes = pick(random, &[40, 10_000]);
+        settings.changes.piece = pick(random, &[1, 3, 100]);
+        settings.changes.piece_bytes = pick(random, &[1, 15, 10_000]);
+        Ok(settings)
+    }
+
+    pub(super) fn book(&self) -> MutexGuard<'_, Book> {
+        lock(&self.book)
+    }
+
+    pub(super) fn listen(&self, door: Door) -> Listening<'_> {
+        let id = door.computer.id();
+        lock(&self.doors).insert(id, door);
+        Listening(self, id)
+    }
+
+    /// `None` if the node does not accept requests.
+    pub(super) fn door(&self, id: NodeId) -> Option<Door> {
+        lock(&self.doors).get(&id).cloned()
+    }
+}
+
+impl Drop for Listening<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.doors).remove(&self.1);
+    }
+}
+
+impl Door {
+    /// Runs a request as a task of the node. Like a closed connection, dropping the result or the stream drops the request.
+    pub(super) fn send(self, request: Request) -> oneshot::Receiver<Answer> {
+        let (mut reply, answer) = oneshot::channel();
+        let answering = TowerToHyperService::new(self.router).call(request);
+        let running = self.running;
+        self.computer.spawn(async move {
+            let _until_the_end = running;
+            tokio::select! {
+                biased;
+                () = reply.closed() => {}
+                Ok(response) = answering => {
+                    let (head, body) = response.into_parts();
+                    deliver(head.status, head.headers, body, reply).await;
+                }
+            }
+        });
+        answer
+    }
+}
+
+async fn deliver(
+    status: StatusCode,
+    headers: HeaderMap,
+    mut body: Body,
+    reply: oneshot::Sender<Answer>,
+) {
+    let mut answer = Answer {
+        status,
+        headers,
+        body: Bytes::new(),
+        problem: None,
+        stream: None,
+    };
+    if body.size_hint().exact().is_some() {
+        answer.body = next_piece(&mut body).await.unwrap_or_default();
+        if !status.is_success() {
+            answer.problem = Some(serde_json::from_slice(&answer.body).unwrap_or_default());
+        }
+        let _ = reply.send(answer);
+        return;
+    }
+    let (pieces, stream) = mpsc::channel(1);
+    answer.stream = Some(stream);
+    let _ = reply.send(answer);
+    while let Ok(room) = pieces.reserve().await {
+        tokio::select! {
+            biased;
+            () = pieces.closed() => return,
+            piece = next_piece(&mut body) => match piece {
+                Some(piece) => room.send(piece),
+                None => return,
+            },
+        }
+    }
+}
+
+async fn next_piece(body: &mut Body) -> Option<Bytes> {
+    body.frame().await?.ok()?.into_data().ok()
+}
+
+impl Answer {
+    /// `None` after a success, or if the kind is unknown.
+    pub(super) fn kind(&self) -> Option<ProblemKind> {
+        self.problem.as_ref()?.kind()
+    }
+
+    pub(super) fn header<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
+        self.headers.get(name)?.to_str().ok()?.parse().ok()
+    }
+}
+
+/// No socket has these addresses.
+pub(super) fn http_address(id: NodeId) -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], 8100 + id.0 as u16))
+}
+
+fn raft_address(id: NodeId) -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], 7100 + id.0 as u16))
+}
+
+fn pick<T: Copy>(random: &mut SplitMix64, choices: &[T]) -> T {
+    choices[random.below(choices.len() as u64) as usize]
+}

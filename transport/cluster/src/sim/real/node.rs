@@ -1,0 +1,229 @@
+//! The process of a node: what `quorate serve` does around a [`Member`], and the checks of its state and its end.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::Method;
+use quorate_clocks::NodeId;
+use quorate_raft_core::{Message, Rejection};
+use quorate_raft_log::OpenError;
+use quorate_raft_node::{Counters, Node, ReadLevel, StartError, StateMachine};
+use quorate_raft_sim::real::{Computer, Network, Program};
+use tokio::sync::mpsc;
+
+use super::client::{Call, Client, Ended};
+use super::cluster::{Cluster, Door, Order};
+use crate::api::AddMember;
+use crate::serve::{AnyTransport, Links, Member, Replica, ServeError};
+
+/// How often the state of a node is examined.
+const LOOK_EVERY: Duration = Duration::from_millis(300);
+
+/// After these exit codes, the systemd unit in `OPERATIONS.md` does not restart the node.
+const FINAL_EXIT_CODES: [u8; 3] = [2, 4, 7];
+
+pub(super) struct Nodes(pub(super) Arc<Cluster>);
+
+impl Program for Nodes {
+    type Message = Message;
+
+    fn start(&mut self, computer: Computer, network: Network<Message>) {
+        let cluster = self.0.clone();
+        cluster.book().statuses.remove(&computer.id());
+        computer.clone().spawn(async move {
+            loop {
+                match serve(&cluster, &computer, &network).await {
+                    Ok(()) if computer.below(2) == 0 => {
+                        computer.count("a node starts again in its process")
+                    }
+                    Ok(()) => return computer.exit(),
+                    Err(error) => return end(&cluster, &computer, &error),
+                }
+            }
+        });
+    }
+
+    fn label(&self, message: &Message) -> String {
+        quorate_raft_sim::label(message)
+    }
+
+    fn show(&self, id: NodeId) -> String {
+        let status = self.0.door(id).map(|door| door.node.status().raft);
+        status.map_or_else(String::new, |raft| format!("{:?} {}", raft.role, raft.term))
+    }
+}
+
+/// Runs a node until it fails, or an operator stops it.
+async fn serve(
+    cluster: &Arc<Cluster>,
+    computer: &Computer,
+    network: &Network<Message>,
+) -> Result<(), ServeError> {
+    let (id, env) = (computer.id(), computer.env());
+    let settings = cluster.settings(id)?;
+    if let Some((_, request)) = settings.request_to_join(&*env)? {
+        join(Client::new(cluster, computer), &request).await;
+    }
+    let links = Links {
+        transport: AnyTransport::new(network.open()),
+        tcp: None,
+        faults: None,
+        // Two of them may be watchers.
+        max_connections: 8,
+    };
+    let member = Member::start(settings.open(env.clone())?, env, links)?;
+    cluster.book().started.insert(id);
+    let (orders, ordered) = mpsc::unbounded_channel();
+    let (running, mut requests) = mpsc::channel(1);
+    let listening = cluster.listen(Door {
+        computer: computer.clone(),
+        node: member.node().clone(),
+        router: member.router(),
+        orders,
+        running,
+    });
+    let failure = tokio::select! {
+        biased;
+        error = member.failed() => Some(error),
+        () = attend(cluster, computer, member.node(), ordered) => None,
+    };
+    let requests = async move {
+        drop(listening);
+        requests.recv().await;
+    };
+    member.drain(requests).await;
+    let stopped = member.stop().await;
+    cluster.book().statuses.remove(&id);
+    failure.map_or(stopped, Err)
+}
+
+async fn join(mut client: Client, request: &AddMember) {
+    let call = Call::new(Method::POST, "/v1/members")
+        .json(request)
+        .repeatable();
+    loop {
+        match client.call(&call).await {
+            Ended::Answered(answer) if answer.problem.is_none() => {
+                return client.computer.count("a node joins");
+            }
+            Ended::Answered(answer) => client.unexpected(&call, &answer),
+            Ended::Failed | Ended::Unknown => {}
+        }
+    }
+}
+
+/// Examines the node regularly, and follows the orders of the operator. Ends when the node must stop.
+async fn attend(
+    cluster: &Cluster,
+    computer: &Computer,
+    node: &Node<Replica>,
+    mut orders: mpsc::UnboundedReceiver<Order>,
+) {
+    let mut before = Counters::default();
+    loop {
+        match computer.timeout(LOOK_EVERY, orders.recv()).await.flatten() {
+            None => examine(cluster, computer, node, &mut before).await,
+            Some(Order::Restart) => return,
+            Some(Order::HandOver) => {
+                if node.hand_over().await.is_ok() {
+                    computer.count("a leader hands over");
+                }
+            }
+            Some(Order::StartTwice) => start_twice(cluster, computer),
+        }
+    }
+}
+
+/// `before` are the counters at the last look.
+async fn examine(
+    cluster: &Cluster,
+    computer: &Computer,
+    node: &Node<Replica>,
+    before: &mut Counters,
+) {
+    let state = node.read(ReadLevel::Local, |replica, at| {
+        (
+            at.applied,
+            (replica.digest(), crc32fast::hash(&replica.snapshot())),
+        )
+    });
+    let Ok((applied, state)) = state.await else {
+        return;
+    };
+    let (id, mut status) = (computer.id(), node.status());
+    if let Some((member, index)) = status.diverged.first() {
+        computer.fail(format!(
+            "equal states: {id} finds that the digest of {member} differs at {index}"
+        ));
+    }
+    if status.counters.snapshots_restored > before.snapshots_restored {
+        computer.count("a node gets a snapshot");
+    }
+    if status.counters.digests_compared > before.digests_compared {
+        computer.count("a leader compares digests");
+    }
+    *before = status.counters;
+    let mut book = cluster.book();
+    let (other, first) = *book.states.entry(applied).or_insert((id, state));
+    if first != state {
+        computer.fail(format!(
+            "equal states: {id} and {other} have different digests or snapshots at {applied}"
+        ));
+    }
+    status.applied = applied;
+    book.statuses.insert(id, status);
+}
+
+fn start_twice(cluster: &Cluster, computer: &Computer) {
+    let id = computer.id();
+    match cluster
+        .settings(id)
+        .and_then(|settings| settings.open(computer.env()))
+    {
+        Ok(_) => computer.fail(format!(
+            "open twice: the directory of {id} was opened while {id} runs"
+        )),
+        Err(ServeError::Log {
+            source: OpenError::Locked { .. },
+            ..
+        }) => computer.count("a second start is refused"),
+        Err(error) => check_cause(computer, &error),
+    }
+}
+
+fn end(cluster: &Cluster, computer: &Computer, error: &ServeError) {
+    computer.note(|| error.to_string());
+    let is_removal = matches!(
+        error,
+        ServeError::Rejected {
+            source: Rejection::Removed { .. },
+            ..
+        } | ServeError::Start {
+            source: StartError::Removed { .. }
+        }
+    );
+    if is_removal && cluster.book().leaving.contains(&computer.id()) {
+        computer.count("a node learns of its removal");
+        cluster.book().computers.remove(&computer.id());
+        computer.retire(computer.id());
+    } else {
+        check_cause(computer, error);
+        computer.exit();
+    }
+}
+
+/// Fails the run unless an injected fault of the disk explains the error.
+fn check_cause(computer: &Computer, error: &ServeError) {
+    let (id, code) = (computer.id(), error.exit_code());
+    if !computer.has_failed_io() && !computer.was_full() {
+        computer.fail(format!(
+            "ends: {id} fails without a fault of its disk: {error}"
+        ));
+    } else if FINAL_EXIT_CODES.contains(&code) {
+        computer.fail(format!(
+            "ends for good: a passing fault of its disk gives {id} the exit code {code}: {error}"
+        ));
+    } else if !computer.is_dead() {
+        computer.count("a node ends because of its disk");
+    }
+}

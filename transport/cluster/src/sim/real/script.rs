@@ -1,0 +1,237 @@
+//! The course of a run: faults, recovery, a power failure everywhere, the last reads, and work with a bare majority.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::Method;
+use quorate_clocks::NodeId;
+use quorate_consistency::Level;
+use quorate_raft_core::{Role, Status};
+use quorate_raft_node::env::Task;
+use quorate_raft_sim::Plan;
+use quorate_raft_sim::real::Lab;
+use quorate_sim::Failure;
+use tokio::sync::oneshot;
+
+use super::client::{Call, Client, Ended};
+use super::cluster::{Cluster, DATA};
+use super::node::Nodes;
+use super::user::{COUNTERS, KEYS};
+use super::{holder, operator, user, watcher};
+use crate::api::CounterValue;
+
+/// Far longer than a change takes without faults, and shorter than the pause between the heartbeats of a watch.
+const WATCH_DELAY: Duration = Duration::from_secs(5);
+
+pub(super) fn run(
+    lab: &mut Lab<Nodes>,
+    cluster: &Arc<Cluster>,
+    plan: &Plan,
+) -> Result<(), Failure> {
+    let outside = lab.outside();
+    let client = || Client::new(cluster, &outside);
+    let mut tasks: Vec<Task> = vec![Box::pin(user::run(client()))];
+    for _ in 0..2 {
+        tasks.push(Box::pin(user::run(client())));
+        tasks.push(Box::pin(holder::run(client())));
+        tasks.push(Box::pin(watcher::run(client())));
+    }
+    if plan.operated {
+        tasks.push(Box::pin(operator::run(client())));
+    }
+    let clients: Vec<_> = tasks.into_iter().map(|task| begin(lab, task)).collect();
+    lab.pass(plan.safety)?;
+    lab.calm();
+    for ended in clients {
+        finish(lab, "a request never ends", ended)?;
+    }
+
+    let members = settle(lab, client(), 1)?.membership.members().to_vec();
+    cluster.book().computers.retain(|id| members.contains(id));
+    for id in lab.ids() {
+        lab.switch_off(id);
+    }
+    cluster.book().statuses.clear();
+    members.iter().for_each(|id| lab.switch_on(*id));
+    let leader = settle(lab, client(), cluster.snapshot_every + 1)?.id;
+    lab.wait_for(|lab| members.iter().try_for_each(|id| is_tidy(lab, cluster, *id)))?;
+
+    let ended = begin(lab, Box::pin(read_all(client())));
+    finish(lab, "the keys and counters cannot be read", ended)?;
+    let ended = begin(lab, Box::pin(watch_all(client(), members.clone())));
+    finish(lab, "a watch does not begin", ended)?;
+    let checked = cluster.book().check(cluster.has_steady_clocks);
+    checked.map_err(|what| lab.failure(what))?;
+
+    if members.len() < 3 {
+        return Ok(());
+    }
+    let others = members.iter().copied().filter(|id| *id != leader);
+    for id in [leader]
+        .into_iter()
+        .chain(others)
+        .take((members.len() - 1) / 2)
+    {
+        lab.switch_off(id);
+    }
+    let ended = begin(lab, Box::pin(write(client(), 1)));
+    finish(lab, "a bare majority commits no write", ended)?;
+    outside.count("the cluster works with a bare majority");
+    Ok(())
+}
+
+fn begin(lab: &Lab<Nodes>, task: Task) -> oneshot::Receiver<()> {
+    let (end, ended) = oneshot::channel();
+    lab.outside().spawn(async move {
+        task.await;
+        let _ = end.send(());
+    });
+    ended
+}
+
+fn finish(
+    lab: &mut Lab<Nodes>,
+    otherwise: &str,
+    mut ended: oneshot::Receiver<()>,
+) -> Result<(), Failure> {
+    lab.wait_for(|_| {
+        ended
+            .try_recv()
+            .map_err(|_| format!("no recovery: {otherwise}"))
+    })
+}
+
+/// Commits `count` writes, and waits until all members vote and have the same state. Returns the status of the leader.
+fn settle(lab: &mut Lab<Nodes>, client: Client, count: u64) -> Result<Status, Failure> {
+    let cluster = client.cluster.clone();
+    let ended = begin(lab, Box::pin(write(client, count)));
+    finish(lab, "no write commits", ended)?;
+    cluster.book().statuses.clear();
+    lab.wait_for(|_| settled(&cluster).map(drop))?;
+    settled(&cluster).map_err(|what| lab.failure(what))
+}
+
+fn settled(cluster: &Cluster) -> Result<Status, String> {
+    let book = cluster.book();
+    let leaders = book
+        .statuses
+        .values()
+        .filter(|node| node.raft.role == Role::Leader);
+    let leader = leaders
+        .max_by_key(|node| node.raft.term)
+        .ok_or("no recovery: no node leads")?;
+    let members = &leader.raft.membership;
+    if let Some(id) = book.removed.iter().find(|id| members.contains(**id)) {
+        return Err(format!(
+            "removal undone: {id} is a member, although its removal was acknowledged"
+        ));
+    }
+    let mut staying = book.computers.difference(&book.leaving);
+    if let Some(id) = staying.find(|id| !members.contains(**id)) {
+        return Err(format!(
+            "no member: {id} runs, but the members are {members}"
+        ));
+    }
+    if members.is_joint() || !members.learners().is_empty() {
+        return Err(format!("unfinished change: the members stay {members}"));
+    }
+    let last = leader.raft.last.index;
+    for id in members.members() {
+        let applied = book.statuses.get(id).map(|node| node.applied);
+        if applied != Some(last) {
+            return Err(format!(
+                "no recovery: {id} has applied {applied:?} of {last} entries"
+            ));
+        }
+    }
+    Ok(leader.raft.clone())
+}
+
+fn is_tidy(lab: &Lab<Nodes>, cluster: &Cluster, id: NodeId) -> Result<(), String> {
+    let (Some(door), Some(disk)) = (cluster.door(id), lab.disk(id)) else {
+        return Err(format!("no recovery: {id} does not run"));
+    };
+    let raft = door.node.status().raft;
+    let entries = raft.last.index.0 - raft.start.index.0;
+    if entries > cluster.snapshot_every * 5 / 4 {
+        return Err(format!("long log: {id} keeps {entries} entries"));
+    }
+    let paths = disk.sizes();
+    let inside =
+        |folder: &Path| Vec::from_iter(paths.keys().filter(|path| path.parent() == Some(folder)));
+    // The data directory has the identity and the log.
+    let (data, snapshots) = (
+        inside(Path::new(DATA)),
+        inside(&Path::new(DATA).join("log/snapshots")),
+    );
+    if data.len() > 2 || snapshots.len() > 1 {
+        return Err(format!(
+            "obsolete files: {id} keeps {data:?} and {snapshots:?}"
+        ));
+    }
+    Ok(())
+}
+
+/// A deletion without an idempotency key also commits if the service is full.
+async fn write(mut client: Client, count: u64) {
+    let call = Call::new(Method::DELETE, "/v1/kv/nothing");
+    for _ in 0..count {
+        while !matches!(client.call(&call).await, Ended::Answered(answer) if answer.problem.is_none())
+        {
+        }
+    }
+}
+
+async fn read_all(mut client: Client) {
+    for key in KEYS {
+        while client.get(key, Level::Linearizable).await.is_none() {}
+    }
+    for name in COUNTERS {
+        let call = Call::new(Method::GET, format!("/v1/counters/{name}"));
+        let counter: CounterValue = loop {
+            if let Ended::Answered(answer) = client.call(&call).await
+                && let Some(counter) = client.body(&call, &answer)
+            {
+                break counter;
+            }
+        };
+        client
+            .cluster
+            .book()
+            .counters
+            .insert(name.into(), counter.value);
+    }
+}
+
+/// During the faults, watchers reconnect when they hear nothing. That would hide a stream that is stuck.
+async fn watch_all(mut client: Client, members: Vec<NodeId>) {
+    let mut streams = Vec::new();
+    for id in members {
+        streams.push(loop {
+            client.node = id;
+            if let Ok(stream) = client.watch("", None).await {
+                break stream;
+            }
+        });
+    }
+    // A full service still deletes keys, and has room for a key if there is none.
+    let before = client.cluster.book().newest;
+    while client.cluster.book().newest == before {
+        let key = client.pick(&KEYS);
+        client.delete(key).await;
+        client.put(key, None, None).await;
+    }
+    let newest = Some(client.cluster.book().newest);
+    for mut stream in streams {
+        while stream.position() < newest {
+            let read = client.computer.timeout(WATCH_DELAY, stream.read(&client));
+            if read.await != Some(true) {
+                return client
+                    .computer
+                    .fail("watches: a healthy member does not send the next change");
+            }
+        }
+        stream.close(&client);
+    }
+}
