@@ -12,6 +12,8 @@
 //! A snapshot counts once the log has its record, and its files are durable before that. [`Folder::clean`] removes the files of
 //! older ones.
 
+#[cfg(test)]
+mod crashes;
 mod folder;
 mod incoming;
 mod outgoing;

@@ -132,7 +132,7 @@ fn warn(folder: &Folder, error: &io::Error) {
 }
 
 /// Writes a state, and returns its record for the log.
-fn save(folder: &Folder, pace: &Pace, job: SaveJob) -> io::Result<Snapshot> {
+pub(super) fn save(folder: &Folder, pace: &Pace, job: SaveJob) -> io::Result<Snapshot> {
     let position = job.position;
     let stored = match job.what {
         SaveWhat::State(state) => {

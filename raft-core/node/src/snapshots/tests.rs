@@ -1,4 +1,4 @@
-//! Crashes of a member that receives a snapshot and makes it its state.
+//! What earlier attempts and older versions have left on a member that receives a snapshot.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -16,7 +16,7 @@ use super::stored::{StateFile, Stored};
 use super::{Folder, Shelf};
 use crate::env::System;
 
-const AT: Position = Position {
+pub(super) const AT: Position = Position {
     term: Term(3),
     index: Index(7),
 };
@@ -24,10 +24,10 @@ const AT: Position = Position {
 /// The chunks that can be lost in a crash.
 const WINDOW: usize = 100;
 
-const NONE: std::ops::RangeInclusive<Index> = Index(0)..=Index(0);
+pub(super) const NONE: std::ops::RangeInclusive<Index> = Index(0)..=Index(0);
 
 /// The files of a state, the largest first.
-fn state() -> BTreeMap<String, Vec<u8>> {
+pub(super) fn state() -> BTreeMap<String, Vec<u8>> {
     let files = [("data", 5_000), ("received", 300), ("wal", 0)];
     let file = |(name, bytes): (&str, usize)| {
         let content = name.bytes().cycle().take(bytes);
@@ -46,7 +46,7 @@ fn read(directory: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 /// What a leader sends, the list of the files, and how the transfer is announced.
-fn send() -> (Bytes, Vec<StateFile>, Manifest) {
+pub(super) fn send() -> (Bytes, Vec<StateFile>, Manifest) {
     let directory = tempfile::tempdir().unwrap();
     let folder = Folder::in_directory(System::without_runtime(), directory.path());
     let unfinished = folder.begin_copy(AT).unwrap();

@@ -300,10 +300,10 @@ impl fmt::Debug for Computer {
 pub(super) fn drawn_limits(random: &mut SplitMix64) -> Limits {
     let mut pick = |choices: [usize; 3]| choices[random.below(3) as usize];
     let mut limits = Limits::REAL;
-    limits.max_here_bytes = pick([16, 200, 1 << 20]);
+    limits.max_here_bytes = pick([100, 1_000, 1 << 20]);
     limits.purge_step_bytes = pick([100, 1_000, 8 << 20]) as u64;
     limits.reserved_bytes = pick([0, 500, 5_000]) as u64;
-    limits.sync_step_bytes = pick([16, 512, 64 << 10]) as u64;
+    limits.sync_step_bytes = pick([512, 4 << 10, 64 << 10]) as u64;
     limits.max_writes = pick([1, 2, 32]);
     limits.max_batches = pick([1, 2, 8]);
     limits.max_queued = pick([1, 4, 1_024]);

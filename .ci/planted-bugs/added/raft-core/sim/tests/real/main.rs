@@ -1,0 +1,26 @@
+/// Searches a failing seed for each bug that `QUORATE_MUTANTS` names, as `Bug:nodes` or `Bug:hosts`, with commas between them.
+#[test]
+#[allow(clippy::disallowed_methods, reason = "reads a variable")]
+fn planted_bugs_are_caught() {
+    let mutants = std::env::var("QUORATE_MUTANTS").expect("QUORATE_MUTANTS names the bugs");
+    let mut missed = Vec::new();
+    for mutant in mutants.split(',') {
+        let (name, run) = match mutant.split_once(':') {
+            Some((name, "nodes")) => (name, nodes as Run),
+            Some((name, "hosts")) => (name, hosts as Run),
+            _ => panic!("{mutant} ends with neither :nodes nor :hosts"),
+        };
+        let fails = |seed| {
+            let planted = quorate_clocks::planted::with(name, || run(seed, &plan_of(seed), None));
+            // A seed that fails without the bug shows nothing.
+            planted
+                .err()
+                .filter(|_| run(seed, &plan_of(seed), None).is_ok())
+        };
+        match seeds(0..10_000).find_map(fails) {
+            Some(failure) => println!("{mutant}: seed {}: {}", failure.seed, failure.what),
+            None => missed.push(mutant),
+        }
+    }
+    assert_eq!(missed, [""; 0], "no seed catches these bugs");
+}

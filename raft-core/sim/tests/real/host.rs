@@ -1,0 +1,190 @@
+//! A program with a [`Host`] and three groups, whose members move between hosts.
+
+use std::future::poll_fn;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use quorate_raft_node::env::Task;
+use quorate_raft_node::{
+    Durable, GroupId, Host, HostOptions, OpenError, Parcel, RemoveFailed, StartError,
+};
+use quorate_raft_sim::real::{Computer, Network, Program};
+
+use super::book::{Seat, SharedBook};
+use super::member::{Cause, End, attend, judge, judge_fault, judge_start, squeeze_disk};
+use super::settings::Settings;
+use super::state::{Engine, InMemory, State};
+
+const DIRECTORY: &str = "/data/host";
+
+/// The group with this place among the books has its state on disk.
+const DURABLE: usize = 1;
+
+pub(super) fn directory(group: usize) -> PathBuf {
+    Path::new(DIRECTORY).join(format!("groups/{group}"))
+}
+
+pub(super) struct Hosts {
+    pub(super) books: Vec<SharedBook>,
+    pub(super) settings: Arc<Settings>,
+}
+
+impl Program for Hosts {
+    type Message = Parcel;
+
+    fn start(&mut self, computer: Computer, network: Network<Parcel>) {
+        let seats = self.books.iter().enumerate().map(|(group, book)| {
+            let seat = Seat {
+                computer: computer.clone(),
+                book: Arc::clone(book),
+                settings: Arc::clone(&self.settings),
+                directory: directory(group),
+            };
+            seat.member(|member| (member.waiting.clear(), member.status.take()));
+            seat
+        });
+        computer.spawn(main(seats.collect(), network));
+    }
+
+    fn label(&self, parcel: &Parcel) -> String {
+        match parcel {
+            Parcel::Group { group, message } => {
+                format!("{group}: {}", quorate_raft_sim::label(message))
+            }
+            _ => "heartbeats".to_owned(),
+        }
+    }
+}
+
+async fn main(seats: Vec<Seat>, network: Network<Parcel>) {
+    let (first, computer) = (&seats[0], &seats[0].computer);
+    let mut may_be_locked = false;
+    loop {
+        let mut options = HostOptions::new(computer.id());
+        options.groups = first.settings.options(computer.id());
+        options.log = first.settings.log.clone();
+        options.apply_threads = 1 + computer.below(2) as usize;
+        match Host::open_in(
+            computer.env(),
+            Path::new(DIRECTORY),
+            options,
+            network.open(),
+        ) {
+            Ok(host) => {
+                squeeze_disk(first);
+                run_groups(&host, &seats).await;
+                may_be_locked = computer.below(2) == 0;
+                if may_be_locked {
+                    computer.count("the runtime is dropped");
+                    computer.drop_runtime();
+                } else {
+                    computer.count("a host shuts down");
+                    host.shutdown().await;
+                }
+            }
+            Err(StartError::Log(OpenError::Locked { .. })) if may_be_locked => {
+                pause(computer).await
+            }
+            Err(error) => {
+                judge_start(first, &error);
+                return computer.exit();
+            }
+        }
+    }
+}
+
+async fn pause(computer: &Computer) {
+    let most = Duration::from_micros(16 << computer.below(14));
+    computer.sleep(computer.up_to(most)).await;
+}
+
+/// Ends when an operator wants to stop the host.
+async fn run_groups(host: &Host, seats: &[Seat]) {
+    let group = |(place, seat): (usize, &Seat)| -> Task {
+        let (host, group, seat) = (host.clone(), GroupId(place as u64), seat.clone());
+        if place == DURABLE {
+            Box::pin(run_group::<Durable<Engine>>(host, group, seat))
+        } else {
+            Box::pin(run_group::<InMemory>(host, group, seat))
+        }
+    };
+    let mut groups: Vec<Task> = seats.iter().enumerate().map(group).collect();
+    poll_fn(|cx| {
+        let has_ended = groups
+            .iter_mut()
+            .any(|group| group.as_mut().poll(cx).is_ready());
+        if has_ended {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
+    })
+    .await;
+}
+
+async fn run_group<S: State>(host: Host, group: GroupId, seat: Seat) {
+    let computer = &seat.computer;
+    let mut may_be_in_use = false;
+    loop {
+        let role = seat.member(|member| {
+            (!member.is_refused).then_some((member.is_removed, member.is_founder))
+        });
+        let end = match role.flatten() {
+            None => {
+                computer.sleep(Duration::from_millis(200)).await;
+                continue;
+            }
+            Some((true, _)) => remove(&host, group, &seat).await,
+            Some((false, is_founder)) => {
+                let founders = seat.settings.founders.members().iter();
+                let founders = founders.copied().filter(|_| is_founder);
+                match host.group(group, founders, S::new(&seat)) {
+                    Ok(node) => match attend(&node, &seat).await {
+                        End::Failed => End::Failed,
+                        End::Restart if computer.below(3) == 0 => return,
+                        End::Restart if computer.below(2) == 0 => {
+                            computer.count("the last handle is dropped");
+                            may_be_in_use = true;
+                            End::Restart
+                        }
+                        End::Restart | End::Removed => {
+                            computer.count("a node shuts down");
+                            may_be_in_use = false;
+                            judge_fault(&seat, node.shutdown().await.err())
+                        }
+                    },
+                    Err(StartError::InUse(_)) if may_be_in_use => {
+                        pause(computer).await;
+                        End::Restart
+                    }
+                    Err(error) => judge_start(&seat, &error),
+                }
+            }
+        };
+        if matches!(end, End::Failed) {
+            computer.exit();
+            return std::future::pending().await;
+        }
+    }
+}
+
+async fn remove(host: &Host, group: GroupId, seat: &Seat) -> End {
+    let computer = &seat.computer;
+    match host.remove(group) {
+        Ok(()) if computer.is_dead() => End::Failed,
+        Ok(()) => {
+            computer.count("a host removes its member");
+            let mut book = seat.book();
+            book.members.remove(&computer.id());
+            book.returning.push(computer.id());
+            End::Removed
+        }
+        Err(RemoveFailed::InUse(_)) => {
+            pause(computer).await;
+            End::Removed
+        }
+        Err(error) => judge(seat, "no removal", Cause::Disk, &error),
+    }
+}

@@ -1,0 +1,227 @@
+//! The shipped `Node` and `Host` on simulated computers, with their real log and snapshot files.
+//!
+//! `QUORATE_SEEDS=100..200` chooses other seeds. The ignored test prints all events of one.
+
+mod book;
+mod clients;
+mod host;
+mod member;
+mod node;
+mod operator;
+mod script;
+mod settings;
+mod state;
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::marker::PhantomData;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_raft_node::Durable;
+use quorate_raft_sim::Plan;
+use quorate_raft_sim::real::{Lab, Program, Report, plan};
+use quorate_sim::{Failure, Faults};
+use quorate_test_kit::seeds;
+
+use book::Book;
+use script::Script;
+use settings::Settings;
+use state::{Engine, InMemory, State};
+
+/// Runs a seed. With a trace, it also records all events there.
+type Run = fn(u64, &Plan, Option<&mut Vec<String>>) -> Result<Report, Failure>;
+
+fn nodes(seed: u64, plan: &Plan, trace: Option<&mut Vec<String>>) -> Result<Report, Failure> {
+    if (seed / 8).is_multiple_of(2) {
+        nodes_of::<InMemory>(seed, plan, trace)
+    } else {
+        nodes_of::<Durable<Engine>>(seed, plan, trace)
+    }
+}
+
+fn nodes_of<S: State>(
+    seed: u64,
+    plan: &Plan,
+    trace: Option<&mut Vec<String>>,
+) -> Result<Report, Failure> {
+    let (book, settings) = (
+        Book::founded_by(plan.nodes),
+        Arc::new(Settings::new(seed, plan)),
+    );
+    let script = Script {
+        seed,
+        plan,
+        settings: &settings.clone(),
+        groups: vec![(Arc::clone(&book), node::DIRECTORY.into())],
+    };
+    let state = PhantomData::<S>;
+    run(
+        &script,
+        node::Nodes {
+            book,
+            settings,
+            state,
+        },
+        trace,
+    )
+}
+
+fn hosts(seed: u64, plan: &Plan, trace: Option<&mut Vec<String>>) -> Result<Report, Failure> {
+    let books = vec![(); 3]
+        .into_iter()
+        .map(|()| Book::founded_by(plan.nodes));
+    let (books, settings) = (Vec::from_iter(books), Arc::new(Settings::new(seed, plan)));
+    let mut groups = Vec::from_iter(books.iter().cloned().zip((0..).map(host::directory)));
+    groups.rotate_left((seed / 8 % 3) as usize);
+    let script = Script {
+        seed,
+        plan,
+        settings: &settings.clone(),
+        groups,
+    };
+    run(&script, host::Hosts { books, settings }, trace)
+}
+
+fn run<P: Program>(
+    script: &Script<'_>,
+    program: P,
+    trace: Option<&mut Vec<String>>,
+) -> Result<Report, Failure> {
+    let mut lab = Lab::new(script.seed, script.plan, program);
+    if trace.is_some() {
+        lab.record_trace();
+    }
+    let report = lab.run(|lab| script.run(lab));
+    if let Some(trace) = trace {
+        *trace = lab.trace();
+    }
+    report
+}
+
+fn plan_of(seed: u64) -> Plan {
+    plan(seed, [3, 3, 3, 5, 2, 3, 1][(seed % 7) as usize])
+}
+
+/// Fails with one seed for each kind of failure, or if a rare path was never taken.
+fn sweep(run: Run, usual: Range<u64>, paths: &[&str]) {
+    let mut sum = Report::default();
+    let mut failures = BTreeMap::<String, Vec<Failure>>::new();
+    for seed in seeds(usual) {
+        match run(seed, &plan_of(seed), None) {
+            Ok(report) => sum.add(&report),
+            Err(failure) => failures
+                .entry(failure.kind().to_owned())
+                .or_default()
+                .push(failure),
+        }
+    }
+    println!("{sum}");
+    let mut text = String::new();
+    for failure in failures.values().flat_map(|same| same.iter().take(8)) {
+        let count = failures[failure.kind()].len();
+        writeln!(
+            text,
+            "seed {} (one of {count}): {}",
+            failure.seed, failure.what
+        )
+        .unwrap();
+    }
+    assert!(text.is_empty(), "{text}");
+    assert_eq!(
+        sum.never(&[&PATHS, paths].concat()),
+        [""; 0],
+        "rare paths were never taken"
+    );
+}
+
+const PATHS: [&str; 32] = [
+    "a caller drops its future",
+    "a command finds the node overloaded",
+    "a command is lost",
+    "a copy of a durable state is opened",
+    "a disk is full",
+    "a file operation fails",
+    "a learner is promoted",
+    "a member ends because of its disk",
+    "a member is removed",
+    "a member is replaced",
+    "a member learns of its removal",
+    "a member runs on a snapshot of another",
+    "a node shuts down",
+    "a part of a snapshot outlives its node",
+    "a read finds no lease",
+    "a read finds the node overloaded",
+    "a read is served anywhere",
+    "a read is served on a lease",
+    "a state is restored from a file",
+    "a voter becomes a learner",
+    "a witness that has joined has a snapshot",
+    "a worker stalls",
+    "dies in a removal",
+    "dies in a rename",
+    "dies in a sync",
+    "dies in a write",
+    "dies in the sync of a directory",
+    "dies while it creates a file",
+    "the last handle is dropped",
+    "the power fails",
+    "the result of a command is unknown",
+    "the runtime is dropped",
+];
+
+#[test]
+fn nodes_keep_their_promises() {
+    sweep(nodes, 0..400, &["a node finds its directory locked"]);
+}
+
+#[test]
+fn hosts_keep_their_promises() {
+    sweep(
+        hosts,
+        0..150,
+        &["a host removes its member", "a host shuts down"],
+    );
+}
+
+#[test]
+fn three_nodes_work_for_a_minute_without_faults() {
+    let plan = Plan {
+        faults: Faults::NONE,
+        operated: false,
+        safety: Duration::from_secs(60),
+        ..plan_of(0)
+    };
+    let report = nodes(0, &plan, None).unwrap();
+    assert!(report.paths["a command is acknowledged"] > 200, "{report}");
+    assert!(!report.paths.contains_key("a command is lost"), "{report}");
+}
+
+#[test]
+fn a_seed_repeats_each_message_and_file_operation() {
+    for (run, seed) in [nodes as Run, hosts].into_iter().cycle().zip(seeds(0..24)) {
+        let (mut first, mut second) = (Vec::new(), Vec::new());
+        let reports = [&mut first, &mut second].map(|trace| run(seed, &plan_of(seed), Some(trace)));
+        let difference = first.iter().zip(&second).find(|(one, other)| one != other);
+        assert_eq!(difference, None, "seed {seed}");
+        assert!(
+            first
+                .iter()
+                .any(|line| line.contains("SyncDirectory /data"))
+        );
+        assert_eq!(reports[0], reports[1]);
+        assert_eq!(reports[0], run(seed, &plan_of(seed), None));
+    }
+}
+
+#[test]
+#[ignore = "prints all events of the first seed, of nodes or, with QUORATE_HOSTS, of hosts"]
+#[allow(clippy::disallowed_methods, reason = "reads a variable")]
+fn print_a_trace() {
+    let run = std::env::var_os("QUORATE_HOSTS").map_or(nodes as Run, |_| hosts);
+    let (seed, mut trace) = (seeds(0..1).start, Vec::new());
+    let ran = run(seed, &plan_of(seed), Some(&mut trace));
+    println!("{}", trace.join("\n"));
+    ran.unwrap_or_else(|failure| panic!("{}", failure.what));
+}

@@ -1,0 +1,201 @@
+//! The course of a run: faults, recovery, a power failure everywhere, tidying up, and work with a bare majority.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quorate_clocks::{NodeId, SplitMix64};
+use quorate_raft_log::files::Simulated;
+use quorate_raft_node::Membership;
+use quorate_raft_sim::Plan;
+use quorate_raft_sim::real::{Lab, Program, lock};
+use quorate_sim::{Failure, Fault};
+
+use super::book::{Member, SharedBook};
+use super::settings::Settings;
+
+/// Four spare segments, and those of three groups that are at most half empty.
+const MAX_SEGMENTS: usize = 4 + 2 * 3 * 3;
+
+pub(super) struct Script<'a> {
+    pub(super) seed: u64,
+    pub(super) plan: &'a Plan,
+    pub(super) settings: &'a Settings,
+    /// Each group with the directory of its files.
+    pub(super) groups: Vec<(SharedBook, PathBuf)>,
+}
+
+impl Script<'_> {
+    pub(super) fn run<P: Program>(&self, lab: &mut Lab<P>) -> Result<(), Failure> {
+        lab.pass(self.plan.safety)?;
+        lab.calm();
+        let nobody = BTreeSet::new();
+        self.write(lab, 1, &nobody)?;
+        for id in lab.ids() {
+            lab.switch_off(id);
+            lab.switch_on(id);
+        }
+        self.write(lab, self.settings.max_entries() + 1, &nobody)?;
+        lab.wait_for(|lab| self.is_tidy(lab))?;
+        self.work_with_majority(lab)
+    }
+
+    /// Waits until each group has committed `count` commands, all its members that are on have them, and all their futures have ended.
+    fn write<P: Program>(
+        &self,
+        lab: &mut Lab<P>,
+        count: u64,
+        off: &BTreeSet<NodeId>,
+    ) -> Result<(), Failure> {
+        let groups = &self.groups[..if off.is_empty() { self.groups.len() } else { 1 }];
+        for (book, _) in groups {
+            lock(book).writes_wanted = count;
+        }
+        lab.wait_for(|_| groups.iter().try_for_each(|group| has_settled(group, off)))
+    }
+
+    fn is_tidy<P: Program>(&self, lab: &Lab<P>) -> Result<(), String> {
+        for (book, directory) in &self.groups {
+            let book = lock(book);
+            let (_, membership) = book.last_leader.as_ref().expect("it has written");
+            for id in lab.ids() {
+                // Nobody sends it the entries after which it would tidy up.
+                let is_left_out = |member: &Member| member.is_refused || !membership.contains(id);
+                if book.members.get(&id).is_some_and(is_left_out) {
+                    continue;
+                }
+                let disk = lab.disk(id).expect("it has started");
+                let status = book
+                    .members
+                    .get(&id)
+                    .and_then(|member| member.status.as_ref());
+                let entries = status.map_or(0, |status| {
+                    status.raft.last.index.0 - status.raft.start.index.0
+                });
+                let snapshots = names(disk, &directory.join("snapshots"));
+                let states = names(disk, &directory.join("states"));
+                let is_whole = |name: &String| name.starts_with('0');
+                let most = usize::from(book.members.contains_key(&id));
+                let logs = disk
+                    .sizes()
+                    .into_keys()
+                    .filter(|path| path.extension().is_some_and(|end| end == "log"));
+                let (segments, place) = (logs.count(), directory.display());
+                if snapshots.len() > most || !snapshots.iter().all(is_whole) || states.len() > most
+                {
+                    return Err(format!(
+                        "obsolete folders: {id} keeps {snapshots:?} and the states {states:?} in {place}"
+                    ));
+                }
+                if entries > self.settings.max_entries() || segments > MAX_SEGMENTS {
+                    return Err(format!(
+                        "long log: {id} keeps {entries} entries of {place}, and {segments} segments"
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// A member of the first group misses a snapshot, and is then needed for a majority. The leader's snapshot may be damaged.
+    fn work_with_majority<P: Program>(&self, lab: &mut Lab<P>) -> Result<(), Failure> {
+        let (book, directory) = &self.groups[0];
+        if lock(book).has_refused_member() {
+            return Ok(());
+        }
+        let mut random = SplitMix64::new(self.seed);
+        let (leader, membership) = last_leader(book);
+        let can_lag = |id: &&NodeId| **id != leader && membership.is_quorum(|other| other != **id);
+        let others = Vec::from_iter(membership.members().iter().filter(can_lag));
+        let Some(&&lagging) = others.get(random.below(others.len() as u64) as usize) else {
+            return Ok(());
+        };
+        lab.switch_off(lagging);
+        let count = self.settings.max_entries() + 1 + random.below(3);
+        self.write(lab, count, &BTreeSet::from([lagging]))?;
+        lab.pass(Duration::from_secs(1))?;
+        let (leader, _) = last_leader(book);
+        let mut off = BTreeSet::new();
+        for &id in membership.members() {
+            if id != leader
+                && id != lagging
+                && membership.is_quorum(|other| other != id && !off.contains(&other))
+            {
+                off.insert(id);
+                lab.switch_off(id);
+            }
+        }
+        if self.plan.faults.has(Fault::BitRot) {
+            damage_snapshots(lab.disk(leader).expect("it runs"), directory);
+        }
+        lab.switch_on(lagging);
+        // No computer has this id. It keeps the other groups, which may lack a majority, from being asked.
+        off.insert(NodeId(0));
+        self.write(lab, 1, &off)
+    }
+}
+
+fn last_leader(book: &SharedBook) -> (NodeId, Membership) {
+    lock(book).last_leader.clone().expect("it has written")
+}
+
+fn has_settled(
+    (book, directory): &(SharedBook, PathBuf),
+    off: &BTreeSet<NodeId>,
+) -> Result<(), String> {
+    let (book, place) = (lock(book), directory.display());
+    let Some((_, membership)) = book
+        .last_leader
+        .as_ref()
+        .filter(|_| book.writes_wanted == 0)
+    else {
+        return Err(format!("no progress: {place} commits no command"));
+    };
+    for id in membership.members().iter().filter(|id| !off.contains(id)) {
+        let member = book.members.get(id);
+        if member.is_some_and(|member| member.is_refused) {
+            continue;
+        }
+        let Some((member, status)) =
+            member.and_then(|member| Some((member, member.status.as_ref()?)))
+        else {
+            return Err(format!("does not run: {id} in {place}"));
+        };
+        let reached = if membership.is_witness(*id) {
+            status.raft.commit
+        } else {
+            status.applied
+        };
+        if reached < book.seen {
+            return Err(format!(
+                "behind: {id} in {place} has {reached} of {}",
+                book.seen
+            ));
+        }
+        if let Some(what) = member.waiting.values().next() {
+            return Err(format!("never ends: {what} on {id} in {place}"));
+        }
+    }
+    Ok(())
+}
+
+fn names(disk: &Simulated, folder: &Path) -> Vec<String> {
+    let inside = disk
+        .sizes()
+        .into_keys()
+        .filter(|path| path.parent() == Some(folder));
+    inside
+        .map(|path| path.file_name().unwrap().to_str().unwrap().to_owned())
+        .collect()
+}
+
+/// Changes a bit in each file of a snapshot of this group. The snapshot of a shared log is not among them.
+fn damage_snapshots(disk: &Simulated, directory: &Path) {
+    for (path, bytes) in disk.sizes() {
+        let is_record = path.parent() == Some(directory)
+            && path.extension().is_some_and(|end| end == "snapshot");
+        if bytes > Some(0) && (is_record || path.starts_with(directory.join("snapshots"))) {
+            disk.damage(&path, |bytes| *bytes.last_mut().unwrap() ^= 1);
+        }
+    }
+}
