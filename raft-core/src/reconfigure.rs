@@ -137,7 +137,8 @@ impl Raft {
         if !membership.can_lead(id) {
             return Err(ChangeError::CanNotLead { id });
         }
-        if self.is_witness() {
+        // Also while it cannot tell whether the membership means an earlier member with its id.
+        if self.log.members().has_witness(self.config.id) {
             // The other members would copy its log, which contains no commands.
             return Err(ChangeError::WitnessForGood { id });
         }

@@ -222,6 +222,7 @@ impl Raft {
         let Some(requests) = &mut self.forwarded.proposals else {
             return;
         };
+        let was_full = requests.sent.len() >= MAX_SENT;
         while let Some(&Request {
             ticket,
             until,
@@ -232,13 +233,15 @@ impl Raft {
         {
             requests.sent.pop_front();
             requests.cost -= cost;
-            self.next_peer.0 = 0;
             self.events.push_back(Event::ProposalUnanswered { ticket });
+        }
+        // The leader does not answer, and those that wait for a place have no deadline of their own.
+        if was_full && requests.sent.len() < MAX_SENT {
+            self.refuse_unsent_proposals();
         }
     }
 
-    /// Refuses the proposals that were not sent, because the leader has changed. The others wait for their answer, which
-    /// the former leader still gives.
+    /// Refuses the proposals that were not sent. The others wait for their answer, which even a former leader gives.
     #[inline(never)]
     pub(crate) fn refuse_unsent_proposals(&mut self) {
         let Some(requests) = &mut self.forwarded.proposals else {

@@ -18,7 +18,7 @@ pub(crate) fn establish(files: &dyn FileSystem, path: &Path) -> Result<(), OpenE
     while let Some(directory) = at {
         match files.kind(directory) {
             Ok(Some(Kind::Directory)) => break,
-            Ok(Some(Kind::File)) => {
+            Ok(Some(Kind::File | Kind::Other)) => {
                 return Err(OpenError::NotADirectory {
                     path: directory.to_path_buf(),
                 });

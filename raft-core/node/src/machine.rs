@@ -106,11 +106,17 @@ pub trait StateMachine: Send + 'static {
 }
 
 /// An error of [`StateMachine::restore`].
-#[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
+#[derive(Clone, Debug, Eq, thiserror::Error)]
 #[error("cannot restore the snapshot: {reason}")]
 pub struct RestoreError {
     pub(crate) reason: String,
     is_of_disk: bool,
+}
+
+impl PartialEq for RestoreError {
+    fn eq(&self, other: &Self) -> bool {
+        self.reason == other.reason
+    }
 }
 
 impl RestoreError {

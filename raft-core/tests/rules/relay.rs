@@ -468,3 +468,21 @@ fn a_burst_waits_on_the_follower_until_earlier_requests_are_answered() {
         1_000
     );
 }
+
+#[test]
+fn a_burst_that_gets_no_answers_ends_after_one_election_timeout() {
+    let mut cluster = three();
+    let now = cluster.now;
+    let follower = cluster.raft(2);
+    for _ in 0..1_000 {
+        follower.propose_anywhere(Bytes::new(), now).unwrap();
+    }
+    while follower.poll_transmit().is_some() {}
+    cluster.run(TIMEOUT + HEARTBEAT);
+    assert_eq!(cluster.raft(2).leader(), Some(ONE));
+    let events = &cluster.node(2).events;
+    let is_unanswered = |event: &&Event| matches!(event, Event::ProposalUnanswered { .. });
+    let is_refused = |event: &&Event| matches!(event, Event::ProposalRefused { .. });
+    assert_eq!(events.iter().filter(is_unanswered).count(), 256);
+    assert_eq!(events.iter().filter(is_refused).count(), 744);
+}

@@ -71,9 +71,10 @@ pub enum Mode {
 
 /// What a path names.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[allow(missing_docs)]
 pub enum Kind {
-    /// Anything but a directory.
     File,
-    #[allow(missing_docs)]
     Directory,
+    /// A pipe, a socket or a device.
+    Other,
 }

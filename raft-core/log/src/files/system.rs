@@ -37,7 +37,8 @@ impl FileSystem for System {
     fn kind(&self, path: &Path) -> io::Result<Option<Kind>> {
         match fs::metadata(path) {
             Ok(found) if found.is_dir() => Ok(Some(Kind::Directory)),
-            Ok(_) => Ok(Some(Kind::File)),
+            Ok(found) if found.is_file() => Ok(Some(Kind::File)),
+            Ok(_) => Ok(Some(Kind::Other)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }

@@ -19,6 +19,14 @@ pub(super) struct Copies {
     newest: Option<Snapshot>,
 }
 
+impl Copies {
+    /// Forgets the newest copy. Returns whether no copy is being made. Then the files of the earlier ones can be removed.
+    pub(super) fn forget(&mut self) -> bool {
+        self.newest = None;
+        !self.is_running
+    }
+}
+
 impl<S, T> Driver<S, T>
 where
     S: Replicated,
@@ -66,11 +74,6 @@ where
                 None => self.raft.provide_snapshot(to, None, self.now),
             }
         }
-    }
-
-    /// The files of the newest copy are damaged or gone.
-    pub(super) fn forget_copy(&mut self) {
-        self.copies.newest = None;
     }
 
     pub(super) fn is_copying_for(&self, follower: NodeId) -> bool {

@@ -243,6 +243,11 @@ where
             transfers.stop_receiving(from);
         }
         if let Some((from, manifest)) = transfers.offers.pop() {
+            // Copies from a time as the leader take the room of a whole state.
+            if self.copies.forget() {
+                let before = self.applied;
+                transfers.ask(TransferJob::RemoveCopies { before });
+            }
             transfers.receiving = Some(Receiving {
                 from,
                 id: manifest.id,
@@ -468,7 +473,7 @@ where
     /// The state machine still has the content of a damaged snapshot, so the node takes a new one.
     pub(super) fn replace_damaged(&mut self, to: NodeId) {
         self.stop_sending(to);
-        self.forget_copy();
+        self.copies.forget();
         self.snapshots.has_decayed = !S::Running::IS_DURABLE;
         self.snapshot_when_due();
     }

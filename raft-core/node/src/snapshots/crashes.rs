@@ -151,6 +151,7 @@ fn receive(
             incoming.write(bytes, 0)?;
             incoming.sync()?;
         }
+        incoming.check_room(folder)?;
         incoming.finish(folder)?;
         promised.record = Some(files.clone());
     }

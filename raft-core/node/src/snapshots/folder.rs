@@ -167,6 +167,8 @@ impl Folder {
             // In its new place, nobody would finish the unpacking again.
             self.files().sync_directory(&self.of(position))?;
             self.files().rename(&self.of(position), &place)?;
+            // For file systems on which a crash can leave both names.
+            self.files().sync_directory(&self.path)?;
         }
         // Also if an earlier process has moved the folder, because it may have ended before the sync.
         self.files().sync_directory(&self.states())?;
@@ -220,7 +222,7 @@ impl Folder {
         self.files().sync_directory(&self.path)
     }
 
-    /// Lists the files of a copy. No record names them, so they need not be durable.
+    /// Lists the files of a copy. No record names them, so their names need not be durable.
     pub(super) fn finish_copy(&self, position: Position) -> io::Result<Vec<StateFile>> {
         let copy = self.copy(position);
         let mut files = Vec::new();
@@ -235,6 +237,8 @@ impl Folder {
                 return Err(io::Error::other(what));
             };
             let file = self.files().open(&path, Mode::Read)?;
+            // Only a sync reports a failed write of the cache. The checksum would otherwise cover the damage.
+            file.sync()?;
             let source = Source::new(&*file, 0, u64::MAX)?;
             files.push(StateFile {
                 name: name.to_owned(),
@@ -285,9 +289,15 @@ impl Folder {
     /// Removes everything that is older than the newest durable snapshot.
     pub(crate) fn clean(&self, newest: Index) -> io::Result<()> {
         self.remove_if(|_, of| match of {
-            Content::Whole(position) | Content::Unrecorded(position) => position.index < newest,
+            Content::Whole(position) | Content::Unfinished(position) | Content::Copy(position) => {
+                position.index < newest
+            }
             Content::Incoming(index) => index <= newest,
         })
+    }
+
+    pub(super) fn remove_copies_before(&self, index: Index) -> io::Result<()> {
+        self.remove_if(|_, of| matches!(of, Content::Copy(position) if position.index < index))
     }
 
     /// Removes everything that no record of the log names. Transfers can go on.
@@ -296,7 +306,7 @@ impl Folder {
         let is_unpacked = self.exists(&self.of(newest))?;
         self.remove_if(|_, of| match of {
             Content::Whole(position) => position != newest,
-            Content::Unrecorded(_) => true,
+            Content::Unfinished(_) | Content::Copy(_) => true,
             Content::Incoming(index) => {
                 index < newest.index || index == newest.index && is_unpacked
             }
@@ -337,8 +347,8 @@ impl Folder {
 /// What a name in the folder stands for.
 enum Content {
     Whole(Position),
-    /// An unfinished snapshot, or a copy.
-    Unrecorded(Position),
+    Unfinished(Position),
+    Copy(Position),
     Incoming(Index),
 }
 
@@ -348,11 +358,11 @@ impl Content {
             let (index, _) = rest.split_once('-')?;
             return Some(Self::Incoming(Index(index.parse().ok()?)));
         }
-        match name
-            .strip_prefix(UNFINISHED)
-            .or_else(|| name.strip_prefix(COPY))
-        {
-            Some(name) => position(name).map(Self::Unrecorded),
+        if let Some(name) = name.strip_prefix(COPY) {
+            return position(name).map(Self::Copy);
+        }
+        match name.strip_prefix(UNFINISHED) {
+            Some(name) => position(name).map(Self::Unfinished),
             None => position(name).map(Self::Whole),
         }
     }

@@ -73,19 +73,24 @@ impl Incoming {
         self.file.sync()
     }
 
+    /// Fails unless the disk has room to unpack the snapshot. Removes the copies of an earlier attempt.
+    pub(super) fn check_room(&self, folder: &Folder) -> io::Result<()> {
+        let (_, files) = describe(&*self.file)?;
+        let others = files.get(1..).unwrap_or_default();
+        for file in others {
+            folder.remove(&self.path.join(&file.name))?;
+        }
+        match others.iter().map(|file| file.bytes).sum() {
+            0 => Ok(()),
+            bytes => check_room(folder, bytes),
+        }
+    }
+
     /// Checks everything, and makes all files of the snapshot durable. Returns the record for the log.
     pub(super) fn finish(&self, folder: &Folder) -> io::Result<Snapshot> {
         let (snapshot, files) = self.check()?;
         // The last chunks may be from an attempt that has ended before their sync.
         self.file.sync()?;
-        let others = files.get(1..).unwrap_or_default();
-        for file in others {
-            folder.remove(&self.path.join(&file.name))?;
-        }
-        let bytes = others.iter().map(|file| file.bytes).sum();
-        if bytes > 0 {
-            check_room(folder, bytes)?;
-        }
         copy_all_but_first(folder, &*self.file, &files, &self.path)?;
         folder.files().sync_directory(&self.path)?;
         Ok(snapshot)

@@ -51,6 +51,10 @@ pub(crate) enum TransferJob {
     Leave {
         from: NodeId,
     },
+    /// Remove the copies of the state from before an index.
+    RemoveCopies {
+        before: Index,
+    },
     /// Remove everything older than the newest snapshot.
     Clean {
         newest: Index,
@@ -186,6 +190,9 @@ impl TransferFiles {
             TransferJob::Leave { from } => {
                 self.incoming.remove(&from);
             }
+            TransferJob::RemoveCopies { before } => {
+                self.noted(self.folder.remove_copies_before(before));
+            }
             TransferJob::Clean { newest } => {
                 self.noted(self.folder.clean(newest));
             }
@@ -215,12 +222,14 @@ impl TransferFiles {
     }
 
     fn check(&self, incoming: Incoming) -> Option<Snapshot> {
-        let finished = incoming.finish(&self.folder);
-        // What has arrived is intact, and waits for room.
-        let lacks_room = |error: &io::Error| {
-            error.kind() == io::ErrorKind::StorageFull && error.raw_os_error().is_none()
+        let finished = match incoming.check_room(&self.folder) {
+            // What has arrived waits for room.
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+                return self.noted(Err(error));
+            }
+            room => room.and_then(|()| incoming.finish(&self.folder)),
         };
-        if finished.as_ref().is_err_and(|error| !lacks_room(error)) {
+        if finished.is_err() {
             self.noted(incoming.remove(&self.folder));
         }
         self.noted(finished)

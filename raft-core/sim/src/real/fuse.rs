@@ -9,7 +9,7 @@ use quorate_raft_log::files::{Fate, Operation};
 use quorate_sim::Fault;
 
 use super::lock;
-use super::room::{SharedRoom, Wish};
+use super::room::{Room, SharedRoom, Wish};
 
 /// Most operations are writes to the end of the log. So many fuses count only the operations on paths with one of these words.
 const AIMS: [&str; 8] = [
@@ -66,15 +66,20 @@ impl Fuse {
         room.mix(&[self.id.0 as u8, operation as u8]);
         room.mix(name.as_bytes());
         room.record(self.id, || format!("{operation:?} {name}"));
+        if let Some(traps) = room.traps.get_mut(&self.id)
+            && traps
+                .front()
+                .is_some_and(|(of, word)| *of == operation && name.contains(word))
+        {
+            traps.pop_front();
+            return die(&mut room, self.id, "dies in a trap", name);
+        }
         let doom = room.doomed.remove(&(self.id, operation));
         let faults = &room.plan.faults;
         let is_aimed_at = name.contains(self.aim);
         if let Some(death) = death(operation).filter(|_| faults.has(Fault::Crashes)) {
             if doom == Some(Fate::Dies) || is_aimed_at && self.left == Some(0) {
-                room.count(death);
-                room.note(self.id, || format!("{death}: {name}"));
-                room.wishes.push(Wish::Restart(self.id));
-                return Fate::Dies;
+                return die(&mut room, self.id, death, name);
             }
             self.left = self.left.map(|left| left - u64::from(is_aimed_at));
         }
@@ -92,6 +97,13 @@ impl Fuse {
         }
         Fate::Succeeds
     }
+}
+
+fn die(room: &mut Room, id: NodeId, death: &'static str, path: &str) -> Fate {
+    room.count(death);
+    room.note(id, || format!("{death}: {path}"));
+    room.wishes.push(Wish::Restart(id));
+    Fate::Dies
 }
 
 /// `None` for an operation that changes nothing. A death in it equals one in the next operation that does.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_clocks::{Incarnation, Instant, NodeId, SplitMix64};
-use quorate_raft_log::files::Simulated;
+use quorate_raft_log::files::{Operation, Simulated};
 use quorate_sim::{Codec, Failure, Fault, Faults, Ladder, Life, Span, World};
 use quorate_transport::Machine;
 
@@ -209,6 +209,16 @@ impl<P: Program> Lab<P> {
         if let Some(disk) = self.disk(id) {
             disk.lose_power();
         }
+    }
+
+    /// Lets the process die in its next operation of this kind on a path with this word, also after [`calm`](Self::calm). Each trap waits
+    /// until the one before it has sprung.
+    pub fn set_trap(&mut self, id: NodeId, operation: Operation, word: &'static str) {
+        let mut room = lock(&self.room);
+        room.traps
+            .entry(id)
+            .or_default()
+            .push_back((operation, word));
     }
 
     /// Starts a computer that is off.

@@ -1,6 +1,6 @@
 //! What the computers of a run share with their lab.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
 use quorate_clocks::{Instant, NodeId};
@@ -25,6 +25,8 @@ pub(super) struct Room {
     pub(super) wishes: Vec<Wish>,
     /// See [`Computer::doom`](super::Computer::doom).
     pub(super) doomed: BTreeMap<(NodeId, Operation), Fate>,
+    /// See [`Lab::set_trap`](super::Lab::set_trap).
+    pub(super) traps: BTreeMap<NodeId, VecDeque<(Operation, &'static str)>>,
     /// Notes that the ladder does not have yet. `None` if none is drawn.
     pub(super) notes: Option<Vec<String>>,
     /// All messages, file operations and notes. `None` if they are not recorded.
@@ -53,6 +55,7 @@ impl Room {
             hash: 0,
             wishes: Vec::new(),
             doomed: BTreeMap::new(),
+            traps: BTreeMap::new(),
             notes: None,
             lines: None,
         }

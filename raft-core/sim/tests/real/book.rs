@@ -39,8 +39,18 @@ pub(super) struct Book {
     pub(super) returning: Vec<NodeId>,
     /// After the faults, the leader proposes until this is 0.
     pub(super) writes_wanted: u64,
+    pub(super) forwarding: Option<Forwarding>,
     /// The leader that acknowledged the last of these, and its members.
     pub(super) last_leader: Option<(NodeId, Membership)>,
+}
+
+/// After the faults, a follower forwards commands until enough are acknowledged.
+#[derive(Debug)]
+pub(super) struct Forwarding {
+    pub(super) follower: NodeId,
+    pub(super) wanted: u64,
+    /// Commands without a known result. A snapshot in place of an entry can cause one.
+    pub(super) unknown: u64,
 }
 
 /// What the operators know of a member.
@@ -57,6 +67,9 @@ pub(super) struct Member {
     pub(super) is_refused: bool,
     pub(super) may_be_removed: bool,
     pub(super) is_removed: bool,
+    pub(super) has_entries: bool,
+    /// Its host has begun to delete it.
+    pub(super) is_being_deleted: bool,
     /// Its futures that have not ended.
     pub(super) waiting: BTreeMap<u64, &'static str>,
     /// Its status in this life, once the faults have ended.

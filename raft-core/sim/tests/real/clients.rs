@@ -56,12 +56,11 @@ pub(super) async fn drop_result(future: impl Future) {
     future.await;
 }
 
-/// Returns whether the command was acknowledged.
 pub(super) fn propose<S: State>(
     node: &Node<S>,
     seat: &Seat,
     anywhere: bool,
-) -> impl Future<Output = bool> + Send + use<S> {
+) -> impl Future<Output = Result<(), ProposeFailed>> + Send + use<S> {
     let seat = seat.clone();
     let number = seat.book().number();
     let mut command = number.to_le_bytes().to_vec();
@@ -96,7 +95,7 @@ pub(super) fn propose<S: State>(
             Err(ProposeFailed::Overloaded) => "a command finds the node overloaded",
             Err(_) => "a command is refused",
         });
-        answer.is_ok()
+        answer.map(drop)
     }
 }
 

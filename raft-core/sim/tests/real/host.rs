@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use quorate_raft_log::files::{Fate, Operation};
 use quorate_raft_node::env::Task;
 use quorate_raft_node::{
     Durable, GroupId, Host, HostOptions, OpenError, Parcel, RemoveFailed, StartError,
@@ -172,6 +173,16 @@ async fn run_group<S: State>(host: Host, group: GroupId, seat: Seat) {
 
 async fn remove(host: &Host, group: GroupId, seat: &Seat) -> End {
     let computer = &seat.computer;
+    let has_log = host.groups().contains(&group);
+    let has_begun = seat.member(|member| member.is_being_deleted) == Some(true);
+    if has_begun && !has_log && computer.disk().sizes().contains_key(&seat.directory) {
+        seat.check(|_| Err("half removed: a member has its files, but no log".to_owned()));
+    }
+    // Without a durable entry, any crash can lose the log.
+    seat.member(|member| member.is_being_deleted |= member.has_entries);
+    if computer.below(2) == 0 {
+        computer.doom(Operation::Remove, Fate::Dies);
+    }
     match host.remove(group) {
         Ok(()) if computer.is_dead() => End::Failed,
         Ok(()) => {

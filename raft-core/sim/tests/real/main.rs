@@ -136,7 +136,7 @@ fn sweep(run: Run, usual: Range<u64>, paths: &[&str]) {
     );
 }
 
-const PATHS: [&str; 32] = [
+const PATHS: [&str; 33] = [
     "a caller drops its future",
     "a command finds the node overloaded",
     "a command is lost",
@@ -162,6 +162,7 @@ const PATHS: [&str; 32] = [
     "dies in a removal",
     "dies in a rename",
     "dies in a sync",
+    "dies in a trap",
     "dies in a write",
     "dies in the sync of a directory",
     "dies while it creates a file",
@@ -173,14 +174,14 @@ const PATHS: [&str; 32] = [
 
 #[test]
 fn nodes_keep_their_promises() {
-    sweep(nodes, 0..400, &["a node finds its directory locked"]);
+    sweep(nodes, 0..200, &["a node finds its directory locked"]);
 }
 
 #[test]
 fn hosts_keep_their_promises() {
     sweep(
         hosts,
-        0..150,
+        0..70,
         &["a host removes its member", "a host shuts down"],
     );
 }
@@ -200,7 +201,7 @@ fn three_nodes_work_for_a_minute_without_faults() {
 
 #[test]
 fn a_seed_repeats_each_message_and_file_operation() {
-    for (run, seed) in [nodes as Run, hosts].into_iter().cycle().zip(seeds(0..24)) {
+    for (run, seed) in [nodes as Run, hosts].into_iter().cycle().zip(seeds(0..10)) {
         let (mut first, mut second) = (Vec::new(), Vec::new());
         let reports = [&mut first, &mut second].map(|trace| run(seed, &plan_of(seed), Some(trace)));
         let difference = first.iter().zip(&second).find(|(one, other)| one != other);

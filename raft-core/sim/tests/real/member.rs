@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_raft_node::{Fault, Index, Node, NodeStatus, Rejection, Role, StartError};
 
-use super::book::Seat;
+use super::book::{Forwarding, Seat};
 use super::state::State;
 use super::{clients, operator};
 
@@ -62,6 +62,7 @@ async fn use_node<S: State>(node: &Node<S>, seat: &Seat) -> End {
             examine(seat, &status, &mut arriving);
             if computer.is_calm() {
                 write_as_wanted(node, seat, &status).await;
+                forward_as_wanted(node, seat).await;
                 seat.member(|member| member.status = Some(status));
             }
         }
@@ -89,10 +90,25 @@ async fn write_as_wanted<S: State>(node: &Node<S>, seat: &Seat, status: &NodeSta
             clients::drop_result(node.leave_joint()),
         );
     } else if raft.role == Role::Leader && raft.membership_index <= raft.commit {
-        while seat.book().writes_wanted > 0 && clients::propose(node, seat, false).await {
+        while seat.book().writes_wanted > 0 && clients::propose(node, seat, false).await.is_ok() {
             let mut book = seat.book();
             book.writes_wanted = book.writes_wanted.saturating_sub(1);
             book.last_leader = Some((raft.id, raft.membership.clone()));
+        }
+    }
+}
+
+async fn forward_as_wanted<S: State>(node: &Node<S>, seat: &Seat) {
+    let is_wanted = |of: &Forwarding| of.follower == seat.computer.id() && of.wanted > 0;
+    while seat.book().forwarding.as_ref().is_some_and(is_wanted) {
+        let result = clients::propose(node, seat, true).await;
+        let mut book = seat.book();
+        match (result, &mut book.forwarding) {
+            (Ok(()), Some(forwarding)) => forwarding.wanted -= 1,
+            (Err(failed), Some(forwarding)) if failed.may_have_happened() => {
+                forwarding.unknown += 1
+            }
+            _ => return,
         }
     }
 }
@@ -101,6 +117,7 @@ async fn write_as_wanted<S: State>(node: &Node<S>, seat: &Seat, status: &NodeSta
 fn examine(seat: &Seat, status: &NodeStatus, arriving: &mut BTreeSet<(Index, String)>) {
     let (raft, computer) = (&status.raft, &seat.computer);
     operator::observe(seat, raft);
+    seat.member(|member| member.has_entries |= raft.durable > Index::ZERO);
     if !status.diverged.is_empty() {
         seat.check(|_| {
             Err(format!(

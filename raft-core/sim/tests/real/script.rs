@@ -5,17 +5,27 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_clocks::{NodeId, SplitMix64};
-use quorate_raft_log::files::Simulated;
+use quorate_raft_log::files::{Operation, Simulated};
 use quorate_raft_node::Membership;
 use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{Lab, Program, lock};
 use quorate_sim::{Failure, Fault};
 
-use super::book::{Member, SharedBook};
+use super::book::{Forwarding, Member, SharedBook};
 use super::settings::Settings;
 
 /// Four spare segments, and those of three groups that are at most half empty.
 const MAX_SEGMENTS: usize = 4 + 2 * 3 * 3;
+
+/// The steps of a member that receives a snapshot as files.
+const TRAPS: [(Operation, &str); 6] = [
+    (Operation::Sync, "received"),
+    (Operation::Write, "received"),
+    (Operation::Rename, "/snapshots/"),
+    (Operation::SyncDirectory, "/snapshots"),
+    (Operation::Rename, "/states/"),
+    (Operation::SyncDirectory, "/states"),
+];
 
 pub(super) struct Script<'a> {
     pub(super) seed: u64,
@@ -37,7 +47,37 @@ impl Script<'_> {
         }
         self.write(lab, self.settings.max_entries() + 1, &nobody)?;
         lab.wait_for(|lab| self.is_tidy(lab))?;
+        self.forward_across_restart(lab)?;
         self.work_with_majority(lab)
+    }
+
+    /// A follower forwards commands, starts again while the leader stays, and forwards more.
+    fn forward_across_restart<P: Program>(&self, lab: &mut Lab<P>) -> Result<(), Failure> {
+        let (book, directory) = &self.groups[0];
+        let (leader, membership) = last_leader(book);
+        let can_forward = |id: &&NodeId| **id != leader && !membership.is_witness(**id);
+        let follower = membership.members().iter().find(can_forward);
+        let Some(&follower) = follower.filter(|_| !lock(book).has_refused_member()) else {
+            return Ok(());
+        };
+        for _ in 0..2 {
+            lab.switch_off(follower);
+            lab.switch_on(follower);
+            lock(book).forwarding = Some(Forwarding {
+                follower,
+                wanted: 3,
+                unknown: 0,
+            });
+            lab.wait_for(|_| match &lock(book).forwarding {
+                Some(Forwarding {
+                    wanted: 0,
+                    unknown: 0 | 1,
+                    ..
+                }) => Ok(()),
+                left => Err(format!("no results: {left:?} in {}", directory.display())),
+            })?;
+        }
+        Ok(())
     }
 
     /// Waits until each group has committed `count` commands, all its members that are on have them, and all their futures have ended.
@@ -127,6 +167,14 @@ impl Script<'_> {
         }
         if self.plan.faults.has(Fault::BitRot) {
             damage_snapshots(lab.disk(leader).expect("it runs"), directory);
+        }
+        if self.plan.faults.has(Fault::Crashes) {
+            // Most often, the first process leaves chunks without a sync.
+            let first = random.below(12).saturating_sub(6);
+            for trap in [first, random.below(6), random.below(6)] {
+                let (operation, word) = TRAPS[trap as usize];
+                lab.set_trap(lagging, operation, word);
+            }
         }
         lab.switch_on(lagging);
         // No computer has this id. It keeps the other groups, which may lack a majority, from being asked.

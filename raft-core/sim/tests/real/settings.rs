@@ -72,7 +72,7 @@ impl Settings {
             },
             founders: founders.with_witnesses(witness).unwrap(),
             filler_bytes,
-            pause: Duration::from_millis(pick(&[40, 150, 400])),
+            pause: Duration::from_millis(pick(&[60, 200, 500])),
             uptime: Duration::from_millis(pick(&[1_500, 6_000, 40_000])),
             is_operated: plan.operated,
             has_steady_clocks: !unsteady.iter().any(|fault| plan.faults.has(*fault)),
