@@ -1,11 +1,9 @@
 //! The task of a host. It keeps the time and the heartbeats for all groups, and gives a turn to each group that has work.
-#![allow(
-    clippy::disallowed_types,
-    reason = "the order of the groups decides nothing"
-)]
+#![allow(clippy::disallowed_types, reason = "the hasher has fixed keys")]
 
 use std::collections::HashMap;
 use std::future::poll_fn;
+use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::{iter, mem};
@@ -36,7 +34,8 @@ pub(super) struct Task {
     door: Arc<Door>,
     /// For the log and for the state machines.
     pools: [Pool; 2],
-    groups: HashMap<GroupId, Running>,
+    /// With fixed keys, the groups end in the same order in each run of a simulation. Only the program chooses their ids.
+    groups: HashMap<GroupId, Running, BuildHasherDefault<DefaultHasher>>,
     /// The groups that get a turn in this round. A group can be there several times.
     ready: Vec<GroupId>,
     /// The messages of this round.
@@ -74,7 +73,7 @@ impl Task {
             switch,
             door,
             pools,
-            groups: HashMap::new(),
+            groups: HashMap::default(),
             ready: Vec::new(),
             received: Vec::new(),
             deadlines: TimingWheel::new(),
@@ -140,7 +139,6 @@ impl Task {
             }
             Request::Shutdown => {
                 self.spread = None;
-                // Each call only wakes its group, and the turns are sorted.
                 self.groups
                     .values()
                     .for_each(|running| running.driver.shut_down());
