@@ -88,7 +88,8 @@ fn open_checked(
     builder.set_cache_size(CACHE_BYTES);
     builder.set_check_integrity_on_open(true);
     let rewritten = Rc::new(OnceCell::new());
-    if flags[0] & LEFT_OPEN != 0 {
+    // On Windows, redb's lock keeps this second handle out of the file.
+    if cfg!(unix) && flags[0] & LEFT_OPEN != 0 {
         let rewritten = Rc::clone(&rewritten);
         // redb calls this when it has locked the file, and before it builds on the last commit.
         builder.set_repair_callback(move |repair| {

@@ -1,4 +1,3 @@
-
 /// Each bug must make one of the first seeds fail.
 #[test]
 fn planted_bugs_are_found() {
