@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -18,6 +19,10 @@ pub(crate) struct LockedDirectory {
     path: PathBuf,
     _lock: Box<dyn fmt::Debug + Send + Sync>,
 }
+
+// Like the files behind it. The public `SharedLog` has these traits through it.
+impl UnwindSafe for LockedDirectory {}
+impl RefUnwindSafe for LockedDirectory {}
 
 impl LockedDirectory {
     /// Creates the directory if it does not exist, and locks it.
