@@ -113,6 +113,8 @@ impl Raft {
         let me = self.config.id;
         let mut memberships = self.log.members().since(self.commit);
         memberships.any(|membership| membership.can_lead(me))
+            // A witness lacks the commands. An older membership may mean an earlier member with its id.
+            && !self.log.members().has_witness(me)
             && self.log.last() >= self.lost
             && self.may_stand_on_this_disk()
     }

@@ -186,6 +186,13 @@ fn hosts_keep_their_promises() {
     );
 }
 
+/// In this run a founder returns as a witness, and then forgets in a power failure which memberships are committed.
+#[test]
+fn a_witness_with_the_id_of_an_earlier_voter_never_leads() {
+    let ran = hosts(10_178, &plan_of(10_178), None);
+    assert_eq!(ran.err().map(|failure| failure.what), None);
+}
+
 #[test]
 fn three_nodes_work_for_a_minute_without_faults() {
     let plan = Plan {
