@@ -10,6 +10,8 @@
 //!
 //! The instants are nanoseconds since 1970, little-endian.
 
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
@@ -31,6 +33,40 @@ pub(crate) struct Heartbeat {
 pub(crate) struct Beat {
     written: Instant,
     until: Instant,
+}
+
+/// The number of slow attempts of this server, for each cell of a key.
+///
+/// A server replaces no attempt at a key while one of its own is at work, even if the heartbeats are late. Otherwise a slow
+/// store would multiply the attempts, whose heartbeats would slow it down further.
+#[derive(Default)]
+pub(crate) struct AtWork(Mutex<BTreeMap<Bytes, usize>>);
+
+struct Counted<'a>(&'a AtWork, &'a Bytes);
+
+impl AtWork {
+    pub(crate) fn has(&self, cell: &KeyCell) -> bool {
+        self.counts().contains_key(cell.key())
+    }
+
+    /// Counts an attempt until the result is dropped.
+    pub(crate) fn count<'a>(&'a self, cell: &'a KeyCell) -> impl Sized {
+        *self.counts().entry(cell.key().clone()).or_default() += 1;
+        Counted(self, cell.key())
+    }
+
+    fn counts(&self) -> MutexGuard<'_, BTreeMap<Bytes, usize>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        let mut counts = self.0.counts();
+        if let Some((name, count @ 2..)) = counts.remove_entry(self.1) {
+            counts.insert(name, count - 1);
+        }
+    }
 }
 
 impl Heartbeat {

@@ -15,7 +15,7 @@ use quorate_idempotency::{
 use thiserror::Error;
 use tokio::time;
 
-use crate::heartbeat::Heartbeat;
+use crate::heartbeat::{AtWork, Heartbeat};
 
 /// How long a client waits for the store.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
@@ -40,6 +40,7 @@ const LIMITS: Limits = Limits {
 pub(crate) struct Keys {
     pub(crate) policy: Policy,
     pub(crate) driver: Driver,
+    pub(crate) at_work: Arc<AtWork>,
 }
 
 /// The cell of one key.
@@ -74,7 +75,11 @@ pub(crate) enum KeysError {
 impl Keys {
     pub(crate) fn new(store: Arc<dyn CellStore>, policy: Policy) -> Self {
         let driver = Driver::new(store, OwnClock::tokio());
-        Self { policy, driver }
+        Self {
+            policy,
+            driver,
+            at_work: Arc::default(),
+        }
     }
 
     /// Claims the key of a request, and writes the claim if the request may run. This first tries to create the cell, which
@@ -98,7 +103,8 @@ impl Keys {
         Ok(self.decide(request, None, PATIENCE, |_| false).await?.claim)
     }
 
-    /// An attempt whose lease has expired in the key's cell is still in progress while it has a heartbeat.
+    /// An attempt whose lease has expired in the key's cell is still in progress while it has a heartbeat, or while
+    /// this server is [at work](AtWork) on the key.
     async fn decide(
         &self,
         request: Request<'_>,
@@ -115,6 +121,16 @@ impl Keys {
                     unreported(machine, request).filter(|token| Some(*token) != without_heartbeat);
                 let claim = machine.claim(time.now, request)?;
                 let overdue = unreported.filter(|_| matches!(claim, Claim::TakeOver(_)));
+                if let Some(token) = overdue
+                    && self.at_work.has(&cell)
+                {
+                    let in_progress = Claim::InProgress {
+                        token,
+                        until: time.now.saturating_add(self.policy.lease),
+                        retry_after: self.policy.lease,
+                    };
+                    return Ok(Decision::Keep((in_progress, None)));
+                }
                 Ok(if overdue.is_none() && writes(&claim) {
                     Decision::Write((claim, None))
                 } else {

@@ -21,7 +21,7 @@ async fn pool(server: &Postgres) -> PgPool {
     options.connect(&server.url()).await.unwrap()
 }
 
-/// Each client gives up after a second, and retries until its payment is made. Returns the number of payments.
+/// Each client gives up after a second, and retries with more patience until its payment is made. Returns the number of payments.
 ///
 /// The number of runs is checked with paused time, in the tests of the layer: on a busy machine, a renewal can be late.
 async fn pay_all(server: &Postgres, clients: usize, work: Duration) -> i64 {
@@ -58,14 +58,14 @@ async fn pay_all(server: &Postgres, clients: usize, work: Duration) -> i64 {
     for client in 0..clients {
         let app = app.clone();
         all.spawn(async move {
-            loop {
+            for patience in (1..).map(Duration::from_secs) {
                 let request = Request::post("/pay").header("idempotency-key", client);
                 let sent = app.clone().oneshot(request.body(Body::empty()).unwrap());
-                let answer = timeout(Duration::from_secs(1), sent).await;
+                let answer = timeout(patience, sent).await;
                 if answer.is_ok_and(|answer| answer.unwrap().status() == 200) {
                     return;
                 }
-                sleep(Duration::from_millis(500)).await;
+                sleep(patience / 2).await;
             }
         });
     }

@@ -61,12 +61,8 @@ async fn retry(app: &Router, plan: &'static str) -> String {
 
 /// Clients that give up after a second and retry, and transactions that each need one of the `connections`. Returns the numbers of
 /// runs and of commits when all clients have their answers.
-async fn crowd(clients: usize, connections: usize, work: Duration) -> (usize, usize) {
-    let (store, runs, effects) = (
-        Store::default(),
-        Runs::default(),
-        Arc::<AtomicUsize>::default(),
-    );
+async fn crowd(store: Store, clients: usize, connections: usize, work: Duration) -> (usize, usize) {
+    let (runs, effects) = (Runs::default(), Arc::<AtomicUsize>::default());
     let pay = {
         let (store, runs, effects) = (store.clone(), runs.clone(), Arc::clone(&effects));
         let pool = Arc::new(Semaphore::new(connections));
@@ -107,12 +103,36 @@ async fn crowd(clients: usize, connections: usize, work: Duration) -> (usize, us
 
 #[tokio::test(start_paused = true)]
 async fn work_that_outlasts_its_lease_runs_once_and_commits() {
-    assert_eq!(crowd(1, 1, Duration::from_secs(5)).await, (1, 1));
+    let work = Duration::from_secs(5);
+    assert_eq!(crowd(Store::default(), 1, 1, work).await, (1, 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn requests_that_wait_for_a_connection_keep_their_leases() {
-    assert_eq!(crowd(80, 4, Duration::from_millis(300)).await, (80, 80));
+    let work = Duration::from_millis(300);
+    assert_eq!(crowd(Store::default(), 80, 4, work).await, (80, 80));
+}
+
+/// Each replacement would lengthen the queue for the connections, until no attempt gets through it within its lease.
+#[tokio::test(start_paused = true)]
+async fn a_server_does_not_replace_its_own_requests_when_renewals_fail() {
+    let (store, work) = (Store::default(), Duration::from_millis(300));
+    store.refuse_renewals();
+    assert_eq!(crowd(store, 80, 4, work).await, (80, 80));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_replaces_the_request_of_another_only_when_its_own_has_ended() {
+    let (store, runs) = (Store::default(), Runs::default());
+    store.refuse_renewals();
+    let here = app(short_lease(store.clone()).repeatable(), &runs);
+    let (started, _first) = (Instant::now(), start(&here, "20000 200"));
+    sleep(LEASE * 2).await;
+    let hangs = route_post(std::future::pending::<()>);
+    let there = Router::new().route("/pay", hangs);
+    let _second = start(&there.layer(short_lease(store).repeatable()), "20000 200");
+    assert_eq!(retry(&here, "20000 200").await, "run 2");
+    assert_eq!(started.elapsed().as_secs(), 20);
 }
 
 #[tokio::test(start_paused = true)]

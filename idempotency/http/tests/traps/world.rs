@@ -24,6 +24,7 @@ struct Inner {
     cells: MemoryCells,
     is_down: AtomicBool,
     loses_answers: AtomicBool,
+    refuses_renewals: AtomicBool,
     loads: AtomicUsize,
     swaps: AtomicUsize,
     most_bytes: Mutex<Option<usize>>,
@@ -37,6 +38,11 @@ impl Store {
     /// Does from now on what it is asked, without saying so.
     pub(crate) fn lose_answers(&self, loses_answers: bool) {
         self.0.loses_answers.store(loses_answers, Ordering::SeqCst);
+    }
+
+    /// Writes no heartbeats from now on, like a store that is too slow for their deadlines.
+    pub(crate) fn refuse_renewals(&self) {
+        self.0.refuses_renewals.store(true, Ordering::SeqCst);
     }
 
     /// Refuses larger values from now on.
@@ -86,6 +92,9 @@ impl CellStore for Store {
         Box::pin(async {
             self.check()?;
             self.check_size(swap)?;
+            if self.0.refuses_renewals.load(Ordering::SeqCst) && swap.key.starts_with(b"alive/") {
+                return Err(CellError::NotDone("all connections are busy".into()));
+            }
             let swapped = self.0.cells.swap(swap).await;
             if self.0.loses_answers.load(Ordering::SeqCst) {
                 return Err(CellError::Unknown("the connection broke".into()));
