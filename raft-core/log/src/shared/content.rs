@@ -84,6 +84,9 @@ impl Content {
                 place,
                 bytes,
             });
+        } else {
+            // A start has met purged entries. Older spans would be followed by a gap.
+            self.purge(self.purged);
         }
         if frame.is_copy {
             let after = after.into_iter().filter(|span| span.last > last);
@@ -185,6 +188,22 @@ impl Content {
 mod tests {
     use super::*;
     use crate::tests::entries;
+
+    #[test]
+    fn a_frame_whose_rest_was_replaced_by_purged_entries_is_not_needed() {
+        let mut content = Content {
+            purged: Index(6),
+            ..Content::default()
+        };
+        for (term, indexes) in [(1, 1..=8), (2, 5..=5), (3, 6..=7)] {
+            let frame = Frame {
+                entries: entries(term, indexes).entries,
+                ..Frame::default()
+            };
+            content.add(&frame, Index(term), 100);
+        }
+        assert_eq!((content.oldest(), content.bytes()), (Some(Index(3)), 100));
+    }
 
     #[test]
     fn half_a_copy_still_needs_the_old_frame() {
