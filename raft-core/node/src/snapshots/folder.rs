@@ -162,16 +162,19 @@ impl Folder {
     pub(crate) fn adopt(&self, position: Position, files: &[StateFile]) -> io::Result<PathBuf> {
         let place = self.states().join(name(position));
         self.files().establish(&self.states())?;
-        if !self.exists(&place)? {
+        let is_moved_here = !self.exists(&place)?;
+        if is_moved_here {
             self.open(Shelf::Snapshots, position, files)?;
             // In its new place, nobody would finish the unpacking again.
             self.files().sync_directory(&self.of(position))?;
             self.files().rename(&self.of(position), &place)?;
-            // For file systems on which a crash can leave both names.
-            self.files().sync_directory(&self.path)?;
         }
         // Also if an earlier process has moved the folder, because it may have ended before the sync.
         self.files().sync_directory(&self.states())?;
+        if is_moved_here {
+            // For file systems on which a crash can leave both names. In the other order it could leave none.
+            self.files().sync_directory(&self.path)?;
+        }
         Ok(place)
     }
 
