@@ -59,12 +59,16 @@ struct Sending {
 }
 
 impl Sending {
+    const fn id(&self) -> TransferId {
+        TransferId(self.snapshot.position.index.0)
+    }
+
     /// Whether these bytes are the state for an old follower, and not a chunk that was asked for earlier.
     fn is_whole(&self, id: TransferId, offset: u64, bytes: &[u8]) -> bool {
         let is_all = self
             .whole_bytes
             .is_some_and(|whole| whole as usize == bytes.len());
-        is_all && offset == 0 && id.0 == self.snapshot.position.index.0
+        is_all && offset == 0 && id == self.id()
     }
 }
 
@@ -185,8 +189,7 @@ where
 
     fn forget_sending(&mut self, to: NodeId) {
         if let Some(sent) = self.transfers.sending.remove(&to) {
-            let id = TransferId(sent.snapshot.position.index.0);
-            self.transfers.bulk.cancel(to, id);
+            self.transfers.bulk.cancel(to, sent.id());
             self.transfers.ask(TransferJob::Close { to });
         }
     }
@@ -338,7 +341,7 @@ where
         let Some(sending) = self.transfers.sending.get_mut(&to) else {
             return;
         };
-        let id = TransferId(sending.snapshot.position.index.0);
+        let id = sending.id();
         let files = Stored::decode(&sending.snapshot.data);
         let Ok(Stored::Files(files)) = files else {
             return;
@@ -414,9 +417,10 @@ where
             TransferReport::Opened { to, manifest } => match manifest {
                 // The transfer has ended meanwhile.
                 Some(manifest)
-                    if transfers.sending.get(&to).is_none_or(|sending| {
-                        sending.snapshot.position.index.0 != manifest.id.0
-                    }) => {}
+                    if transfers
+                        .sending
+                        .get(&to)
+                        .is_none_or(|sending| sending.id() != manifest.id) => {}
                 Some(manifest) => {
                     if transfers.bulk.offer(to, manifest, self.now).is_err() {
                         self.stop_sending(to);

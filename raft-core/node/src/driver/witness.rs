@@ -1,8 +1,8 @@
 //! A witness votes, but has no commands and no state.
 //!
 //! A member that joins as a witness does not know that at first: it gets entries without their commands and snapshots without data, whose
-//! memberships do not name it yet, or name an earlier member with its id. These look like the first entries and the empty snapshot of a learner. So the state machine gets nothing
-//! until something shows that this member has a state.
+//! memberships do not name it yet, or name an earlier member with its id. These look like the first entries and the empty snapshot of a
+//! learner. So the state machine gets nothing until something shows that this member has a state.
 
 use std::mem;
 

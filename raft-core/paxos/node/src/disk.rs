@@ -78,7 +78,7 @@ impl Disk {
         Ok((disk, reports))
     }
 
-    /// Takes as many writes as there is room for. If there is none, a report follows.
+    /// Takes as many writes as there is room for. Without room, the thread reports when there is some again.
     pub(crate) fn write(&self, next: impl FnMut() -> Option<Write<Record>>) {
         self.change(|waiting| {
             let writes = &mut waiting.jobs.writes;

@@ -89,7 +89,7 @@ impl<T: Transport<Message = Message>> Driver<T> {
         end
     }
 
-    /// Handles one input of each kind, so that none can starve another. Pending if there is none, and nothing is due.
+    /// Handles one input of each kind, so that none can starve another. Pending while no input waits and no timer is due.
     fn poll_inputs(
         &mut self,
         timer: &mut dyn Timer,

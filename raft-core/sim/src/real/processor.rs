@@ -112,7 +112,7 @@ impl Processor {
         }
     }
 
-    /// Polls one of the ready tasks. Returns false if there is none.
+    /// Polls one of the ready tasks. Returns false if no task is ready.
     pub(super) fn run_one(&self) -> bool {
         let mut state = lock(&self.state);
         let mut ready = lock(&self.ready);

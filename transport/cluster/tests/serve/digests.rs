@@ -17,7 +17,7 @@ use quorate_test_kit::eventually;
 use super::commands::done;
 use super::support::{Running, directory, three};
 
-/// Gives the write at `revision` another value, with valid checksums.
+/// Changes the value that the entry at `revision` writes, and keeps the checksums of the log valid.
 fn falsify(data: &Path, revision: u64) {
     let (mut log, _) = Log::open(&data.join("log"), LogOptions::default()).unwrap();
     let entries = log.entries(Index(revision), log.last().index, usize::MAX);

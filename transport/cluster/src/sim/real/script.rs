@@ -215,7 +215,7 @@ async fn watch_all(mut client: Client, members: Vec<NodeId>) {
             }
         });
     }
-    // A full service still deletes keys, and has room for a key if there is none.
+    // A full service still deletes keys, and an empty one has room for a key.
     let before = client.cluster.book().newest;
     while client.cluster.book().newest == before {
         let key = client.pick(&KEYS);
