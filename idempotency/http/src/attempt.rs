@@ -269,16 +269,15 @@ impl Attempt {
             since,
             ..
         } = &*self.0;
+        // After `abandoned`, the store forgets a key whose lease has expired.
+        let longest_run = longest_run.min(keys.policy.abandoned);
+        let end = deadline_after(longest_run.saturating_sub(since.elapsed()));
+        let _listed = keys.at_work.list(cell, *token, end);
         let mut renewals = pin!(async {
             let lease = keys.policy.lease;
             sleep((lease / 3).saturating_sub(since.elapsed())).await;
-            // After `abandoned`, the store forgets a key whose lease has expired.
-            let longest_run = longest_run.min(keys.policy.abandoned);
-            let end = deadline_after(longest_run.saturating_sub(since.elapsed()));
-            let counted = keys.at_work.count(cell);
             // In a box, since few requests come this far.
             Box::pin(Heartbeat::of(cell, *token).keep_up(&keys.driver, lease, end)).await;
-            drop(counted);
             std::future::pending().await
         });
         let mut work = pin!(work);

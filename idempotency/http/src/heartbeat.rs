@@ -10,7 +10,7 @@
 //!
 //! The instants are nanoseconds since 1970, little-endian.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -35,37 +35,49 @@ pub(crate) struct Beat {
     until: Instant,
 }
 
-/// The number of slow attempts of this server, for each cell of a key.
+/// The attempts that run in this server: the cell of each key, and the instant from which the attempt counts as hung.
 ///
 /// A server replaces no attempt at a key while one of its own is at work, even if the heartbeats are late. Otherwise a slow
 /// store would multiply the attempts, whose heartbeats would slow it down further.
 #[derive(Default)]
-pub(crate) struct AtWork(Mutex<BTreeMap<Bytes, usize>>);
+pub(crate) struct AtWork(Mutex<BTreeSet<Worker>>);
 
-struct Counted<'a>(&'a AtWork, &'a Bytes);
+type Worker = (Bytes, time::Instant, AttemptToken);
+
+struct Listed<'a>(&'a AtWork, Worker);
 
 impl AtWork {
     pub(crate) fn has(&self, cell: &KeyCell) -> bool {
-        self.counts().contains_key(cell.key())
+        let not_hung = (
+            cell.key().clone(),
+            time::Instant::now(),
+            AttemptToken(u64::MAX),
+        );
+        let workers = self.workers();
+        let next = workers.range(not_hung..).next();
+        next.is_some_and(|(name, ..)| name == cell.key())
     }
 
-    /// Counts an attempt until the result is dropped.
-    pub(crate) fn count<'a>(&'a self, cell: &'a KeyCell) -> impl Sized {
-        *self.counts().entry(cell.key().clone()).or_default() += 1;
-        Counted(self, cell.key())
+    /// Lists an attempt until the result is dropped.
+    pub(crate) fn list(
+        &self,
+        cell: &KeyCell,
+        token: AttemptToken,
+        end: time::Instant,
+    ) -> impl Sized {
+        let worker = (cell.key().clone(), end, token);
+        self.workers().insert(worker.clone());
+        Listed(self, worker)
     }
 
-    fn counts(&self) -> MutexGuard<'_, BTreeMap<Bytes, usize>> {
+    fn workers(&self) -> MutexGuard<'_, BTreeSet<Worker>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for Listed<'_> {
     fn drop(&mut self) {
-        let mut counts = self.0.counts();
-        if let Some((name, count @ 2..)) = counts.remove_entry(self.1) {
-            counts.insert(name, count - 1);
-        }
+        self.0.workers().remove(&self.1);
     }
 }
 

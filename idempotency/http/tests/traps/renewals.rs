@@ -121,6 +121,24 @@ async fn a_server_does_not_replace_its_own_requests_when_renewals_fail() {
     assert_eq!(crowd(store, 80, 4, work).await, (80, 80));
 }
 
+/// A request that nobody polls cannot renew its lease, like a handler that blocks its thread.
+#[tokio::test(start_paused = true)]
+async fn a_server_replaces_its_own_blocked_request_only_after_the_longest_run() {
+    for blocks_after in [Duration::from_millis(1), LEASE] {
+        let layer = short_lease(MemoryCells::new()).repeatable();
+        let app = app(layer.longest_run(Duration::from_secs(20)), &Runs::default());
+        let started = Instant::now();
+        let mut blocked = Box::pin(send(&app, post("/pay", "a", "99000 200")));
+        assert!(
+            tokio::time::timeout(blocks_after, &mut blocked)
+                .await
+                .is_err()
+        );
+        assert_eq!(retry(&app, "99000 200").await, "run 2");
+        assert_eq!(started.elapsed().as_secs(), 20);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_server_replaces_the_request_of_another_only_when_its_own_has_ended() {
     let (store, runs) = (Store::default(), Runs::default());
