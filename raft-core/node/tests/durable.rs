@@ -9,6 +9,7 @@ use quorate_raft_node::{
     Batch, Config, Durable, DurableStateMachine, Index, Node, NodeId, NodeOptions, Position,
     ReadLevel, Rest, StoreError,
 };
+use quorate_test_kit::until;
 
 use crate::common::{Cluster, Lines, alone, no_elections};
 
@@ -81,6 +82,48 @@ async fn a_member_that_is_far_behind_opens_a_copy() {
     cluster.start_node(1);
     let again = add(&cluster, "after a restart".into()).await;
     assert_eq!(again[..lines.len()], lines);
+}
+
+/// Proposes lines until the leader has removed the first of them from its log. Returns the index of the last.
+async fn outrun(cluster: &Cluster<Durable<Lines>>) -> Index {
+    let leader = cluster.node(cluster.leader().await);
+    let first = cluster.propose("first").await.position.index;
+    loop {
+        let last = cluster.propose("another").await.position.index;
+        if leader.status().raft.start.index > first {
+            return last;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_former_leader_removes_its_copy_before_it_receives_one() {
+    let (mut cluster, _) = start().await;
+    cluster.stop_node(1).await;
+    let last = outrun(&cluster).await;
+    cluster.start_node(1);
+    cluster.applied(1, last).await;
+    let folder = cluster.log_dir(0).join("snapshots");
+    let has = |prefix| {
+        let mut names = fs::read_dir(&folder).unwrap().flatten();
+        names.any(|name| name.file_name().to_string_lossy().starts_with(prefix))
+    };
+    assert!(has("copy-"));
+
+    // The copy has the last entry that node 0 applies.
+    cluster.tricks.loses_entries[0].store(true, Ordering::Relaxed);
+    cluster.tricks.chunks[0].store(0, Ordering::Relaxed);
+    cluster
+        .node(0)
+        .transfer_leadership(NodeId(1))
+        .await
+        .unwrap();
+    cluster.cut(0);
+    outrun(&cluster).await;
+    cluster.tricks.loses_entries[0].store(false, Ordering::Relaxed);
+    cluster.mend(0);
+    until("a transfer", || has("incoming-")).await;
+    assert!(!has("copy-"));
 }
 
 #[tokio::test]

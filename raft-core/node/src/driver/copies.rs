@@ -9,21 +9,20 @@ use quorate_transport::Transport;
 use super::Driver;
 use crate::Replicated;
 use crate::apply::ApplyJob;
-use crate::snapshots::{SaveJob, SaveWhat, Shelf};
+use crate::snapshots::{SaveJob, SaveWhat, Shelf, TransferJob};
 
 #[derive(Default)]
 pub(super) struct Copies {
     /// Followers that wait for the next copy.
     wanted_by: BTreeSet<NodeId>,
+    /// A copy is being made, or the copies are being removed. Both at once could leave a copy that lacks a file.
     is_running: bool,
     newest: Option<Snapshot>,
 }
 
 impl Copies {
-    /// Forgets the newest copy. Returns whether no copy is being made. Then the files of the earlier ones can be removed.
-    pub(super) fn forget(&mut self) -> bool {
+    pub(super) fn forget(&mut self) {
         self.newest = None;
-        !self.is_running
     }
 }
 
@@ -47,6 +46,15 @@ where
         if !self.copies.is_running {
             self.copies.is_running = true;
             self.apply.ask(ApplyJob::Copy);
+        }
+    }
+
+    /// Frees the room of the copies from a time as the leader, unless one is being made.
+    pub(super) fn remove_copies(&mut self) {
+        if !self.copies.is_running {
+            self.copies.forget();
+            self.copies.is_running = true;
+            self.transfers.ask(TransferJob::RemoveCopies);
         }
     }
 

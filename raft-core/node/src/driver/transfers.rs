@@ -114,7 +114,7 @@ impl Transfers {
         })
     }
 
-    fn ask(&self, job: TransferJob) {
+    pub(super) fn ask(&self, job: TransferJob) {
         self.files.send(job);
     }
 
@@ -246,11 +246,8 @@ where
             transfers.stop_receiving(from);
         }
         if let Some((from, manifest)) = transfers.offers.pop() {
-            // Copies from a time as the leader take the room of a whole state.
-            if self.copies.forget() {
-                let before = self.applied;
-                transfers.ask(TransferJob::RemoveCopies { before });
-            }
+            self.remove_copies();
+            let transfers = &mut self.transfers;
             transfers.receiving = Some(Receiving {
                 from,
                 id: manifest.id,
@@ -465,6 +462,7 @@ where
                 }
                 transfers.bulk.handle_written(receipt, self.now);
             }
+            TransferReport::CopiesRemoved => self.send_copy(None),
             TransferReport::NotWritten { from } => transfers.stop_receiving(from),
             TransferReport::Checked { from, snapshot } => {
                 transfers.stop_receiving(from);

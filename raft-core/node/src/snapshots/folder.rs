@@ -162,8 +162,7 @@ impl Folder {
     pub(crate) fn adopt(&self, position: Position, files: &[StateFile]) -> io::Result<PathBuf> {
         let place = self.states().join(name(position));
         self.files().establish(&self.states())?;
-        let is_moved_here = !self.exists(&place)?;
-        if is_moved_here {
+        if !self.exists(&place)? {
             self.open(Shelf::Snapshots, position, files)?;
             // In its new place, nobody would finish the unpacking again.
             self.files().sync_directory(&self.of(position))?;
@@ -171,7 +170,7 @@ impl Folder {
         }
         // Also if an earlier process has moved the folder, because it may have ended before the sync.
         self.files().sync_directory(&self.states())?;
-        if is_moved_here {
+        if self.exists(&self.path)? {
             // For file systems on which a crash can leave both names. In the other order it could leave none.
             self.files().sync_directory(&self.path)?;
         }
@@ -299,8 +298,8 @@ impl Folder {
         })
     }
 
-    pub(super) fn remove_copies_before(&self, index: Index) -> io::Result<()> {
-        self.remove_if(|_, of| matches!(of, Content::Copy(position) if position.index < index))
+    pub(super) fn remove_copies(&self) -> io::Result<()> {
+        self.remove_if(|_, of| matches!(of, Content::Copy(_)))
     }
 
     /// Removes everything that no record of the log names. Transfers can go on.

@@ -51,10 +51,8 @@ pub(crate) enum TransferJob {
     Leave {
         from: NodeId,
     },
-    /// Remove the copies of the state from before an index.
-    RemoveCopies {
-        before: Index,
-    },
+    /// Remove the copies of the state.
+    RemoveCopies,
     /// Remove everything older than the newest snapshot.
     Clean {
         newest: Index,
@@ -83,8 +81,11 @@ pub(crate) enum TransferReport {
     },
     /// Everything up to this receipt is durable.
     Written(Receipt),
+    CopiesRemoved,
     /// The disk has failed, or is full.
-    NotWritten { from: NodeId },
+    NotWritten {
+        from: NodeId,
+    },
     /// The record for the log. `None` if the files are damaged, or there is no room to unpack them.
     Checked {
         from: NodeId,
@@ -190,8 +191,9 @@ impl TransferFiles {
             TransferJob::Leave { from } => {
                 self.incoming.remove(&from);
             }
-            TransferJob::RemoveCopies { before } => {
-                self.noted(self.folder.remove_copies_before(before));
+            TransferJob::RemoveCopies => {
+                self.noted(self.folder.remove_copies());
+                self.done.report(TransferReport::CopiesRemoved);
             }
             TransferJob::Clean { newest } => {
                 self.noted(self.folder.clean(newest));
