@@ -111,9 +111,13 @@ impl Raft {
     /// A node whose disk has lost acknowledged entries may not stand until it has them again.
     pub(crate) fn may_stand(&self) -> bool {
         let me = self.config.id;
-        let mut memberships = self.log.members().since(self.commit);
+        // Memberships from before the admission of this disk mean an earlier member with its id.
+        let mut memberships = self
+            .log
+            .members()
+            .since(self.commit.max(self.admitted_since()));
         memberships.any(|membership| membership.can_lead(me))
-            // A witness lacks the commands. An older membership may mean an earlier member with its id.
+            // A witness lacks the commands, also without an identity.
             && !self.log.members().has_witness(me)
             && self.log.last() >= self.lost
             && self.may_stand_on_this_disk()

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use quorate_clocks::NodeId;
 
+use super::Acquaintance;
 use super::peers::{Peer, Standing};
 use crate::membership::Records;
 use crate::{Contact, DiskId, Index, Membership, Payload, Raft, Role};
@@ -121,19 +122,29 @@ impl Raft {
         contact
     }
 
+    /// Whether a founder still waits for its admission, although another founder has left.
+    fn is_left_behind(&self, peer: &Peer) -> bool {
+        let stays = |id: NodeId| self.membership().contains(id) && self.is_founder(id);
+        let all_stay =
+            |own: &Acquaintance| own.record.founders.members().iter().all(|id| stays(*id));
+        let waits = peer.standing == Standing::Met && peer.admitted_since.is_none();
+        waits && stays(peer.id) && !self.acquaintance.as_deref().is_some_and(all_stay)
+    }
+
     /// The disk to record for a member that has none in the membership yet.
     ///
     /// None for a node that is being added: it may not have started on its new disk yet.
     fn disk_to_record(&self, peer: &Peer) -> Option<DiskId> {
         let own = self.acquaintance.as_ref()?;
         let first = own.record.others.get(&peer.id).copied();
-        // The first disk of a founder counts only once the founder is admitted on it.
-        let counts = peer.admitted_since.is_some() || !self.is_founder(peer.id);
+        // While the founders can admit it, the first disk of a founder counts only once it is admitted.
+        let counts =
+            peer.admitted_since.is_some() || !self.is_founder(peer.id) || self.is_left_behind(peer);
         first.filter(|_| counts && self.membership().contains(peer.id))
     }
 
-    /// On the leader, records new disks and addresses of members. Does nothing in a membership without records: that of
-    /// the founders, until the first change.
+    /// On the leader, records new disks and addresses of members. A membership without records, such as that of the founders,
+    /// gets some only for a founder that was left behind.
     #[inline(never)]
     pub(crate) fn record_news(&mut self) {
         let has_news = self.acquaintance.as_ref().is_some_and(|own| own.has_news);
@@ -141,7 +152,10 @@ impl Raft {
             return;
         }
         let current = self.membership();
-        if !current.records().is_empty() && !current.is_joint() {
+        let peers = || self.acquaintance.iter().flat_map(|own| own.peers.iter());
+        let records =
+            !current.records().is_empty() || peers().any(|peer| self.is_left_behind(peer));
+        if records && !current.is_joint() {
             let updated = self.with_records(current, &Addresses::new());
             if updated.records() != current.records() {
                 self.append_own(Payload::Membership(updated));

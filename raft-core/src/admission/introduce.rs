@@ -183,7 +183,8 @@ impl Raft {
         let recorded = newest.contact(id).and_then(|contact| contact.disk);
         let first = known.filter(|_| !self.is_founder(id));
         // Another leader may undo the change that added a learner, and then call the learner removed.
-        let is_certain = index <= self.commit || newest.is_voter(id);
+        // A founder may have voted on another disk, so its record must be committed without it.
+        let is_certain = index <= self.commit || newest.is_voter(id) && !self.is_founder(id);
         let said = said.filter(|_| is_certain);
         if said.is_some() && recorded.or(first) == said {
             (Admission::Member, said, index)

@@ -11,6 +11,7 @@
 //! 3. A founder on a new disk neither votes nor acknowledges entries until as many founders know its disk as an election
 //!    needs, or with [`Config::strict_founding`](crate::Config::strict_founding) a majority of the others. One that knows
 //!    another disk is enough to stop it. Founders that came back on a new disk do not count: they know none from before.
+//!    Once a founder has left the cluster, the others can also commit a membership with that disk, and rule 4 applies.
 //! 4. A later member on a new disk does the same until a leader says that the membership has this disk. It does not
 //!    stand for election before its log has reached that membership: an older one may contain this id alone. Its vote in
 //!    the leader's term is for that leader. One of only two voters may say it without a leader, as neither can lead alone.
@@ -113,13 +114,17 @@ crate::saved::saved!(struct Acquaintance {
 const PATIENCE: u32 = 10;
 
 impl Raft {
-    /// Whether the log reaches the entry with which this disk was admitted. Earlier memberships can name an earlier member with this id,
-    /// which may have had another role.
-    pub(crate) fn has_reached_admission(&self) -> bool {
+    /// The entry with which this disk was admitted, or zero. Earlier memberships can name an earlier member with this id, which may have
+    /// had another role.
+    pub(crate) fn admitted_since(&self) -> Index {
         match self.acquaintance.as_ref().map(|own| own.record.state) {
-            Some(DiskState::Admitted { since }) => self.log.last().index >= since,
-            Some(DiskState::New | DiskState::Removed) | None => true,
+            Some(DiskState::Admitted { since }) => since,
+            Some(DiskState::New | DiskState::Removed) | None => Index::ZERO,
         }
+    }
+
+    pub(crate) fn has_reached_admission(&self) -> bool {
+        self.log.last().index >= self.admitted_since()
     }
 
     /// Lets the members recognise this member's disk and cluster. Call it directly after [`new`](Self::new).

@@ -262,6 +262,44 @@ fn a_removed_founder_comes_back_on_a_new_disk_in_two_steps() {
     assert_eq!(cluster.raft(leader).membership().removed(), []);
 }
 
+/// No other founder is left that could confirm its disk.
+#[test]
+fn a_founder_that_starts_after_the_others_were_replaced_is_admitted_when_its_disk_is_committed() {
+    let mut cluster = Cluster::with_identities(3, |_| {});
+    for id in [1, 2, 4, 5] {
+        cluster.boot(id, Disk::default());
+    }
+    cluster.run(TIMEOUT * 15);
+    let steps: [fn(MembershipChange, NodeId) -> MembershipChange; 3] = [
+        MembershipChange::learner,
+        MembershipChange::voter,
+        MembershipChange::remove,
+    ];
+    for (step, id) in [(0, 4), (0, 5), (1, 4), (1, 5), (2, 1), (2, 2)] {
+        let changed = cluster.change(leader(&cluster), |change| steps[step](change, NodeId(id)));
+        changed.unwrap();
+        cluster.run(TIMEOUT * 5);
+    }
+    let leader = leader(&cluster);
+    cluster.propose(leader, "a");
+    let follower = if leader == 4 { 5 } else { 4 };
+    cluster.crash(1);
+    cluster.crash(2);
+    cluster.isolate(follower);
+    cluster.boot(3, Disk::default());
+    answer(&mut cluster, leader, 3);
+    cluster.run(HEARTBEAT * 3);
+    assert_eq!(
+        answer(&mut cluster, leader, 3).decision,
+        Admission::Undecided
+    );
+    let recorded = cluster.raft(leader).membership().contact(NodeId(3));
+    assert!(recorded.is_some_and(|contact| contact.disk.is_some()));
+    cluster.heal();
+    cluster.run(TIMEOUT * 3);
+    assert_eq!(cluster.applied(3), ["a"]);
+}
+
 /// Before an operator removes the founder, it was started once more, on a disk that is then emptied again.
 #[test]
 fn a_member_can_be_added_before_it_starts_on_its_new_disk() {

@@ -2,10 +2,13 @@
 
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 use bytes::Bytes;
-use quorate_clocks::NodeId;
+use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::recording::RecordedRaft;
 use quorate_raft_core::wire::entries_len;
-use quorate_raft_core::{ChangeError, Entry, Membership, Message, Payload};
+use quorate_raft_core::{
+    ChangeError, Config, DiskId, DiskRecord, DiskState, Entry, HardState, Identity, Index,
+    Membership, Message, Payload, Position, Raft, Recovered, Role, Term,
+};
 use quorate_transport::Wire;
 
 const WITNESS: u64 = 3;
@@ -239,4 +242,36 @@ fn a_witness_cannot_force_a_membership() {
     assert_eq!(forced, Err(ChangeError::WitnessForGood { id }));
     cluster.run(TIMEOUT * 4);
     assert_eq!(cluster.leaders(), [0; 0]);
+}
+
+/// A new disk was admitted with an entry that another leader has replaced. So no membership in its log calls it a witness.
+#[test]
+fn a_member_does_not_stand_as_the_earlier_voter_with_its_id() {
+    let role_if_admitted_since = |since| {
+        let voters = |count| Membership::of_voters((1..=count).map(NodeId)).unwrap();
+        let payloads = [
+            Payload::Membership(voters(WITNESS)),
+            Payload::Membership(voters(2)),
+            Payload::Empty,
+        ];
+        let term = Term(1);
+        let entries = (1..)
+            .map(Index)
+            .zip(payloads)
+            .map(|(index, payload)| Entry {
+                position: Position { term, index },
+                payload,
+            });
+        let recovered = Recovered::from_log(HardState { term, vote: None }, None, entries);
+        let (config, start) = (Config::joining(NodeId(WITNESS)), Instant::ORIGIN);
+        let due = start + config.election_timeout * 3;
+        let mut raft = Raft::new(config, recovered, 0, start).unwrap();
+        let mut record = DiskRecord::new(DiskId(7));
+        record.state = DiskState::Admitted { since };
+        raft.identify(Identity::new(record), start);
+        raft.handle_timeout(due);
+        raft.role()
+    };
+    assert_eq!(role_if_admitted_since(Index(1)), Role::PreCandidate);
+    assert_eq!(role_if_admitted_since(Index(3)), Role::Follower);
 }
