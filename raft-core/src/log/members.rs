@@ -86,6 +86,10 @@ impl Members {
     /// Whether a member is a witness, or was one when it was last a member. Then it holds no commands.
     #[inline(never)]
     pub(crate) fn has_witness(&self, id: NodeId) -> bool {
+        // A driver asks in each turn, and most logs have one membership.
+        if self.older.is_empty() {
+            return self.current().is_witness(id);
+        }
         let mut memberships = self.since(Index::ZERO);
         let last = memberships.find(|membership| membership.contains(id));
         last.is_some_and(|membership| membership.is_witness(id))
