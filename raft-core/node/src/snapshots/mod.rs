@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `<index>-<term>/` | the files of a snapshot |
 //! | `unfinished-<index>-<term>/` | a snapshot that is being written |
-//! | `copy-<index>-<term>/` | a copy of the state for other members; a start removes it |
+//! | `copy-<index>-<term>/` | a copy of the state for other members; a start or a later snapshot removes it |
 //! | `incoming-<index>-<checksum>/` | a snapshot that is arriving from another member |
 //!
 //! A snapshot counts once the log has its record, and its files are durable before that. [`Folder::clean`] removes the files of

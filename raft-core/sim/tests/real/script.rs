@@ -112,7 +112,11 @@ impl Script<'_> {
                 let entries = status.map_or(0, |status| {
                     status.raft.last.index.0 - status.raft.start.index.0
                 });
-                let snapshots = names(disk, &directory.join("snapshots"));
+                let mut snapshots = names(disk, &directory.join("snapshots"));
+                // A copy stays for other followers until a later snapshot.
+                let newest = status.map_or(u64::MAX, |status| status.snapshot.0);
+                let first_needed = format!("copy-{newest:020}");
+                snapshots.retain(|name| !name.starts_with("copy-") || *name < first_needed);
                 let states = names(disk, &directory.join("states"));
                 let is_whole = |name: &String| name.starts_with('0');
                 let most = usize::from(book.members.contains_key(&id));
