@@ -201,7 +201,10 @@ fn check_addresses(
         return Err(ServeError::no_address(options.listen));
     }
     let mut contacts = members.contacts().iter();
-    if contacts.all(|(id, contact)| *id == options.id || contact.address.is_empty()) {
+    // A node that has joined may have only the first memberships. The others know its address, and connect to it.
+    if founders.contains(options.id)
+        && contacts.all(|(id, contact)| *id == options.id || contact.address.is_empty())
+    {
         return Err(ServeError::usage(
             "the addresses of the other nodes are not in the log yet. Start this node with its original list of --peer",
         ));
