@@ -29,6 +29,8 @@ pub(super) struct Incoming {
     file: Box<dyn OpenFile>,
     /// The folder of the file.
     path: PathBuf,
+    /// The checksum of the description, from the sender.
+    tag: u64,
     unsynced: u64,
 }
 
@@ -47,6 +49,7 @@ impl Incoming {
         let incoming = Self {
             file,
             path,
+            tag: manifest.tag,
             unsynced: 0,
         };
         let length = incoming.file.size()?;
@@ -75,7 +78,7 @@ impl Incoming {
 
     /// Fails unless the disk has room to unpack the snapshot. Removes the copies of an earlier attempt.
     pub(super) fn check_room(&self, folder: &Folder) -> io::Result<()> {
-        let (_, files) = describe(&*self.file)?;
+        let (_, files, _) = describe(&*self.file)?;
         let others = files.get(1..).unwrap_or_default();
         for file in others {
             folder.remove(&self.path.join(&file.name))?;
@@ -97,7 +100,11 @@ impl Incoming {
     }
 
     fn check(&self) -> io::Result<(Snapshot, Vec<StateFile>)> {
-        let (snapshot, files) = describe(&*self.file)?;
+        let (snapshot, files, tag) = describe(&*self.file)?;
+        // After a power failure, a description can be readable and still have another position or other members.
+        if tag != self.tag {
+            return Err(damaged());
+        }
         let mut offset = 0;
         for expected in &files {
             check(&*self.file, offset, expected)?;
@@ -124,9 +131,12 @@ pub(super) fn check_room(folder: &Folder, bytes: u64) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::StorageFull, what))
 }
 
-/// Reads the description at the end of a received file.
-fn describe(file: &dyn OpenFile) -> io::Result<(Snapshot, Vec<StateFile>)> {
-    let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the description is damaged");
+fn damaged() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "the description is damaged")
+}
+
+/// Reads the description at the end of a received file. Also returns its checksum, as in [`Manifest::tag`].
+fn describe(file: &dyn OpenFile) -> io::Result<(Snapshot, Vec<StateFile>, u64)> {
     let end = file.size()?;
     let end = end.checked_sub(LENGTH_BYTES).ok_or_else(damaged)?;
     let mut length = [0; LENGTH_BYTES as usize];
@@ -135,6 +145,9 @@ fn describe(file: &dyn OpenFile) -> io::Result<(Snapshot, Vec<StateFile>)> {
     let begin = end.checked_sub(length.into()).ok_or_else(damaged)?;
     let mut description = Vec::new();
     Source::new(file, begin, length.into())?.read_to_end(&mut description)?;
+    let mut tag = crc32fast::Hasher::new();
+    tag.update(&description);
+    tag.update(&length.to_le_bytes());
     let snapshot = read_description(description).map_err(|_| damaged())?;
     let Stored::Files(files) = Stored::decode(&snapshot.data)
         .map_err(|bad| io::Error::new(io::ErrorKind::InvalidData, bad))?
@@ -144,7 +157,7 @@ fn describe(file: &dyn OpenFile) -> io::Result<(Snapshot, Vec<StateFile>)> {
     let bytes = files.iter().map(|file| file.bytes);
     let bytes = bytes.reduce(u64::saturating_add).unwrap_or(0);
     if bytes == begin {
-        Ok((snapshot, files))
+        Ok((snapshot, files, tag.finalize().into()))
     } else {
         Err(damaged())
     }
@@ -160,7 +173,7 @@ pub(super) fn unpack(folder: &Folder, position: Position, files: &[StateFile]) -
         }
         let received = folder.files().open(&path, Mode::Read)?;
         match describe(&*received) {
-            Ok((found, listed)) if found.position == position && listed == files => {
+            Ok((found, listed, _)) if found.position == position && listed == files => {
                 // Older versions have installed the snapshot before they made the copies.
                 copy_all_but_first(folder, &*received, files, &arrived)?;
                 drop(received);

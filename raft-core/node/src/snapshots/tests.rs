@@ -97,6 +97,24 @@ fn a_transfer_continues_before_the_chunks_that_a_crash_may_have_lost() {
     }
 }
 
+/// The checksums of the files do not cover the position and the members.
+#[test]
+fn a_file_of_full_length_is_not_trusted_if_a_crash_has_changed_any_byte() {
+    let (bytes, files, manifest) = send();
+    let description = files.iter().map(|file| file.bytes as usize).sum();
+    let directory = tempfile::tempdir().unwrap();
+    let folder = Folder::in_directory(System::without_runtime(), directory.path());
+    let begin = || Incoming::begin(&folder, manifest, WINDOW as u64, &NONE).unwrap();
+    for at in description..bytes.len() {
+        let (mut incoming, _) = begin();
+        incoming.write(&bytes, 0).unwrap();
+        assert_eq!(begin().1, manifest.length);
+        incoming.write(&[bytes[at] ^ 1], at as u64).unwrap();
+        assert!(begin().1 < manifest.length, "byte {at}");
+        assert!(incoming.finish(&folder).is_err(), "byte {at}");
+    }
+}
+
 /// What [`Folder::adopt`] does after a transfer, step by step.
 const STEPS: [fn(&Folder, &Path) -> io::Result<()>; 8] = [
     |_, arrived| File::create(arrived.join("received")).map(drop),
