@@ -111,11 +111,9 @@ impl Raft {
     /// A node whose disk has lost acknowledged entries may not stand until it has them again.
     pub(crate) fn may_stand(&self) -> bool {
         let me = self.config.id;
-        // Memberships from before the admission of this disk mean an earlier member with its id.
-        let mut memberships = self
-            .log
-            .members()
-            .since(self.commit.max(self.admitted_since()));
+        // An earlier member with this id was removed before the entry that admitted this disk.
+        let own_from = self.admitted_since().prev();
+        let mut memberships = self.log.members().since(self.commit.max(own_from));
         memberships.any(|membership| membership.can_lead(me))
             // A witness lacks the commands, also without an identity.
             && !self.log.members().has_witness(me)

@@ -182,9 +182,10 @@ impl Raft {
         // Rule 3 decides about founders until the membership records their disks.
         let recorded = newest.contact(id).and_then(|contact| contact.disk);
         let first = known.filter(|_| !self.is_founder(id));
-        // Another leader may undo the change that added a learner, and then call the learner removed.
         // A founder may have voted on another disk, so its record must be committed without it.
-        let is_certain = index <= self.commit || newest.is_voter(id) && !self.is_founder(id);
+        let may_vote = !self.is_founder(id) || at > Index::ZERO && known == said;
+        // Another leader may undo the change that added a learner, and then call the learner removed.
+        let is_certain = index <= self.commit || newest.is_voter(id) && may_vote;
         let said = said.filter(|_| is_certain);
         if said.is_some() && recorded.or(first) == said {
             (Admission::Member, said, index)

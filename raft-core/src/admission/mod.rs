@@ -12,6 +12,7 @@
 //!    needs, or with [`Config::strict_founding`](crate::Config::strict_founding) a majority of the others. One that knows
 //!    another disk is enough to stop it. Founders that came back on a new disk do not count: they know none from before.
 //!    Once a founder has left the cluster, the others can also commit a membership with that disk, and rule 4 applies.
+//!    That needs a quorum without this founder, and every member must have introduced itself once.
 //! 4. A later member on a new disk does the same until a leader says that the membership has this disk. It does not
 //!    stand for election before its log has reached that membership: an older one may contain this id alone. Its vote in
 //!    the leader's term is for that leader. One of only two voters may say it without a leader, as neither can lead alone.
@@ -283,7 +284,7 @@ impl Raft {
 
     /// Lets this member take part on a disk that the others do not know, because an operator has given them up.
     pub(crate) fn admit_by_force(&mut self, since: Index) {
-        if !self.is_admitted() {
+        if !self.is_admitted() || self.admitted_since() > since {
             self.admit(since);
         }
     }

@@ -2,8 +2,8 @@
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    Admission, ChangeError, Conflict, DiskId, DiskState, Event, Index, Introduction, Membership,
-    MembershipChange, Message, Rejection, Role, Term, VoteReply, VoteRequest,
+    Admission, ChangeError, Conflict, DiskId, DiskRecord, DiskState, Event, Index, Introduction,
+    Membership, MembershipChange, Message, Rejection, Role, Term, VoteReply, VoteRequest,
 };
 
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
@@ -262,9 +262,9 @@ fn a_removed_founder_comes_back_on_a_new_disk_in_two_steps() {
     assert_eq!(cluster.raft(leader).membership().removed(), []);
 }
 
-/// No other founder is left that could confirm its disk.
-#[test]
-fn a_founder_that_starts_after_the_others_were_replaced_is_admitted_when_its_disk_is_committed() {
+/// The voters are 3, 4 and 5. Node 3 has just started, and no other founder is left that could confirm its disk.
+/// Also returns the leader and the other follower.
+fn with_a_late_founder() -> (Cluster, u64, u64) {
     let mut cluster = Cluster::with_identities(3, |_| {});
     for id in [1, 2, 4, 5] {
         cluster.boot(id, Disk::default());
@@ -285,8 +285,14 @@ fn a_founder_that_starts_after_the_others_were_replaced_is_admitted_when_its_dis
     let follower = if leader == 4 { 5 } else { 4 };
     cluster.crash(1);
     cluster.crash(2);
-    cluster.isolate(follower);
     cluster.boot(3, Disk::default());
+    (cluster, leader, follower)
+}
+
+#[test]
+fn a_late_founder_is_admitted_when_its_disk_is_committed() {
+    let (mut cluster, leader, follower) = with_a_late_founder();
+    cluster.isolate(follower);
     answer(&mut cluster, leader, 3);
     cluster.run(HEARTBEAT * 3);
     assert_eq!(
@@ -298,6 +304,43 @@ fn a_founder_that_starts_after_the_others_were_replaced_is_admitted_when_its_dis
     cluster.heal();
     cluster.run(TIMEOUT * 3);
     assert_eq!(cluster.applied(3), ["a"]);
+}
+
+#[test]
+fn a_late_founder_is_admitted_while_a_later_change_waits_for_it() {
+    let (mut cluster, leader, follower) = with_a_late_founder();
+    cluster.isolate(3);
+    let (said, now) = (introduction(&mut cluster, 3), cluster.now);
+    cluster
+        .raft(leader)
+        .handle_message(NodeId(3), Message::Introduction(Box::new(said)), now);
+    cluster.run(HEARTBEAT * 3);
+    let removal = cluster.change(leader, |change| change.remove(NodeId(follower)));
+    removal.unwrap();
+    cluster.propose(leader, "b");
+    cluster.heal();
+    cluster.run(TIMEOUT * 10);
+    assert_eq!(cluster.applied(3), ["a", "b"]);
+}
+
+/// Its log ends before the entry with which it was admitted.
+#[test]
+fn a_member_that_has_just_joined_leads_when_it_is_forced() {
+    let mut cluster = Cluster::with_identities(1, |_| {});
+    let mut record = DiskRecord::new(DiskId(7));
+    record.state = DiskState::Admitted { since: Index(100) };
+    let record = Some(record);
+    cluster.boot(
+        2,
+        Disk {
+            record,
+            ..Disk::default()
+        },
+    );
+    let now = cluster.now;
+    cluster.raft(2).force_membership(voters(&[2]), now).unwrap();
+    cluster.run(TIMEOUT * 3);
+    assert_eq!(cluster.leaders(), [2]);
 }
 
 /// Before an operator removes the founder, it was started once more, on a disk that is then emptied again.

@@ -272,6 +272,7 @@ fn a_member_does_not_stand_as_the_earlier_voter_with_its_id() {
         raft.handle_timeout(due);
         raft.role()
     };
-    assert_eq!(role_if_admitted_since(Index(1)), Role::PreCandidate);
+    // Its removal may not be committed, and has replaced the entry of the admission.
+    assert_eq!(role_if_admitted_since(Index(2)), Role::PreCandidate);
     assert_eq!(role_if_admitted_since(Index(3)), Role::Follower);
 }
