@@ -79,6 +79,10 @@ fn start(disk: &Simulated, mut left: usize) -> Folder {
             Fate::Succeeds
         }
     });
+    folder_on(files)
+}
+
+fn folder_on(files: Arc<dyn FileSystem>) -> Folder {
     let limits = Limits {
         max_here_bytes: 100,
         reserved_bytes: 0,
@@ -171,6 +175,22 @@ fn a_received_snapshot_opens_once_the_log_has_it() {
         folder.open(Shelf::Snapshots, AT, &sent.1).map(drop)
     };
     crash_everywhere(&work, &check_files);
+}
+
+#[test]
+fn chunks_whose_sync_has_failed_are_written_again() {
+    let sent = send();
+    for seed in 0..20 {
+        let (disk, mut promised) = (Simulated::new(seed), Promised::default());
+        let failing = disk.start(|operation, _| match operation {
+            Operation::Sync => Fate::Fails,
+            _ => Fate::Succeeds,
+        });
+        receive(&folder_on(failing), &mut promised, &sent).unwrap_err();
+        receive(&start(&disk, usize::MAX), &mut promised, &sent).unwrap();
+        disk.lose_power();
+        check_files(&start(&disk, usize::MAX), &disk, &promised);
+    }
 }
 
 #[test]

@@ -35,7 +35,7 @@ pub(super) struct Incoming {
 }
 
 impl Incoming {
-    /// Begins to receive, or continues an earlier attempt. Also returns the number of bytes that are durable from it.
+    /// Begins to receive, or continues an earlier attempt. Also returns the number of bytes that it has left.
     ///
     /// Chunks arrive in any order, but none is more than `window` bytes after the first one that is not durable.
     pub(super) fn begin(
@@ -53,12 +53,18 @@ impl Incoming {
             unsynced: 0,
         };
         let length = incoming.file.size()?;
-        let have = if length == manifest.length && incoming.check().is_ok() {
-            length
-        } else {
-            length.min(manifest.length).saturating_sub(window)
-        };
-        Ok((incoming, have))
+        let durable = length.min(manifest.length).saturating_sub(window);
+        if length != manifest.length || incoming.check().is_err() {
+            return Ok((incoming, durable));
+        }
+        // After a failed sync, reads can return chunks that the disk does not have. Only a new write lets the next sync save them.
+        let mut offset = durable;
+        Source::new(&*incoming.file, durable, window)?.each_piece(|piece| {
+            incoming.file.write_all_at(piece, offset)?;
+            offset += piece.len() as u64;
+            Ok(())
+        })?;
+        Ok((incoming, length))
     }
 
     pub(super) fn write(&mut self, bytes: &[u8], offset: u64) -> io::Result<()> {
