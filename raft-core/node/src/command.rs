@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Explanation, Membership, MembershipChange};
+use quorate_raft_core::{Explanation, Membership, MembershipChange, Term};
 use tokio::sync::oneshot;
 
 use crate::apply::Reply;
@@ -12,6 +12,11 @@ use crate::{NodeStatus, ReadLevel, Replicated, TransferFailed};
 
 pub(crate) enum Command<S: Replicated> {
     Propose {
+        command: Bytes,
+        reply: Reply<S::Response>,
+    },
+    ProposeInTerm {
+        term: Term,
         command: Bytes,
         reply: Reply<S::Response>,
     },

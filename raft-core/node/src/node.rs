@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_clocks::{NodeId, SystemClock};
-use quorate_raft_core::{Index, Position};
+use quorate_raft_core::{Index, Position, Term};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use crate::apply::{self, ApplyJob};
@@ -93,6 +93,26 @@ impl<S: Replicated> Node<S> {
     ) -> impl Future<Output = Result<Applied<S::Response>, ProposeFailed>> + Send + use<S> {
         let (reply, answer) = oneshot::channel();
         outcome(self.queue(), Command::Propose { command, reply }, answer)
+    }
+
+    /// Like [`propose`](Self::propose), for a command that is only valid in one term of this leader. If this node leads another term,
+    /// the command is [`Lost`](ProposeFailed::Lost).
+    #[doc(hidden)]
+    pub fn propose_in_term(
+        &self,
+        term: Term,
+        command: Bytes,
+    ) -> impl Future<Output = Result<Applied<S::Response>, ProposeFailed>> + Send + use<S> {
+        let (reply, answer) = oneshot::channel();
+        outcome(
+            self.queue(),
+            Command::ProposeInTerm {
+                term,
+                command,
+                reply,
+            },
+            answer,
+        )
     }
 
     /// Runs `view` on this node's state when the state is as current as `level` requires.

@@ -301,3 +301,18 @@ async fn a_new_subscriber_sees_no_change_until_the_next_status() {
     // The node runs on this thread, so it cannot publish a status between the two calls.
     assert!(!node.subscribe().has_changed().unwrap());
 }
+
+#[tokio::test]
+async fn a_command_for_an_earlier_term_of_the_leader_is_lost() {
+    let cluster = Cluster::calm(2, |_| {}).await;
+    let earlier = cluster.propose("a").await.position.term;
+    for (from, to) in [(0, 1), (1, 0)] {
+        let transfer = cluster.node(from).transfer_leadership(NodeId(to));
+        soon("a transfer", transfer).await.unwrap();
+    }
+    let term = cluster.propose("b").await.position.term;
+    let lost = cluster.node(0).propose_in_term(earlier, "c".into());
+    assert_eq!(lost.await.unwrap_err(), ProposeFailed::Lost);
+    let applied = cluster.node(0).propose_in_term(term, "d".into());
+    assert_eq!(applied.await.unwrap().response, 3);
+}

@@ -70,7 +70,9 @@ where
         let leader = self.raft.leader().filter(|leader| *leader != me);
         for (command, _place) in self.inbox.close_commands() {
             match command {
-                Command::Propose { reply, .. } | Command::ProposeAnywhere { reply, .. } => {
+                Command::Propose { reply, .. }
+                | Command::ProposeInTerm { reply, .. }
+                | Command::ProposeAnywhere { reply, .. } => {
                     let _ = reply.send(Err(match leader {
                         Some(_) => ProposeFailed::NotLeader { leader },
                         None => ProposeFailed::Stopped,

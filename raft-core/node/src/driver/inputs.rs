@@ -80,6 +80,11 @@ where
         for (command, _place) in commands {
             match command {
                 Command::Propose { command, reply } => self.propose(command, reply),
+                Command::ProposeInTerm {
+                    term,
+                    command,
+                    reply,
+                } => self.propose_in_term(term, command, reply),
                 Command::ProposeAnywhere { command, reply } => {
                     self.propose_anywhere(command, reply);
                 }

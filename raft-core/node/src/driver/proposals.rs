@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_raft_core::{
-    Message, Position, ProposeError, ProposeReply, ProposeRequest, ProposeTicket, Role,
+    Message, Position, ProposeError, ProposeReply, ProposeRequest, ProposeTicket, Role, Term,
 };
 use quorate_transport::{Transmit, Transport};
 
@@ -29,6 +29,19 @@ where
                 debug_assert!(earlier.is_none(), "{position} has one caller");
             }
             Err(error) => self.refuse(reply, failed(error)),
+        }
+    }
+
+    pub(super) fn propose_in_term(
+        &mut self,
+        term: Term,
+        command: Bytes,
+        reply: Reply<S::Response>,
+    ) {
+        if self.raft.role() == Role::Leader && self.raft.term() != term {
+            self.refuse(reply, ProposeFailed::Lost);
+        } else {
+            self.propose(command, reply);
         }
     }
 

@@ -69,7 +69,8 @@ impl App {
             idempotency_key: None,
             operation: Operation::SetLimits(limits),
         };
-        if self.node.propose(command.encode()).await.is_ok() {
+        let proposal = self.node.propose_in_term(node.raft.term, command.encode());
+        if proposal.await.is_ok() {
             tracing::info!(?limits, "set the limits of the cluster");
         }
     }

@@ -173,7 +173,7 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
     } else {
         command.encode()
     };
-    let proposal = app.node.propose(bytes);
+    let proposal = app.node.propose_in_term(raft.term, bytes);
     let applied = match app.env.timeout(app.request_timeout, proposal).await {
         Ok(Ok(applied)) => applied,
         Ok(Err(failed)) => return Err(not_applied(app, &head, failed)),
@@ -265,7 +265,10 @@ pub(super) async fn tick(app: &App) {
                 operation: Operation::Tick,
             };
             // If this tick is lost, the next one replaces it.
-            let _ = app.node.propose(command.encode()).await;
+            let _ = app
+                .node
+                .propose_in_term(node.raft.term, command.encode())
+                .await;
         }
     }
 }

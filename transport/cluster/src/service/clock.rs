@@ -85,6 +85,9 @@ impl LogClock {
     }
 
     /// The stamp for a command that the leader of `term` proposes. `now` is from its own monotonic clock.
+    ///
+    /// The command must not enter the log in a later term. The log's time stood still in between, so this stamp can be ahead of it,
+    /// and would end leases early.
     pub fn stamp(&self, term: u64, now: Instant) -> Instant {
         let newest = self.newest_applied();
         let mut anchor = lock(&self.anchor);
