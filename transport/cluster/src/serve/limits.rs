@@ -65,7 +65,7 @@ impl App {
             return;
         }
         let command = Command {
-            stamp: self.log_clock.stamp(node.raft.term.0, self.env.now()),
+            stamp: self.log_clock.stamp_by(node.raft.term.0, || self.env.now()),
             idempotency_key: None,
             operation: Operation::SetLimits(limits),
         };

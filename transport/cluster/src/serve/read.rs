@@ -100,8 +100,7 @@ pub(super) fn log_time_now(app: &App, applied: Instant) -> Instant {
     if raft.role != Role::Leader {
         return applied;
     }
-    let now = app.env.now();
-    applied.max(app.log_clock.stamp(raft.term.0, now))
+    applied.max(app.log_clock.stamp_by(raft.term.0, || app.env.now()))
 }
 
 pub(super) struct Freshness {

@@ -164,7 +164,7 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
     };
     let is_lease = matches!(operation, Operation::Acquire { .. });
     let command = Command {
-        stamp: app.log_clock.stamp(raft.term.0, app.env.now()),
+        stamp: app.log_clock.stamp_by(raft.term.0, || app.env.now()),
         idempotency_key: idempotency_key.clone(),
         operation,
     };
@@ -257,8 +257,7 @@ pub(super) async fn tick(app: &App) {
             continue;
         }
         app.set_limits(&node).await;
-        let now = app.env.now();
-        if let Some(stamp) = app.log_clock.tick(node.raft.term.0, now) {
+        if let Some(stamp) = app.log_clock.tick_by(node.raft.term.0, || app.env.now()) {
             let command = Command {
                 stamp,
                 idempotency_key: None,

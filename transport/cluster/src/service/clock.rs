@@ -76,21 +76,33 @@ impl LogClock {
     /// Returns the stamp for an [`Operation::Tick`](super::Operation::Tick) if the leader should propose one: there are
     /// leases, and the newest applied stamp is at least half a [`TICK`](Self::TICK) old.
     pub fn tick(&self, term: u64, now: Instant) -> Option<Instant> {
+        self.tick_by(term, || now)
+    }
+
+    /// Like [`tick`](Self::tick), for several threads.
+    pub(crate) fn tick_by(&self, term: u64, clock: impl FnOnce() -> Instant) -> Option<Instant> {
         if !self.has_leases.load(Ordering::Acquire) {
             return None;
         }
         let newest = self.newest_applied();
-        let stamp = self.stamp(term, now);
+        let stamp = self.stamp_by(term, clock);
         (stamp.since(newest) >= Self::TICK / 2).then_some(stamp)
     }
 
     /// The stamp for a command that the leader of `term` proposes. `now` is from its own monotonic clock.
     ///
     /// The command must not enter the log in a later term. The log's time stood still in between, so this stamp can be ahead of it,
-    /// and would end leases early.
+    /// and would end leases early. So would a `now` that is older than in an earlier call: read the clock and call this under one lock.
     pub fn stamp(&self, term: u64, now: Instant) -> Instant {
-        let newest = self.newest_applied();
+        self.stamp_by(term, || now)
+    }
+
+    /// Like [`stamp`](Self::stamp), for several threads.
+    pub(crate) fn stamp_by(&self, term: u64, clock: impl FnOnce() -> Instant) -> Instant {
         let mut anchor = lock(&self.anchor);
+        let newest = self.newest_applied();
+        // The clock is read last. An anchor of a new stamp and an old reading would make the log's time jump ahead.
+        let now = clock();
         let stamp = anchor.clock.at(now);
         if term > anchor.term || stamp < newest {
             *anchor = Anchor {
@@ -176,6 +188,18 @@ mod tests {
         clock.observe(ms(500));
         assert_eq!(clock.stamp(2, ms(11)), ms(500));
         assert_eq!(clock.stamp(2, ms(13)), ms(502));
+    }
+
+    #[test]
+    fn a_thread_that_stalls_after_reading_the_clock_does_not_move_the_time_ahead() {
+        let clock = LogClock::default();
+        assert_eq!(clock.stamp(1, ms(0)), ms(0));
+        let stalls = || {
+            clock.observe(ms(3_000));
+            ms(1)
+        };
+        assert_eq!(clock.stamp_by(1, stalls), ms(1));
+        assert_eq!(clock.stamp(1, ms(3_001)), ms(3_001));
     }
 
     #[test]
