@@ -4,12 +4,16 @@ use quorate_cells::contract;
 use quorate_cells::{CellStore, Swap};
 use quorate_cells_sqlx::PgCells;
 use quorate_test_servers::PgBouncer;
+use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
 use crate::server::{SERVER, cells, cells_at, done};
 use crate::tokio_postgres::ClientCells;
 
 async fn check(store: impl CellStore + 'static, largest_value: usize, cells: &PgCells) {
+    // The tests share a table, and each check writes the cell with the empty key.
+    static TURN: Mutex<()> = Mutex::const_new(());
+    let _turn = TURN.lock().await;
     let clean_up = async || {
         cells.delete_expired().await.expect("the server is up");
     };
