@@ -86,7 +86,8 @@ pub(super) async fn explain(State(app): State<Arc<App>>) -> Answered {
 pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
     let of_raft = app.node.explain().await.map_err(|_| Failure::stopped())?;
     let mut text = format!("{of_raft}\n");
-    for (member, index) in app.node.status().diverged {
+    let node = app.node.fresh_status().await;
+    for (member, index) in node.map_err(|_| Failure::stopped())?.diverged {
         text += &format!(
             "the state of {member} differs from the leader's, found at index {}; replace {member}, or the leader if most members differ\n",
             index.0
@@ -144,7 +145,8 @@ pub(super) async fn put_faults(State(app): State<Arc<App>>, body: Body) -> Answe
         return Err(not_allowed());
     };
     let faults: Faults = request::json(&app, body).await?;
-    let members = app.node.status().raft.membership;
+    let node = app.node.fresh_status().await;
+    let members = node.map_err(|_| Failure::stopped())?.raft.membership;
     for id in faults.cut.iter().chain(faults.delay_ms.keys()) {
         if *id == app.id.0 || !members.contains(NodeId(*id)) {
             return Err(Failure::malformed(format!(

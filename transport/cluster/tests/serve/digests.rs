@@ -82,13 +82,15 @@ async fn a_member_that_differs_is_named_until_it_is_removed() {
     try_join_all(ticks).await.unwrap();
     has_metric(leader, "quorate_digests_compared_total 2").await;
     has_metric(leader, "quorate_diverged_members 1").await;
+    let line = format!("the state of n{id} differs from the leader's, found at index 4096");
+    let explanation = leader.http.get("/v1/explain").await;
+    assert!(explanation.text().contains(&line), "{explanation:?}");
     let members: Members = leader.http.get("/v1/members").await.json();
     for member in members.members {
         let expected = (member.id == id).then_some(4_096);
         assert_eq!(member.progress.unwrap().diverged_at, expected);
     }
     let status = done(leader, &["status"]).await;
-    let line = format!("the state of n{id} differs from the leader's, found at index 4096");
     assert!(status.contains(&line), "{status}");
 
     let path = format!("/v1/members/{id}");
