@@ -15,6 +15,11 @@ use crate::{Index, Membership, MembershipError, QuorumSet};
 /// [`Raft::change`](crate::Raft::change) starts one from the current members. The request fails if they change in
 /// between. So if two operators each remove one of three members, only the first succeeds.
 ///
+/// Give each new member a new id if you can. A removed id can return on an empty disk, but the others may take it for the earlier
+/// member, and stop it with a [`Rejection`](crate::Rejection). The causes are a late message from or to that member, a leader that has
+/// missed the removal, and a lost change that added it as a voter. So the other voters must be a quorum without it. If it is stopped,
+/// remove it if it is a member, empty its disk, and add it again.
+///
 /// ```
 /// use quorate_clocks::NodeId;
 /// use quorate_raft_core::{Index, Membership, MembershipChange};

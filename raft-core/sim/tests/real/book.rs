@@ -59,11 +59,13 @@ pub(super) struct Member {
     pub(super) is_founder: bool,
     /// Whether it was started to join as a witness.
     pub(super) is_witness: bool,
+    /// The number of changes that should add it as a witness.
+    pub(super) adds: u64,
     /// The newest committed membership that is known to have it.
     pub(super) listed_at: Option<Index>,
     /// Whether its host has had a member of this group before.
     pub(super) has_returned: bool,
-    /// A late message of that member has made the others refuse the new disk. It stays off.
+    /// The others have refused the new disk, because they took it for that member. It stays off.
     pub(super) is_refused: bool,
     pub(super) may_be_removed: bool,
     pub(super) is_removed: bool,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_raft_node::{Fault, Index, Node, NodeStatus, Rejection, Role, StartError};
 
-use super::book::{Forwarding, Seat};
+use super::book::{Forwarding, Member, Seat};
 use super::state::State;
 use super::{clients, operator};
 
@@ -171,8 +171,7 @@ pub(super) fn judge_fault(seat: &Seat, fault: Option<Fault>) -> End {
         Fault::Rejected(Rejection::OtherDisk { .. })
             if seat.member(|member| member.has_returned) == Some(true) =>
         {
-            seat.member(|member| member.is_refused = true);
-            return End::Removed;
+            return refuse(seat);
         }
         Fault::Abandoned => return End::Restart,
         Fault::Restore { .. }
@@ -198,7 +197,21 @@ pub(super) fn judge_start(seat: &Seat, error: &StartError) -> End {
     judge(seat, "no start", cause, error)
 }
 
+fn refuse(seat: &Seat) -> End {
+    seat.computer.count("a returning id is refused");
+    seat.member(|member| member.is_refused = true);
+    End::Removed
+}
+
 fn judge_removal(seat: &Seat, error: &dyn Display) -> End {
+    // A voter is admitted before its change commits. If that is lost, the removal of its id holds again.
+    let may_be_undone = |member: &mut Member| {
+        let is_add_lost = member.adds > u64::from(member.listed_at.is_some());
+        member.is_refused || member.has_returned && is_add_lost && !member.may_be_removed
+    };
+    if seat.member(may_be_undone) == Some(true) {
+        return refuse(seat);
+    }
     if seat.member(|member| member.may_be_removed) == Some(false) {
         return judge(seat, "not removed", Cause::Other, error);
     }

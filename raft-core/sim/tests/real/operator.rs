@@ -84,10 +84,16 @@ fn choose(
             "a learner joins",
         )),
         (2, _) if membership.witnesses().is_empty() => {
-            let change = change
-                .witness(newcomer(seat, status, true)?)
-                .even_if_behind();
-            Some((change, "a witness joins"))
+            let id = newcomer(seat, status, true)?;
+            // An id that returns may be refused, so the others must be a quorum without it.
+            let is_needed = membership.members().len() - membership.learners().len() < 2;
+            let mut book = seat.book();
+            let witness = book.members.get_mut(&id)?;
+            if is_needed && witness.has_returned {
+                return None;
+            }
+            witness.adds += 1;
+            Some((change.witness(id).even_if_behind(), "a witness joins"))
         }
         (0 | 1, Some(learner)) => Some((change.voter(learner), "a learner is promoted")),
         (3, Some(learner)) if learner != member => {
