@@ -25,6 +25,12 @@ use super::LeaseTable;
 /// clients wait at most one second longer, and the log grows by one small entry per second while there are leases and
 /// no other commands. For leases of minutes use a tenth of their time.
 ///
+/// # A stamp belongs to its term
+///
+/// A command must enter the log in the term in which it was stamped. Between two terms the log's time stands still, so an
+/// earlier stamp can be ahead of it, and would end leases early. For the same reason, read your own clock after the table's
+/// time when you call [`continue_from`](Self::continue_from).
+///
 /// # Why not expire leases on the leader?
 ///
 /// etcd's leader decides that a lease has expired and replicates the decision. This design avoids three of its

@@ -5,10 +5,11 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
+use bytes::Bytes;
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_consistency::session::Session;
-use quorate_raft_node::Node;
 use quorate_raft_node::env::Env;
+use quorate_raft_node::{Applied, Node, ProposeFailed, Term};
 use quorate_tcp::TcpStats;
 use tokio::sync::{Semaphore, watch};
 
@@ -20,7 +21,7 @@ use super::metrics::Requests;
 use super::permits::{Permit, Permits, RunningKeys};
 use super::{Failure, Replica};
 use crate::api::{Problem, ProblemKind, header as names};
-use crate::service::LogClock;
+use crate::service::{Answer, Command, LogClock, Operation};
 use crate::sync::Lock;
 
 /// The only shard in session tokens: the cluster is one Raft group.
@@ -75,6 +76,22 @@ impl App {
                 format!("this node is already working on {max} requests, the limit. Retry later"),
             )
         })
+    }
+
+    /// Stamps a command, and proposes it in `term` only. In a later term, the stamp could end leases early.
+    pub(super) fn propose(
+        &self,
+        term: Term,
+        operation: Operation,
+        idempotency_key: Option<String>,
+        encode: fn(&Command) -> Bytes,
+    ) -> impl Future<Output = Result<Applied<Answer>, ProposeFailed>> + use<> {
+        let command = Command {
+            stamp: self.log_clock.stamp_by(term.0, || self.env.now()),
+            idempotency_key,
+            operation,
+        };
+        self.node.propose_in_term(term, encode(&command))
     }
 
     /// The error if [`bodies`](Self::bodies) has no room.

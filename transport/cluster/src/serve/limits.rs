@@ -64,12 +64,8 @@ impl App {
             });
             return;
         }
-        let command = Command {
-            stamp: self.log_clock.stamp_by(node.raft.term.0, || self.env.now()),
-            idempotency_key: None,
-            operation: Operation::SetLimits(limits),
-        };
-        let proposal = self.node.propose_in_term(node.raft.term, command.encode());
+        let operation = Operation::SetLimits(limits);
+        let proposal = self.propose(node.raft.term, operation, None, Command::encode);
         if proposal.await.is_ok() {
             tracing::info!(?limits, "set the limits of the cluster");
         }

@@ -163,17 +163,12 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         })?),
     };
     let is_lease = matches!(operation, Operation::Acquire { .. });
-    let command = Command {
-        stamp: app.log_clock.stamp_by(raft.term.0, || app.env.now()),
-        idempotency_key: idempotency_key.clone(),
-        operation,
-    };
-    let bytes = if all_read_v2(&raft.membership) {
-        command.encode_v2()
+    let encode = if all_read_v2(&raft.membership) {
+        Command::encode_v2
     } else {
-        command.encode()
+        Command::encode
     };
-    let proposal = app.node.propose_in_term(raft.term, bytes);
+    let proposal = app.propose(raft.term, operation, idempotency_key.clone(), encode);
     let applied = match app.env.timeout(app.request_timeout, proposal).await {
         Ok(Ok(applied)) => applied,
         Ok(Err(failed)) => return Err(not_applied(app, &head, failed)),
@@ -257,16 +252,11 @@ pub(super) async fn tick(app: &App) {
             continue;
         }
         app.set_limits(&node).await;
-        if let Some(stamp) = app.log_clock.tick_by(node.raft.term.0, || app.env.now()) {
-            let command = Command {
-                stamp,
-                idempotency_key: None,
-                operation: Operation::Tick,
-            };
+        let term = node.raft.term;
+        if app.log_clock.tick_by(term.0, || app.env.now()).is_some() {
             // If this tick is lost, the next one replaces it.
             let _ = app
-                .node
-                .propose_in_term(node.raft.term, command.encode())
+                .propose(term, Operation::Tick, None, Command::encode)
                 .await;
         }
     }
