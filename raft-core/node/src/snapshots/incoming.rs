@@ -35,7 +35,7 @@ pub(super) struct Incoming {
 }
 
 impl Incoming {
-    /// Begins to receive, or continues an earlier attempt. Also returns the number of bytes that it has left.
+    /// Begins to receive, or continues an earlier attempt. Also returns the number of bytes that need no new transfer.
     ///
     /// Chunks arrive in any order, but none is more than `window` bytes after the first one that is not durable.
     pub(super) fn begin(
@@ -58,12 +58,7 @@ impl Incoming {
             return Ok((incoming, durable));
         }
         // After a failed sync, reads can return chunks that the disk does not have. Only a new write lets the next sync save them.
-        let mut offset = durable;
-        Source::new(&*incoming.file, durable, window)?.each_piece(|piece| {
-            incoming.file.write_all_at(piece, offset)?;
-            offset += piece.len() as u64;
-            Ok(())
-        })?;
+        Source::new(&*incoming.file, durable, window)?.copy_to(&*incoming.file, durable)?;
         Ok((incoming, length))
     }
 
@@ -205,12 +200,7 @@ fn copy_all_but_first(
     for file in files.iter().skip(1) {
         let copy = folder.files().open(&to.join(&file.name), Mode::Continue)?;
         if check(&*copy, 0, file).is_err() {
-            let mut copied = 0;
-            Source::new(received, offset, file.bytes)?.each_piece(|piece| {
-                copy.write_all_at(piece, copied)?;
-                copied += piece.len() as u64;
-                Ok(())
-            })?;
+            Source::new(received, offset, file.bytes)?.copy_to(&*copy, 0)?;
         }
         copy.sync()?;
         offset += file.bytes;

@@ -28,16 +28,22 @@ impl<'a> Source<'a> {
     }
 
     /// Passes each piece to `take`.
-    pub(super) fn each_piece(
-        mut self,
-        mut take: impl FnMut(&[u8]) -> io::Result<()>,
-    ) -> io::Result<()> {
+    fn each_piece(mut self, mut take: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
         let mut piece = vec![0; self.left().min(PIECE_BYTES as u64) as usize];
         while self.left() > 0 {
             let read = self.read(&mut piece)?;
             take(piece.split_at(read).0)?;
         }
         Ok(())
+    }
+
+    /// Writes the bytes to `file`, from `offset` on.
+    pub(super) fn copy_to(self, file: &dyn OpenFile, mut offset: u64) -> io::Result<()> {
+        self.each_piece(|piece| {
+            file.write_all_at(piece, offset)?;
+            offset += piece.len() as u64;
+            Ok(())
+        })
     }
 
     /// The CRC-32 of the bytes.
