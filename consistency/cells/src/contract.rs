@@ -21,7 +21,8 @@ use crate::{CellError, CellStore, Entry, Seen, Swap, Swapped, Version, WriteId};
 /// kit waits for a cell whose [`keep`](Swap::keep) is over. It does nothing for stores that delete such cells themselves.
 ///
 /// Run it on a runtime with several threads, because it also tests 32 writers at the same time. It takes a few seconds,
-/// leaves about 300 cells behind, and can be repeated on the same store.
+/// leaves about 300 cells behind, and can be repeated on the same store. Two checks must not share a store at the same
+/// time, because both use the empty key.
 ///
 /// The kit measures the store's clock and the ends of cells by tokio's clock. Slow calls make these checks less exact, and
 /// never make them fail. If a test pauses time, the store must follow tokio's clock, too.
