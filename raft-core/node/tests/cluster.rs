@@ -154,10 +154,11 @@ async fn a_few_large_commands_also_trigger_a_snapshot() {
         cluster.propose(vec![7; 1_000]).await;
     }
     let compacted = cluster.wait_status(0, "a compacted log", |status| {
-        status.snapshot.0 > 20 && status.raft.start.index.0 > status.snapshot.0 - 10
+        let is_second = status.counters.snapshots_saved >= 2 && status.snapshot.0 > 20;
+        is_second && status.raft.start.index.0 > status.snapshot.0 - 10
     });
     let saved = compacted.await.counters.snapshots_saved;
-    assert!((2..=10).contains(&saved), "{saved}");
+    assert!(saved <= 10, "{saved}");
 }
 
 #[tokio::test]

@@ -387,7 +387,7 @@ async fn committed_proposals_that_a_snapshot_replaces_end_as_unknown() {
         });
         tokio::spawn(busy);
         let mut proposals = JoinSet::new();
-        let before = cluster.node(old).status().raft.commit;
+        let before = cluster.node(old).fresh_status().await.unwrap().raft.commit;
         // Commit each command separately, to get more batches than the queue of the state machine holds.
         for count in 0..40 {
             let propose = cluster.node(old).propose(format!("{count}").into());

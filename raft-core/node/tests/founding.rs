@@ -84,7 +84,7 @@ async fn founders_that_list_a_member_of_another_cluster_do_not_start() {
         };
         assert_eq!(cause, expected);
     }
-    assert!(!alone.status().raft.conflicts.is_empty());
+    assert_ne!(alone.fresh_status().await.unwrap().raft.conflicts, []);
     soon("a command", alone.propose("a".into())).await.unwrap();
 }
 
