@@ -138,6 +138,11 @@ impl Transfers {
             .min()
     }
 
+    fn is_receiving(&self, from: NodeId, id: TransferId) -> bool {
+        let receiving = self.receiving.as_ref();
+        receiving.is_some_and(|receiving| (receiving.from, receiving.id) == (from, id))
+    }
+
     /// Ends the transfer from a member, and forgets it, so that the next offer of the same snapshot counts.
     fn stop_receiving(&mut self, from: NodeId) {
         if let Some(receiving) = self.receiving.take_if(|receiving| receiving.from == from) {
@@ -388,7 +393,10 @@ where
                 self.stop_sending(to);
             }
             BulkEvent::Offered { from, manifest } => {
-                transfers.offers.retain(|(known, _)| *known != from);
+                // Either offer may be the late one. Without an answer, the other would be ignored for as long as it is repeated.
+                for (_, other) in transfers.offers.extract_if(.., |(known, _)| *known == from) {
+                    transfers.bulk.refuse(from, other.id);
+                }
                 transfers.offers.push((from, manifest));
                 self.choose_offer();
             }
@@ -402,7 +410,9 @@ where
                 transfers
                     .offers
                     .retain(|(from, manifest)| (*from, manifest.id) != offer);
-                transfers.stop_receiving(from);
+                if transfers.is_receiving(from, id) {
+                    transfers.stop_receiving(from);
+                }
             }
             _ => {}
         }
@@ -446,8 +456,7 @@ where
                 (None, _) => self.replace_damaged(to),
             },
             TransferReport::Ready { from, id, have } => {
-                let is_awaited = |of: &Receiving| (of.from, of.id) == (from, id);
-                if !transfers.receiving.as_ref().is_some_and(is_awaited) {
+                if !transfers.is_receiving(from, id) {
                     return;
                 }
                 let accept = |have| transfers.bulk.accept(from, id, have, self.now).is_ok();
