@@ -12,7 +12,7 @@ use quorate_raft_core::Config;
 use quorate_raft_node::{Index, Node, NodeOptions, NodeStatus, RestoreError, StateMachine};
 use quorate_test_kit::{soon, until};
 
-use crate::common::{AnyState, Cluster, alone};
+use crate::common::{AnyState, Cluster, LATE_OFFERS, alone};
 
 const CHUNK_BYTES: usize = 4 << 10;
 const COMMAND_BYTES: usize = 100_000;
@@ -61,6 +61,18 @@ fn files(cluster: &Cluster, at: usize) -> Vec<PathBuf> {
     let folder = cluster.log_dir(at).join("snapshots");
     let entries = fs::read_dir(folder).into_iter().flatten();
     entries.map(|entry| entry.unwrap().path()).collect()
+}
+
+/// The member accepts the first late offer. The other two wait, and it keeps only one of them.
+#[tokio::test]
+async fn an_offer_that_another_one_replaces_is_answered() {
+    let (mut cluster, _, away) = with_one_behind().await;
+    cluster.tricks.has_late_offers[away].store(true, Ordering::Relaxed);
+    cluster.start_node(away);
+    let refused = || cluster.tricks.first_refused[away].get();
+    until("a refusal", || refused().is_some()).await;
+    assert!(refused() > Some(&LATE_OFFERS[0]), "{:?}", refused());
+    catches_up(&cluster, away).await;
 }
 
 #[tokio::test]

@@ -1,14 +1,16 @@
 //! A transport that delays snapshots, lowers acknowledgements, and drops votes and entries.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use quorate_raft_core::{AppendOutcome, Message};
 use quorate_test_kit::Cable;
-use quorate_transport::bulk::BulkMessage;
+use quorate_transport::bulk::{BulkMessage, TransferId};
 use quorate_transport::{Memory, Received, Refused, Transmit, Transport};
+
+pub(crate) const LATE_OFFERS: [TransferId; 2] = [TransferId(10), TransferId(11)];
 
 /// How the messages of a cluster are tampered with. The lists have one item for each node.
 pub(crate) struct Tricks {
@@ -20,6 +22,10 @@ pub(crate) struct Tricks {
     pub(crate) loses_entries: Vec<AtomicBool>,
     /// No node can receive files.
     pub(crate) all_are_old: AtomicBool,
+    /// The next offer of a snapshot arrives between late offers of the snapshots at [`LATE_OFFERS`].
+    pub(crate) has_late_offers: Vec<AtomicBool>,
+    /// The first transfer that the node has refused.
+    pub(crate) first_refused: Vec<OnceLock<TransferId>>,
 }
 
 impl Tricks {
@@ -30,6 +36,8 @@ impl Tricks {
             loses_votes: (0..size).map(|_| false.into()).collect(),
             loses_entries: (0..size).map(|_| false.into()).collect(),
             all_are_old: false.into(),
+            has_late_offers: (0..size).map(|_| false.into()).collect(),
+            first_refused: vec![OnceLock::new(); size],
         }
     }
 }
@@ -39,7 +47,7 @@ pub(super) struct Tampering {
     pub(super) tricks: Arc<Tricks>,
     /// The number of this node.
     pub(super) at: usize,
-    /// Chunks that may not arrive yet. They are checked again with the next message.
+    /// Chunks and offers that may not arrive yet. They are checked again with the next message.
     pub(super) late: VecDeque<Received<Message>>,
 }
 
@@ -59,6 +67,11 @@ impl Transport for Tampering {
         if is_new && self.tricks.all_are_old.load(Relaxed) {
             return Err(Refused::Unsupported(transmit));
         }
+        if let Message::Transfer(message) = &transmit.message
+            && let BulkMessage::Refusal { id, .. } = **message
+        {
+            self.tricks.first_refused[self.at].get_or_init(|| id);
+        }
         self.inner.send(transmit)
     }
 
@@ -75,6 +88,12 @@ impl Transport for Tampering {
                 && let AppendOutcome::Matched { index } = &mut reply.outcome
             {
                 index.0 = index.0.min(self.tricks.acknowledged.load(Relaxed));
+            }
+            if let [Some(before), Some(after)] = LATE_OFFERS.map(|id| offer_of(id, &received))
+                && self.tricks.has_late_offers[self.at].swap(false, Relaxed)
+            {
+                self.late.extend([received, after]);
+                return Poll::Ready(before);
             }
             let is_chunk = match &received.message {
                 Message::SnapshotChunk(_) => true,
@@ -93,4 +112,20 @@ impl Transport for Tampering {
             }
         }
     }
+}
+
+/// The same offer for another snapshot. `None` for other messages.
+fn offer_of(id: TransferId, received: &Received<Message>) -> Option<Received<Message>> {
+    let Message::Transfer(message) = &received.message else {
+        return None;
+    };
+    let mut message = message.clone();
+    let BulkMessage::Offer { manifest, .. } = &mut *message else {
+        return None;
+    };
+    manifest.id = id;
+    Some(Received {
+        from: received.from,
+        message: Message::Transfer(message),
+    })
 }
