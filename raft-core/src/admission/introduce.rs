@@ -384,6 +384,8 @@ impl Raft {
         };
         let found = own.record.disk;
         let is_mine = said.your_disk == Some(found);
+        let is_current = is_leader && said.term >= self.hard_state.term;
+        let is_confirmed = is_current && is_mine && said.decision == Admission::Member;
         let other = said.your_disk.filter(|known| *known != found);
         let is_founder = !self.config.founders.members().is_empty();
         let knows_founder = is_mine && self.config.founders.contains(peer);
@@ -408,6 +410,10 @@ impl Raft {
                 }
             }
             DiskState::New => self.learn_leader(said.leader.as_ref()),
+            // The entry that admitted this disk was lost, and a leader has added it again at a lower index.
+            DiskState::Admitted { since } if is_confirmed && said.decided_at < since => {
+                self.admit(said.decided_at);
+            }
             DiskState::Admitted { since } => {
                 if knows_founder {
                     own.confirmed.insert(peer);

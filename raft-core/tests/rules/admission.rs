@@ -763,6 +763,30 @@ fn a_member_that_was_added_again_is_not_rejected_by_an_old_message() {
     assert_eq!(rejection(&mut cluster, id), None);
 }
 
+/// Otherwise it could neither stand nor know its role until the log has reached the index of the lost entry.
+#[test]
+fn a_disk_whose_admission_was_lost_is_admitted_again_at_a_lower_index() {
+    let mut cluster = grown();
+    cluster.boot(4, Disk::default());
+    let admission = Introduction {
+        leader: Some((NodeId(1), String::new())),
+        your_disk: Some(cluster.raft(4).disk_record().unwrap().disk),
+        decision: Admission::Member,
+        ..introduction(&mut cluster, 1)
+    };
+    for (term, decided_at, since) in [(5, 30, 30), (4, 12, 30), (6, 40, 30), (6, 12, 12)] {
+        let said = Introduction {
+            term: Term(term),
+            decided_at: Index(decided_at),
+            ..admission.clone()
+        };
+        cluster.deliver((1, 4, Message::Introduction(Box::new(said))));
+        let since = Index(since);
+        let state = cluster.raft(4).disk_record().unwrap().state;
+        assert_eq!(state, DiskState::Admitted { since }, "term {term}");
+    }
+}
+
 /// A member is removed and added again while it runs, and then loses its disk.
 #[test]
 fn the_disk_of_a_member_that_was_added_again_is_remembered() {
