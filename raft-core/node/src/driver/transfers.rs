@@ -211,8 +211,17 @@ where
         if due.is_some_and(|due| due <= self.now) {
             self.transfers.bulk.handle_timeout(self.now);
         }
+        // The id of a removed member can return as a witness, which must get no state.
+        while let Some(removed) = self.removed_receiver() {
+            self.stop_sending(removed);
+        }
         self.install_arrived();
         self.choose_offer();
+    }
+
+    fn removed_receiver(&self) -> Option<NodeId> {
+        let mut receivers = self.transfers.sending.keys().copied();
+        receivers.find(|id| !self.raft.membership().contains(*id))
     }
 
     /// Hands a complete snapshot to the core, which may not accept it yet.
