@@ -32,7 +32,11 @@ fn at_every_operation<T: Debug + PartialEq>(
             let seen = start(&restarted);
             for seed in 0..8 {
                 let when = format!("operations {first} and {second}, seed {seed}");
-                let found = start(&restarted.crash(first << 16 | second << 8 | seed)).expect(&when);
+                let crashed = restarted.crash(first << 16 | second << 8 | seed);
+                if seen.is_ok() {
+                    assert_eq!(snapshots(&crashed), snapshots(&restarted), "{when}");
+                }
+                let found = start(&crashed).expect(&when);
                 assert!(found.0 >= acknowledged, "{when}");
                 if let Ok(seen) = &seen {
                     assert_eq!(found, *seen, "{when}");
@@ -44,6 +48,12 @@ fn at_every_operation<T: Debug + PartialEq>(
             }
         }
     }
+}
+
+/// A snapshot that a start has removed must not come back: the log may grow to its position.
+fn snapshots(disk: &TestDisk) -> Vec<String> {
+    let names = disk.files().into_keys();
+    names.filter(|name| name.ends_with(".snapshot")).collect()
 }
 
 #[test]
