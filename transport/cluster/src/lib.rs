@@ -70,3 +70,4 @@ mod html;
 mod numbers;
 mod sync;
 mod terminal;
+mod token;

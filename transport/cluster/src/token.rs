@@ -1,0 +1,100 @@
+//! Bearer tokens, for clients and nodes.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use hyper::header::HeaderValue;
+
+/// Maximum size of a token, and of its file, in bytes.
+const MAX_BYTES: usize = 4_096;
+const SCHEME: &str = "Bearer ";
+
+/// A secret that a client sends as `Authorization: Bearer <token>`. `Debug` does not show it.
+#[derive(Clone, Debug)]
+pub(crate) struct Token(HeaderValue);
+
+/// Why a text is no token. Never quotes the text.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TokenError {
+    #[error("{0}")]
+    Unreadable(#[from] io::Error),
+    #[error("the token is empty. Make one with `openssl rand -hex 32`")]
+    Empty,
+    #[error("the token has more than {MAX_BYTES} bytes")]
+    TooLong,
+    #[error("the token must be one line of printable ASCII without spaces")]
+    NotPrintable,
+}
+
+impl Token {
+    /// Ignores a byte order mark, and white space around the token.
+    pub(crate) fn new(text: &[u8]) -> Result<Self, TokenError> {
+        if text.len() > MAX_BYTES {
+            return Err(TokenError::TooLong);
+        }
+        let token = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+        let token = token.trim_ascii();
+        if token.is_empty() {
+            return Err(TokenError::Empty);
+        }
+        match HeaderValue::from_bytes(&[SCHEME.as_bytes(), token].concat()) {
+            Ok(mut header) if token.iter().all(u8::is_ascii_graphic) => {
+                header.set_sensitive(true);
+                Ok(Self(header))
+            }
+            _ => Err(TokenError::NotPrintable),
+        }
+    }
+
+    /// Reads a file that has only the token. The caller adds the path and the option to the error.
+    pub(crate) fn read(path: &Path) -> Result<Self, TokenError> {
+        let mut text = Vec::new();
+        let mut file = File::open(path)?.take(MAX_BYTES as u64 + 1);
+        file.read_to_end(&mut text)?;
+        Self::new(&text)
+    }
+
+    /// The value of the `Authorization` header.
+    pub(crate) fn header(&self) -> &HeaderValue {
+        &self.0
+    }
+
+    /// Whether an `Authorization` header has this token. The time of the comparison tells nothing about the token.
+    pub(crate) fn is_in(&self, authorization: &HeaderValue) -> bool {
+        let Some((scheme, token)) = authorization.as_bytes().split_at_checked(SCHEME.len()) else {
+            return false;
+        };
+        // Hashes of `blake3` are compared in constant time.
+        scheme.eq_ignore_ascii_case(SCHEME.as_bytes())
+            && blake3::hash(token.trim_ascii()) == blake3::hash(&self.0.as_bytes()[SCHEME.len()..])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_is_read_as_editors_write_it_and_is_never_shown() {
+        for text in ["s3cret", "s3cret\n", "\u{feff}s3cret\r\n"] {
+            let token = Token::new(text.as_bytes()).unwrap();
+            assert_eq!(token.header(), "Bearer s3cret");
+            assert!(!format!("{token:?}").contains("s3cret"));
+        }
+        for text in ["", " \n", "s3cret\nmore", "s3cret é", &"s3cret".repeat(999)] {
+            let error = Token::new(text.as_bytes()).unwrap_err();
+            assert!(!format!("{error} {error:?}").contains("s3cret"));
+        }
+    }
+
+    #[test]
+    fn only_the_whole_token_matches() {
+        let token = Token::new(b"s3cret").unwrap();
+        let is_in = |header| token.is_in(&HeaderValue::from_static(header));
+        assert!(is_in("Bearer s3cret") && is_in("bearer  s3cret"));
+        for header in ["", "Bearer ", "Bearer s3cre", "Bearer S3CRET", "s3cret"] {
+            assert!(!is_in(header), "{header}");
+        }
+    }
+}
