@@ -47,8 +47,7 @@
 //! # Limits
 //!
 //! - The state is kept in memory. [`service`] lists its limits.
-//! - Clients use plain HTTP without authentication. Only connections between nodes can use TLS. Everybody who reaches the
-//!   HTTP address can also change the members.
+//! - HTTPS and two bearer tokens, one for data and one for administration, are optional. There are no users and no roles.
 //! - It runs on Unix systems only.
 // why: this package is a driver. It opens sockets and files, reads the clock and starts processes.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -85,7 +85,7 @@ pub(crate) enum HandshakeError {
     Closed(usize),
     #[error("{0}")]
     Hello(#[from] HelloError),
-    #[error("{0} is not a peer of this node; add it to TcpOptions::peers, or call TcpPeers::set")]
+    #[error("{0} is not a peer of this node; add it to the peers, or stop it")]
     UnknownPeer(NodeId),
     #[error(
         "{node} is not a peer of this node, and {limit} other nodes that are not peers are connected; retry when they are gone"
@@ -93,7 +93,7 @@ pub(crate) enum HandshakeError {
     TooManyStrangers { node: NodeId, limit: usize },
     #[error(
         "{node} has incarnation {}, but was already here with {}; correct the address of {node} on this node, or start \
-         {node} with a higher TcpOptions::incarnation",
+         {node} with a higher incarnation",
         found.0, known.0
     )]
     OldIncarnation {
@@ -112,7 +112,7 @@ pub(crate) enum HandshakeError {
         known: Incarnation,
     },
     #[error(
-        "the peer uses TLS, and this node does not; set TcpOptions::tls on all nodes, or on none"
+        "the peer uses TLS, and this node does not; give certificates to all nodes, or to none"
     )]
     SpeaksTls,
     #[cfg(feature = "tls")]
@@ -121,7 +121,7 @@ pub(crate) enum HandshakeError {
     #[cfg(feature = "tls")]
     #[error("the peer claims to be {node}, but does not prove it: {reason}")]
     Impostor { node: NodeId, reason: String },
-    #[error("no handshake within {0:?}; check the network, or raise TcpOptions::handshake_timeout")]
+    #[error("no handshake within {0:?}; check the network, and whether the peer is overloaded")]
     Timeout(Duration),
 }
 

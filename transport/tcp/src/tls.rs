@@ -355,7 +355,7 @@ pub(crate) fn fault(error: &io::Error) -> Option<String> {
 fn explain(error: &Error) -> String {
     match error {
         Error::InvalidMessage(_) => {
-            "the peer does not speak TLS; set TcpOptions::tls on all nodes, or on none".to_owned()
+            "the peer does not speak TLS; give certificates to all nodes, or to none".to_owned()
         }
         Error::NoCertificatesPresented => {
             "the peer sent no certificate; only nodes may connect to this port".to_owned()
@@ -364,7 +364,7 @@ fn explain(error: &Error) -> String {
             format!("the peer refuses this node's certificate ({alert:?}); its log says why")
         }
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
-            "no authority that this node trusts has signed the certificate; check TlsOptions::authorities".to_owned()
+            "no authority that this node trusts has signed the certificate; check this node's file of authorities".to_owned()
         }
         Error::InvalidCertificate(CertificateError::ExpiredContext { time, not_after }) => {
             let span = span(time.as_secs().saturating_sub(not_after.as_secs()));

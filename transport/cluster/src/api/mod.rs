@@ -1,5 +1,8 @@
 //! The HTTP API: paths, header names, JSON bodies and errors. Server and client share these types.
 //!
+//! [`API.md`](https://github.com/quorate/quorate/blob/main/transport/cluster/API.md) lists every route with its token, query, headers,
+//! statuses and an example. These are the types of the bodies:
+//!
 //! | request | body | answer |
 //! |---|---|---|
 //! | `GET /v1/kv?prefix=TEXT` | | a [`List`] of [`KeyEntry`] |
@@ -17,34 +20,14 @@
 //! | `DELETE /v1/leases/{name}` | [`ReleaseLease`] | [`LeaseReleased`] |
 //! | `DELETE /v1/leases/{name}?token=N` | | [`LeaseReleased`] |
 //! | `GET /v1/status` | | [`Status`] |
-//! | `GET /v1/explain` | | why there is no leader, what the next commit waits for, who lags, and whose state differs, as text for people |
 //! | `GET /v1/members` | | [`Members`], as this node knows them |
 //! | `POST /v1/members` | [`AddMember`] | [`Members`] |
 //! | `POST /v1/members/{id}` | [`PromoteMember`], or none | [`Members`], when the member has caught up and votes |
 //! | `DELETE /v1/members/{id}` | | [`Members`] |
-//! | `GET /v1/backup` | | the file of `quorate backup`: a line of JSON for each key and counter |
 //! | `POST /v1/recover` | [`Recover`] | [`Members`] |
 //! | `GET`, `PUT /v1/faults` | [`Faults`] | [`Faults`] |
-//! | `PUT /v1/faults/freeze` | `{"seconds":5}` | the same, and then the whole process stands still for this time |
-//! | `GET /` | | a page for browsers that shows the node |
-//! | `GET /healthz` | | `ok` if the process works |
-//! | `GET /readyz` | | `ok` if the node has a leader and has applied all that was committed before; otherwise 503 |
-//! | `GET /metrics` | | Prometheus text |
 //!
 //! `LEVEL` is `linearizable` (the default), `lease`, `session`, `bounded-<milliseconds>` or `eventual`.
-//!
-//! Names are percent-encoded. A slash may stay as it is, but many clients, such as `curl`, remove `.` and `..` between slashes: write
-//! `a%2F..%2Fb` for the key `a/../b`.
-//!
-//! Lists also have a level, and come in pages. `limit` sets the number of entries on a page, [`DEFAULT_PAGE`] by default and at most
-//! [`MAX_PAGE`]. While the answer has `next`, there is another page: repeat the request with `after=NEXT`. With `values=false`, keys come
-//! without their values.
-//!
-//! A watcher gets each change after `since` once, in the order of the revisions. Without `since`, the events begin now. To follow a
-//! list, watch from its `revision`. The id of each event is its revision: after a lost connection, send the last one as `Last-Event-ID`, as
-//! browsers do, to the same node or another one. Nodes know the newest 65,536 changes of up to 64 MiB, but only those after their last
-//! snapshot when they start. A watcher that has missed some gets 410, or `event: problem` with a [`Problem`], and the stream ends: list the
-//! keys again.
 //!
 //! Reads at the level `lease` trust the clocks of the nodes. They may be stale if
 //!
@@ -53,7 +36,6 @@
 //!   an election timeout afterwards, the leader may not know that another one was elected. Time that a system sleeps is counted on
 //!   Linux.
 //!
-//! Changes of the members can be repeated: a change that has already happened is answered like a new one.
 //! Every error is a [`Problem`] (RFC 9457). [`header`] documents the headers.
 
 mod body;

@@ -67,11 +67,15 @@ pub enum ProblemKind {
     MemberBehind,
     /// The changes since this revision are not known any more. List the keys again.
     RevisionGone,
+    /// The request has no bearer token, or a wrong one.
+    Unauthorized,
+    /// The request has the data token, but needs the admin token.
+    Forbidden,
 }
 
 /// Each kind with the end of its `type`, its title and its HTTP status.
 #[rustfmt::skip]
-const KINDS: [(ProblemKind, &str, &str, u16); 29] = {
+const KINDS: [(ProblemKind, &str, &str, u16); 31] = {
     use ProblemKind as K;
     [
         (K::MalformedRequest, "malformed-request", "Malformed request", 400),
@@ -99,6 +103,8 @@ const KINDS: [(ProblemKind, &str, &str, u16); 29] = {
         (K::TooStale, "too-stale", "Node too far behind", 503),
         (K::RevisionGone, "revision-gone", "Changes since this revision unknown", 410),
         (K::FaultsNotAllowed, "faults-not-allowed", "Faults not allowed", 403),
+        (K::Unauthorized, "unauthorized", "Token missing or wrong", 401),
+        (K::Forbidden, "forbidden", "Admin token needed", 403),
         (K::Stopped, "stopped", "Node stopped", 503),
         (K::NotReady, "not-ready", "Node not ready", 503),
         (K::MembershipConflict, "membership-conflict", "Change of members refused", 409),
@@ -216,6 +222,8 @@ mod tests {
         for (kind, name, _, status) in KINDS {
             assert_eq!(kind.name(), name);
             assert_eq!(kind.status(), status);
+            let row = format!("| {status} | `{name}` |");
+            assert!(include_str!("../../API.md").contains(&row), "{row}");
             let problem = Problem::new(kind, "x");
             assert_eq!(problem.kind(), Some(kind));
         }

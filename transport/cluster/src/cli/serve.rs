@@ -75,6 +75,24 @@ pub struct MemberArgs {
     /// --advertise.
     #[arg(long, value_name = "HOST:PORT|URL")]
     pub advertise_http: Option<String>,
+    /// The certificate for clients in PEM, followed by intermediate ones. With it, --http speaks only HTTPS. It must name the
+    /// host at which clients reach this node: see --advertise-http. SIGHUP reloads it.
+    #[arg(long, value_name = "FILE", requires = "http_key")]
+    pub http_cert: Option<PathBuf>,
+    /// The private key of --http-cert, in PEM.
+    #[arg(long, value_name = "FILE", requires = "http_cert")]
+    pub http_key: Option<PathBuf>,
+    /// The certificate authorities that --join trusts for HTTPS, in PEM. Default: those of the system.
+    #[arg(long, value_name = "FILE")]
+    pub http_ca: Option<PathBuf>,
+    /// A file with the token that clients need for data, status and metrics, the same on all nodes. Clients send it as
+    /// `Authorization: Bearer TOKEN`. SIGHUP reloads it. Default: no token is needed.
+    #[arg(long, value_name = "FILE")]
+    pub data_token_file: Option<PathBuf>,
+    /// A file with the token for backups, recovery, faults and changes of the members, the same on all nodes. It also works for
+    /// data, and --join sends it. SIGHUP reloads it. Default: the token of --data-token-file.
+    #[arg(long, value_name = "FILE")]
+    pub admin_token_file: Option<PathBuf>,
     /// By how many percent the clock rate of each node may be wrong. If one is further off, reads with `consistency=lease` may be
     /// stale. NTP clients may change the rate by up to 8 % to correct the time. Default: 10.
     ///
@@ -94,7 +112,7 @@ pub struct MemberArgs {
     /// The maximum number of idempotency keys whose response is stored. At first 1,000,000. See --max-data.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=8_000_000))]
     pub max_idempotency_keys: Option<u32>,
-    /// The format of the log lines on stderr. Default: text.
+    /// The format of the log lines on stderr, and of the line "ready" on stdout. Default: text.
     #[arg(long, value_enum, value_name = "FORMAT")]
     pub log_format: Option<LogFormat>,
 }

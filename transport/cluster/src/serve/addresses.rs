@@ -52,6 +52,16 @@ impl Advertised {
         };
         Ok(Self { raft, http })
     }
+
+    /// For a node with `--http-cert`. The node tells the scheme, because other nodes may still speak plain HTTP.
+    pub(super) fn use_https(&mut self) -> Result<(), String> {
+        if !self.http.is_empty() && !self.http.starts_with("https://") {
+            let address = self.http.trim_start_matches("http://");
+            self.http = within_limit(format!("https://{address}"))
+                .map_err(|what| format!("--advertise-http {what}"))?;
+        }
+        Ok(())
+    }
 }
 
 fn specified(address: SocketAddr) -> Option<String> {
@@ -110,6 +120,8 @@ pub(super) struct Addresses {
     pub(super) own: Advertised,
     /// From `--peer`.
     pub(super) peers: BTreeMap<NodeId, PeerAddresses>,
+    /// Whether this node speaks HTTPS. Then it expects the same of a peer that has told no address.
+    pub(super) is_https: bool,
 }
 
 impl Addresses {
@@ -134,17 +146,14 @@ impl Addresses {
         };
         let told = told.filter(|told| !told.is_empty());
         let peer = self.peers.get(&id).and_then(|peer| peer.http.as_ref());
-        let address = match told {
-            Some(url) if url.contains("://") => Some(url),
-            _ => peer.or(told),
+        let address = match (told, peer) {
+            (Some(url), Some(peer)) if is_name_for(url, peer) => format!("https://{peer}"),
+            (Some(url), _) if url.contains("://") => url.clone(),
+            // Another node with HTTPS would have told a URL.
+            (None, Some(peer)) if self.is_https => format!("https://{peer}"),
+            _ => peer.or(told)?.clone(),
         };
-        let address = address?;
-        Some(
-            address
-                .strip_prefix("http://")
-                .unwrap_or(address)
-                .to_owned(),
-        )
+        Some(address.trim_start_matches("http://").to_owned())
     }
 
     /// Whether this node knows nothing of another one. It has joined or was away, and will get the addresses with the log.
@@ -154,9 +163,12 @@ impl Addresses {
 
     /// Whether the membership lacks the URL at which clients reach this node.
     pub(super) fn is_news(&self, members: &Membership) -> bool {
+        let own = &self.own.http;
         let recorded = members.contact(self.id);
-        self.own.http.contains("://")
-            && recorded.is_none_or(|contact| contact.client_address != self.own.http)
+        let recorded = recorded.map_or("", |contact| &contact.client_address);
+        // A recorded URL wins over `--peer`, so it must not outlive `--http-cert`.
+        let has_url = own.contains("://") || recorded.contains("://");
+        has_url && !own.is_empty() && recorded != own
     }
 
     /// The URL for clients, without a final slash.
@@ -168,6 +180,13 @@ impl Addresses {
             Some(format!("http://{address}"))
         }
     }
+}
+
+/// Whether `url` is an IP address with HTTPS, and `peer` is a host name with the same port. Certificates usually have only the name.
+fn is_name_for(url: &str, peer: &str) -> bool {
+    let told = url.strip_prefix("https://").map(str::parse::<SocketAddr>);
+    let has_port = |told: SocketAddr| peer.ends_with(&format!(":{}", told.port()));
+    told.is_some_and(|told| told.is_ok_and(has_port)) && peer.parse::<SocketAddr>().is_err()
 }
 
 #[cfg(test)]
@@ -258,7 +277,8 @@ mod tests {
             raft: "n:1".to_owned(),
             http: http.map(str::to_owned),
         };
-        let addresses = Addresses {
+        let mut addresses = Addresses {
+            is_https: false,
             id: NodeId(1),
             own,
             peers: [(NodeId(2), peer(Some("n2:8"))), (NodeId(3), peer(None))].into(),
@@ -271,5 +291,12 @@ mod tests {
         assert_eq!(addresses.http(&members, NodeId(2)).as_deref(), Some("n2:8"));
         assert_eq!(addresses.raft(&members, NodeId(1)), None);
         assert_eq!(addresses.raft(&members, NodeId(3)).as_deref(), Some("n:1"));
+
+        addresses.is_https = true;
+        let url = addresses.url(&members, NodeId(2));
+        assert_eq!(url.as_deref(), Some("https://n2:8"));
+        assert!(is_name_for("https://10.0.0.2:8", "n2:8"));
+        assert!(!is_name_for("https://10.0.0.2:9", "n2:8"));
+        assert!(!is_name_for("https://proxy:8", "n2:8"));
     }
 }

@@ -15,11 +15,12 @@ use tokio::sync::{Semaphore, watch};
 
 use super::addresses::Addresses;
 use super::changes::Changes;
+use super::credentials::Credentials;
 use super::faults::FaultSwitch;
 use super::limits::WantedLimits;
 use super::metrics::Requests;
 use super::permits::{Permit, Permits, RunningKeys};
-use super::{Failure, Replica};
+use super::{Failure, Replica, page};
 use crate::api::{Problem, ProblemKind, header as names};
 use crate::service::{Answer, Command, LogClock, Operation};
 use crate::sync::Lock;
@@ -38,6 +39,7 @@ pub(super) struct App {
     /// The only way to clocks, timers and tasks, so that a simulation can replace them.
     pub(super) env: Arc<dyn Env>,
     pub(super) addresses: Addresses,
+    pub(super) credentials: Arc<Credentials>,
     /// Whether the node is shutting down.
     pub(super) is_stopping: AtomicBool,
     /// Is true when the last requests should end.
@@ -58,6 +60,11 @@ pub(super) struct App {
     pub(super) sent: Arc<Semaphore>,
     pub(super) changes: Arc<Lock<Changes>>,
     pub(super) watchers: Arc<Semaphore>,
+    pub(super) max_watchers: usize,
+    /// For the connections of clients.
+    pub(super) connections: Arc<Semaphore>,
+    pub(super) max_connections: usize,
+    pub(super) page: page::Cache,
     pub(super) wanted_limits: WantedLimits,
     /// Logs once that the limits cannot change yet.
     pub(super) limits_wait: Once,
@@ -119,15 +126,24 @@ impl App {
             );
             return Failure::new(ProblemKind::NoLeader, detail);
         }
-        let location = self
-            .addresses
-            .url(&members, leader)
-            .and_then(|url| HeaderValue::try_from(format!("{url}{path}")).ok());
+        let url = self.addresses.url(&members, leader);
+        // The client would send its token and its data unencrypted.
+        let is_downgrade = |url: &String| self.addresses.is_https && url.starts_with("http://");
+        let location = url.as_ref().filter(|url| !is_downgrade(url));
+        let location = location.and_then(|url| HeaderValue::try_from(format!("{url}{path}")).ok());
         let (kind, detail) = if location.is_some() {
             (
                 ProblemKind::NotLeader,
                 format!(
                     "node {} is the leader. Send the request to the address in the Location header",
+                    leader.0
+                ),
+            )
+        } else if let Some(url) = url.filter(is_downgrade) {
+            (
+                ProblemKind::LeaderAddressUnknown,
+                format!(
+                    "node {0} is the leader, but its address {url} has no HTTPS. Restart node {0} with --http-cert",
                     leader.0
                 ),
             )

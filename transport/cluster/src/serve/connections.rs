@@ -23,16 +23,15 @@ use rustix::process::{Resource, getrlimit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
-use tokio_io_timeout::TimeoutStream;
+use tokio_rustls::TlsAcceptor;
 
+use super::socket::{self, Stream};
 use crate::sync::{Lock, lock};
 
 /// How long a connection may wait for the head of a request. Many proxies reuse a connection that was idle for up to 60 s.
 const MAX_WAIT: Duration = Duration::from_secs(75);
 /// The content type of [`watch`](super::watch).
 pub(super) const EVENTS: &str = "text/event-stream";
-/// How long a client may take to accept the next part of an answer.
-const MAX_STALL: Duration = Duration::from_secs(30);
 /// A client that sends nothing of a request body for this long may have to make room.
 const STALLED: Duration = Duration::from_secs(1);
 /// The time until another connection is closed to make room, or until accepting is tried again after an error.
@@ -52,14 +51,16 @@ pub(super) fn max_connections() -> usize {
 
 /// Serves clients until `stopping` is true and their running requests are answered.
 ///
-/// If there are `max` connections, a new one replaces the one whose client has sent nothing for longest, unless it waits for an answer.
+/// `tls` returns the current certificate, if there is one. `free` has a permit for each connection. If none is left,
+/// a new one replaces the one whose client has sent nothing for longest, unless it waits for an answer.
 pub(super) async fn serve(
     listener: TcpListener,
+    tls: impl Fn() -> Option<TlsAcceptor>,
     router: Router,
-    max: usize,
+    free: Arc<Semaphore>,
     stopping: watch::Receiver<bool>,
 ) {
-    let free = Arc::new(Semaphore::new(max));
+    let max = free.available_permits();
     let waiting = Arc::new(Lock::new(Waiting::default()));
     let router = TowerToHyperService::new(router);
     let mut stop = stopping.clone();
@@ -74,9 +75,9 @@ pub(super) async fn serve(
             _ = &mut stop => break,
         };
         let client = Arc::new(Client::new(waiting.clone()));
-        let (router, stopping) = (router.clone(), stopping.clone());
+        let (tls, router, stopping) = (tls(), router.clone(), stopping.clone());
         tokio::spawn(async move {
-            answer(stream, router, client, stopping).await;
+            attend(stream, tls, router, client, stopping).await;
             drop(permit);
         });
     }
@@ -116,19 +117,46 @@ async fn make_room(free: &Arc<Semaphore>, waiting: &Lock<Waiting>) -> Option<Own
     }
 }
 
-/// Answers the requests of one client, until it closes the connection or has to leave.
-async fn answer(
-    stream: TcpStream,
+/// Serves one connection from its handshake to its end.
+async fn attend(
+    mut socket: TcpStream,
+    tls: Option<TlsAcceptor>,
     router: TowerToHyperService<Router>,
     client: Arc<Client>,
     mut stopping: watch::Receiver<bool>,
 ) {
-    // With Nagle's algorithm, small answers would wait for the acknowledgement of earlier ones.
-    if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(%error, "cannot disable Nagle's algorithm; answers may be delayed");
+    let opening = socket::open(&mut socket, tls);
+    let was_dismissed = match client.unless_dismissed(opening, &mut stopping).await {
+        Ok(Ok(stream)) => answer(stream, router, &client, &mut stopping)
+            .await
+            .is_err(),
+        Ok(Err(error)) => {
+            tracing::debug!(%error, "the TLS handshake with a client failed");
+            false
+        }
+        Err(_) => true,
+    };
+    if !was_dismissed {
+        client.wait(false);
+        let lingering = socket::linger(&mut socket);
+        let _ = client.unless_dismissed(lingering, &mut stopping).await;
     }
-    let mut stream = TimeoutStream::new(stream);
-    stream.set_write_timeout(Some(MAX_STALL));
+}
+
+/// Why a client has to leave.
+#[derive(Clone, Copy, PartialEq)]
+enum Dismissal {
+    MakesRoom,
+    Stop,
+}
+
+/// Answers the requests of one client, until the connection ends or the client has to leave.
+async fn answer(
+    stream: Box<dyn Stream + '_>,
+    router: TowerToHyperService<Router>,
+    client: &Arc<Client>,
+    stopping: &mut watch::Receiver<bool>,
+) -> Result<(), Dismissal> {
     let service = service_fn(|request| {
         client.work();
         let response = router.call(request.map(|body| Upload {
@@ -154,21 +182,19 @@ async fn answer(
             .header_read_timeout(MAX_WAIT)
             // Some clients close their half of the connection after the request.
             .half_close(true)
-            .serve_connection(TokioIo::new(Box::pin(stream)), service)
+            .serve_connection(TokioIo::new(stream), service)
     );
-    let makes_room = tokio::select! {
-        // A request that has arrived is answered before the client has to leave.
-        biased;
-        _ = connection.as_mut() => return,
-        () = client.leave.notified() => true,
-        _ = stopping.wait_for(|stop| *stop) => false,
+    let Err(dismissal) = client.unless_dismissed(connection.as_mut(), stopping).await else {
+        return Ok(());
     };
     // Hyper would wait for the rest of the first head, or of a body.
-    let is_stalled = makes_room && client.is_uploading.load(Ordering::Relaxed);
+    let is_stalled =
+        dismissal == Dismissal::MakesRoom && client.is_uploading.load(Ordering::Relaxed);
     if client.has_asked.load(Ordering::Relaxed) && !is_stalled {
         connection.as_mut().graceful_shutdown();
         let _ = connection.await;
     }
+    Err(dismissal)
 }
 
 /// The connections that wait for their clients. The one that has waited longest is the first.
@@ -217,6 +243,20 @@ impl Client {
         };
         client.wait(false);
         client
+    }
+
+    async fn unless_dismissed<T>(
+        &self,
+        work: impl Future<Output = T>,
+        stopping: &mut watch::Receiver<bool>,
+    ) -> Result<T, Dismissal> {
+        tokio::select! {
+            // A request that has arrived is answered before the client has to leave.
+            biased;
+            done = work => Ok(done),
+            () = self.leave.notified() => Err(Dismissal::MakesRoom),
+            _ = stopping.wait_for(|stop| *stop) => Err(Dismissal::Stop),
+        }
     }
 
     fn wait(&self, is_uploading: bool) {
@@ -294,6 +334,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::task::JoinHandle;
 
+    use super::socket::MAX_STALL;
     use super::*;
 
     const LARGE: usize = 64 << 20;
@@ -306,7 +347,8 @@ mod tests {
             .route("/", put(|body: Bytes| async { body }))
             .route("/large", get(|| async { vec![0; LARGE] }));
         let (stop, stopping) = watch::channel(false);
-        let served = tokio::spawn(serve(listener, router, max, stopping));
+        let free = Arc::new(Semaphore::new(max));
+        let served = tokio::spawn(serve(listener, || None, router, free, stopping));
         (address, stop, served)
     }
 

@@ -1,5 +1,6 @@
 //! Why a node does not start, or has stopped.
 
+use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -62,6 +63,11 @@ pub enum ServeError {
     /// The node could not become a member of the cluster.
     #[error("cannot join the cluster through --join {server}: {what}")]
     Join { server: String, what: String },
+    /// No leader of the cluster has answered in time. A restart may succeed.
+    #[error(
+        "cannot join the cluster through --join {server}: {what}. Check the address, and start this node again"
+    )]
+    JoinUnanswered { server: String, what: String },
     /// The other members do not let this node take part.
     #[error("{}", rejection_advice(*id, data, source))]
     Rejected {
@@ -210,6 +216,11 @@ impl ServeError {
         Self::Usage { what: what.into() }
     }
 
+    /// The file of an option cannot be used.
+    pub(super) fn file(option: &str, path: &Path, why: impl Display) -> Self {
+        Self::usage(format!("cannot use {option} {}: {why}", path.display()))
+    }
+
     /// The other nodes could not reach this one.
     pub(super) fn no_address(listen: SocketAddr) -> Self {
         Self::usage(format!(
@@ -255,7 +266,7 @@ impl ServeError {
             } => 6,
             Self::Identity(_) | Self::Log { .. } | Self::Start { .. } => 4,
             Self::Listen { .. } | Self::Http { .. } | Self::Transport { .. } => 5,
-            Self::Failed { .. } | Self::HttpFailed { .. } => 6,
+            Self::Failed { .. } | Self::HttpFailed { .. } | Self::JoinUnanswered { .. } => 6,
         }
     }
 }

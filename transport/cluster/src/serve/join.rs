@@ -45,10 +45,13 @@ pub(super) async fn join(
             Outcome::Unknown(failure) | Outcome::Failed(failure) => failure.to_string(),
         };
         if Instant::now() >= deadline {
-            return Err(failed(failure));
+            return Err(ServeError::JoinUnanswered {
+                server: server.to_owned(),
+                what: failure,
+            });
         }
         if failure != logged {
-            tracing::info!(server, %failure, "cannot join the cluster yet, and tries again");
+            tracing::warn!(server, %failure, "cannot join the cluster yet, and tries again");
             logged = failure;
         }
         sleep(RETRY_AFTER).await;

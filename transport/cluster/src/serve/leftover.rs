@@ -1,6 +1,7 @@
 //! Receives the rest of a request body that nobody has read.
 //!
-//! If a server closes a connection while the client is still sending, the client may never see the answer.
+//! So the client can use its connection for the next request. After a larger body, the connection ends: see
+//! [`linger`](super::socket::linger).
 
 use std::pin::Pin;
 use std::sync::Arc;

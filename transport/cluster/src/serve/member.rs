@@ -75,6 +75,8 @@ impl Member {
         .map_err(|source| ServeError::Start { source })?;
         let options = settings.options;
         let (stop, stopping) = watch::channel(false);
+        // The other connections are for requests.
+        let max_watchers = links.max_connections / 4;
         let app = Arc::new(App {
             id: options.id,
             incarnation: identity.incarnation,
@@ -86,7 +88,9 @@ impl Member {
                 id: options.id,
                 own: settings.own,
                 peers: options.peers,
+                is_https: settings.credentials.https.is_some(),
             },
+            credentials: settings.credentials,
             is_stopping: AtomicBool::new(false),
             stopping,
             running_keys: Default::default(),
@@ -103,8 +107,11 @@ impl Member {
             wanted_limits: settings.wanted_limits,
             limits_wait: Once::new(),
             backup: Arc::new(Semaphore::new(1)),
-            // The others are for requests.
-            watchers: Arc::new(Semaphore::new(links.max_connections / 4)),
+            watchers: Arc::new(Semaphore::new(max_watchers)),
+            max_watchers,
+            connections: Arc::new(Semaphore::new(links.max_connections)),
+            max_connections: links.max_connections,
+            page: Default::default(),
         });
         app.env.spawn(Box::pin(work_until_stop(app.clone())));
         let data = options.data;
@@ -118,6 +125,11 @@ impl Member {
     /// Answers the requests of clients.
     pub(crate) fn router(&self) -> Router {
         router(self.app.clone())
+    }
+
+    /// Has a permit for each further client that may connect.
+    pub(super) fn connections(&self) -> Arc<Semaphore> {
+        self.app.connections.clone()
     }
 
     /// Becomes true when the node must accept no more requests.

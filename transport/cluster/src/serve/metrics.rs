@@ -1,5 +1,6 @@
 //! `GET /metrics`: what this node counts and measures.
 
+mod limits;
 mod process;
 mod requests;
 mod text;
@@ -75,23 +76,8 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
         ("quorate_keys", "Keys with a value.", status.keys),
         ("quorate_counters", "Counters.", status.counters),
         (
-            "quorate_leases",
-            "Leases that have not expired.",
-            status.leases,
-        ),
-        (
-            "quorate_idempotency_keys",
-            "Idempotency keys that are kept.",
-            status.idempotency_keys,
-        ),
-        (
-            "quorate_state_bytes",
-            "Bytes of names and values.",
-            sizes.held_bytes,
-        ),
-        (
             "quorate_log_time_ms",
-            "The log's time in milliseconds. Prefer quorate_log_time_seconds.",
+            "Deprecated: use quorate_log_time_seconds. The log's time in milliseconds.",
             status.log_time_ms,
         ),
     ] {
@@ -218,6 +204,7 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     for peer in &status.peers {
         text.sample(name, &format!("peer=\"{}\"", peer.id), peer.matched);
     }
+    limits::render(&mut text, &app, &sizes).await?;
     app.metrics.render(&mut text);
     process::render(&mut text);
     Ok(typed("text/plain; version=0.0.4; charset=utf-8", text.0))

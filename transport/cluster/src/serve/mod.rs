@@ -30,6 +30,7 @@
 //! cluster would lose acknowledged writes. [`RECOVERY.md`](https://github.com/quorate/quorate/blob/main/transport/cluster/RECOVERY.md)
 //! says how to replace such a node.
 
+mod access;
 mod addresses;
 mod admin;
 mod answer;
@@ -39,10 +40,12 @@ mod backup;
 mod changes;
 mod command;
 mod connections;
+mod credentials;
 mod error;
 mod failure;
 mod faults;
 mod founder;
+mod https;
 mod identity;
 mod join;
 mod leftover;
@@ -62,6 +65,7 @@ mod replica;
 mod request;
 mod router;
 mod server;
+mod socket;
 mod start;
 mod watch;
 mod write;

@@ -109,6 +109,18 @@ pub struct MemberOptions {
     /// Like [`max_data`](Self::max_data), the maximum number of idempotency keys that are kept, from 1 to 8,000,000. 1,000,000 in a
     /// new cluster.
     pub max_idempotency_keys: Option<u32>,
+    /// The PEM file with the certificate for clients, followed by intermediate ones. With it, the node speaks only HTTPS to
+    /// clients. Default: none.
+    pub http_cert: Option<PathBuf>,
+    /// The PEM file with the private key of [`http_cert`](Self::http_cert).
+    pub http_key: Option<PathBuf>,
+    /// The PEM file with the authorities that this node trusts when it [joins](Self::join) over HTTPS. Default: those of the system.
+    pub http_ca: Option<PathBuf>,
+    /// The file with the bearer token for reading and writing. Default: none, so the data is open to all clients.
+    pub data_token_file: Option<PathBuf>,
+    /// The file with the bearer token for administration, which also works for data. Default: none, so administration needs the
+    /// data token, if there is one.
+    pub admin_token_file: Option<PathBuf>,
 }
 
 /// The default of [`MemberOptions::clock_drift`].
@@ -125,6 +137,11 @@ impl From<ServeOptions> for MemberOptions {
             max_data: None,
             max_leases: None,
             max_idempotency_keys: None,
+            http_cert: None,
+            http_key: None,
+            http_ca: None,
+            data_token_file: None,
+            admin_token_file: None,
         }
     }
 }
@@ -141,6 +158,11 @@ impl MemberOptions {
             max_data: member.max_data.map(|mib| mib << 20),
             max_leases: member.max_leases,
             max_idempotency_keys: member.max_idempotency_keys,
+            http_cert: member.http_cert,
+            http_key: member.http_key,
+            http_ca: member.http_ca,
+            data_token_file: member.data_token_file,
+            admin_token_file: member.admin_token_file,
         };
         options.check()?;
         Ok(options)
@@ -173,6 +195,17 @@ impl MemberOptions {
                     "{option} is out of range; it must be 1 to {max}"
                 )));
             }
+        }
+        if self.http_cert.is_some() != self.http_key.is_some() {
+            return Err(ServeError::usage(
+                "--http-cert and --http-key need each other. Set both, or neither",
+            ));
+        }
+        let advertised = self.advertise_http.as_deref().unwrap_or_default();
+        if self.http_cert.is_some() && advertised.to_lowercase().starts_with("http://") {
+            return Err(ServeError::usage(format!(
+                "--advertise-http is {advertised}, but with --http-cert this node speaks only HTTPS. Use https://"
+            )));
         }
         if self.join.is_some() && !self.serve.peers.is_empty() {
             return Err(ServeError::usage(

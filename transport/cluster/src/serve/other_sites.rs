@@ -1,39 +1,43 @@
-//! Keeps pages of other sites from changing the members and the faults.
+//! Keeps pages of other sites from writing.
 //!
 //! A browser sends POST requests with plain text to any address that it can reach, whatever site asks for it. So a page that an
-//! operator visits could change the members of a cluster behind a firewall.
+//! operator visits could take a lease, or change the members of a cluster behind a firewall.
 
-use axum::http::{HeaderMap, Method, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Method, header};
 
 use super::Failure;
 
-/// Routes that only operators use.
-const ROUTES: [&str; 3] = ["/v1/members", "/v1/recover", "/v1/faults"];
+/// Returns an error if a browser has sent this write for a page of another site. `advertised` is this node's address for clients.
+pub(super) fn check(method: &Method, headers: &HeaderMap, advertised: &str) -> Result<(), Failure> {
+    if method.is_safe() || is_own(headers, advertised) {
+        return Ok(());
+    }
+    Err(Failure::malformed(
+        "a page of another site has sent this request. In a browser, only pages at the address of this node may write. Behind a \
+         proxy, set --advertise-http to the proxy's URL",
+    ))
+}
 
-/// Returns an error if a browser has sent this request for a page of another site.
-pub(super) fn check(method: &Method, uri: &Uri, headers: &HeaderMap) -> Result<(), Failure> {
-    if method.is_safe() || !ROUTES.iter().any(|route| uri.path().starts_with(route)) {
-        return Ok(());
+/// A page cannot set any of these headers in a request to another site.
+fn is_own(headers: &HeaderMap, advertised: &str) -> bool {
+    // Browsers leave it out if the connection is neither encrypted nor local. `none` means that the user made the request.
+    if let Some(site) = headers.get("sec-fetch-site") {
+        return site == "same-origin" || site == "none";
     }
-    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let Some(origin) = text("origin") else {
+    let Some(origin) = headers.get(header::ORIGIN) else {
         // Only browsers send it.
-        return Ok(());
+        return true;
     };
-    let is_own = match text("sec-fetch-site") {
-        Some(site) => site == "same-origin",
-        // Browsers leave it out if the connection is neither encrypted nor local.
-        None => {
-            let (_, site) = origin.split_once("://").unwrap_or_default();
-            text(header::HOST.as_str()) == Some(site)
-        }
+    let origin = origin.to_str().unwrap_or_default();
+    let Some((_, site)) = origin.split_once("://") else {
+        return false;
     };
-    if is_own {
-        return Ok(());
-    }
-    Err(Failure::malformed(format!(
-        "a page of {origin} has sent this request. Only the page of this node may change members and faults in a browser"
-    )))
+    let is_site = |host: &HeaderValue| host.as_bytes().eq_ignore_ascii_case(site.as_bytes());
+    let path = advertised.strip_prefix(origin);
+    // A proxy may have changed the host.
+    headers.get(header::HOST).is_some_and(is_site)
+        || headers.get("x-forwarded-host").is_some_and(is_site)
+        || path.is_some_and(|path| path.is_empty() || path.starts_with('/'))
 }
 
 #[cfg(test)]
@@ -41,35 +45,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_pages_of_the_node_and_programs_may_change_members() {
-        let allowed = |method: Method, path: &'static str, headers: &[(&'static str, &str)]| {
-            let headers = headers.iter();
+    fn only_pages_of_the_node_and_programs_may_write() {
+        let allowed = |method: Method, headers: &[(&str, &str)]| {
+            let headers = [("host", "node:8101")].iter().chain(headers);
             let headers =
                 headers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-            check(&method, &Uri::from_static(path), &headers.collect()).is_ok()
+            check(&method, &headers.collect(), "http://proxy.example/1").is_ok()
         };
-        let host = ("host", "node:8101");
-        let (own, other) = (("origin", "http://node:8101"), ("origin", "http://evil"));
-        assert!(allowed(Method::POST, "/v1/recover", &[host]));
-        assert!(allowed(Method::POST, "/v1/recover", &[host, own]));
-        assert!(!allowed(Method::POST, "/v1/recover", &[host, other]));
-        assert!(!allowed(
-            Method::POST,
-            "/v1/members/4",
-            &[host, ("origin", "null")]
-        ));
-        // A proxy may have changed the host, but the browser knows.
-        assert!(allowed(
-            Method::PUT,
-            "/v1/faults",
-            &[other, ("sec-fetch-site", "same-origin")]
-        ));
-        assert!(!allowed(
-            Method::PUT,
-            "/v1/faults",
-            &[host, own, ("sec-fetch-site", "cross-site")]
-        ));
-        assert!(allowed(Method::GET, "/v1/members", &[host, other]));
-        assert!(allowed(Method::PUT, "/v1/kv/a", &[host, other]));
+        let (own, other) = (("origin", "http://node:8101"), ("origin", "http://other"));
+        for headers in [
+            &[][..],
+            &[own],
+            &[other, ("sec-fetch-site", "same-origin")],
+            &[other, ("x-forwarded-host", "other")],
+            &[("origin", "http://proxy.example")],
+        ] {
+            assert!(allowed(Method::POST, headers), "{headers:?}");
+        }
+        for headers in [
+            &[other][..],
+            &[("origin", "null")],
+            &[("origin", "http://é")],
+            &[("origin", "http://node:8102")],
+            &[("origin", "http://proxy.ex")],
+            &[("sec-fetch-site", "same-site")],
+            &[own, ("sec-fetch-site", "cross-site")],
+        ] {
+            assert!(!allowed(Method::POST, headers), "{headers:?}");
+            assert!(allowed(Method::GET, headers), "{headers:?}");
+        }
     }
 }

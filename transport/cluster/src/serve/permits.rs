@@ -30,6 +30,10 @@ impl Permits {
         self.max
     }
 
+    pub(super) fn free(&self) -> usize {
+        self.max.saturating_sub(self.taken.load(Ordering::Acquire))
+    }
+
     /// Returns `None` if all are taken.
     pub(super) fn take(&self) -> Option<Permit<'_>> {
         let mut permit = self.none();

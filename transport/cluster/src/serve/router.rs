@@ -4,61 +4,129 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Request, State};
+use axum::handler::Handler;
 use axum::http::{HeaderName, HeaderValue, Method, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::{MethodFilter, MethodRouter, on};
 
+use super::access::Needs;
 use super::app::App;
 use super::{
     Failure, admin, backup, leftover, list, members, metrics, other_sites, page, read, watch, write,
 };
 use crate::api::{ProblemKind, header as names};
 
+/// Every route says who may use it, and whether it has a query. `API.md` describes each one.
+#[rustfmt::skip]
+fn routes() -> Vec<Route> {
+    use Needs::{Admin, Data, Nothing};
+    use Query::{Parsed, Refused};
+    vec![
+        route(Method::GET,    "/v1/kv",               Data,    Parsed,  list::list_keys),
+        route(Method::GET,    "/v1/kv/{*key}",        Data,    Parsed,  read::get_value),
+        route(Method::PUT,    "/v1/kv/{*key}",        Data,    Refused, write::put_value),
+        route(Method::DELETE, "/v1/kv/{*key}",        Data,    Refused, write::delete_value),
+        route(Method::GET,    "/v1/watch/kv",         Data,    Parsed,  watch::watch_keys),
+        route(Method::GET,    "/v1/counters",         Data,    Parsed,  list::list_counters),
+        route(Method::GET,    "/v1/counters/{*name}", Data,    Parsed,  read::get_counter),
+        route(Method::POST,   "/v1/counters/{*name}", Data,    Refused, write::add),
+        route(Method::GET,    "/v1/leases",           Data,    Parsed,  list::list_leases),
+        route(Method::GET,    "/v1/leases/{*name}",   Data,    Parsed,  read::get_lease),
+        route(Method::POST,   "/v1/leases/{*name}",   Data,    Refused, write::acquire),
+        route(Method::PUT,    "/v1/leases/{*name}",   Data,    Refused, write::renew),
+        route(Method::DELETE, "/v1/leases/{*name}",   Data,    Parsed,  write::release),
+        route(Method::GET,    "/v1/status",           Data,    Refused, admin::status),
+        route(Method::GET,    "/v1/explain",          Data,    Refused, admin::explain),
+        route(Method::GET,    "/v1/live",             Data,    Refused, page::live),
+        route(Method::GET,    "/metrics",             Data,    Refused, metrics::metrics),
+        route(Method::GET,    "/v1/members",          Data,    Refused, members::list),
+        route(Method::POST,   "/v1/members",          Admin,   Refused, members::add),
+        route(Method::POST,   "/v1/members/{id}",     Admin,   Refused, members::promote),
+        route(Method::DELETE, "/v1/members/{id}",     Admin,   Refused, members::remove),
+        route(Method::GET,    "/v1/backup",           Admin,   Parsed,  backup::get_backup),
+        route(Method::POST,   "/v1/recover",          Admin,   Refused, members::recover),
+        route(Method::GET,    "/v1/faults",           Admin,   Refused, admin::get_faults),
+        route(Method::PUT,    "/v1/faults",           Admin,   Refused, admin::put_faults),
+        route(Method::PUT,    "/v1/faults/freeze",    Admin,   Refused, page::freeze),
+        route(Method::GET,    "/healthz",             Nothing, Refused, admin::health),
+        route(Method::GET,    "/readyz",              Nothing, Refused, admin::ready),
+        route(Method::GET,    "/",                    Nothing, Refused, page::page),
+        route(Method::GET,    "/page.css",            Nothing, Refused, page::style),
+        route(Method::GET,    "/page.js",             Nothing, Refused, page::script),
+    ]
+}
+
 pub(super) fn router(app: Arc<App>) -> Router {
-    let kv = get(read::get_value)
-        .put(write::put_value)
-        .delete(write::delete_value);
-    let leases = get(read::get_lease)
-        .post(write::acquire)
-        .put(write::renew)
-        .delete(write::release);
-    Router::new()
-        .route("/v1/kv", get(list::list_keys))
-        .route("/v1/kv/{*key}", kv)
-        .route("/v1/watch/kv", get(watch::watch_keys))
-        .route("/v1/counters", get(list::list_counters))
-        .route(
-            "/v1/counters/{*name}",
-            get(read::get_counter).post(write::add),
-        )
-        .route("/v1/leases", get(list::list_leases))
-        .route("/v1/leases/{*name}", leases)
-        .route("/v1/status", get(admin::status))
-        .route("/v1/explain", get(admin::explain))
-        .route("/v1/members", get(members::list).post(members::add))
-        .route(
-            "/v1/members/{id}",
-            post(members::promote).delete(members::remove),
-        )
-        .route("/v1/backup", get(backup::get_backup))
-        .route("/v1/recover", post(members::recover))
-        .route("/v1/faults", get(admin::get_faults).put(admin::put_faults))
-        .route("/healthz", get(admin::health))
-        .route("/readyz", get(admin::ready))
-        .route("/metrics", get(metrics::metrics))
-        .merge(page::router())
+    let add = |router: Router<_>, route: Route| router.route(route.path, route.handler);
+    routes()
+        .into_iter()
+        .fold(Router::new(), add)
         .method_not_allowed_fallback(method_not_allowed)
         .fallback(not_found)
         .layer(middleware::from_fn_with_state(app.clone(), observe))
         .with_state(app)
 }
 
-pub(super) async fn not_found() -> Failure {
+/// A line with the method and the path of each route.
+pub(super) fn listing() -> String {
+    let line = |route: Route| format!("{} {}\n", route.method, route.path.replace('*', ""));
+    routes().into_iter().map(line).collect()
+}
+
+struct Route {
+    method: Method,
+    path: &'static str,
+    handler: MethodRouter<Arc<App>>,
+}
+
+/// What a route does with a query.
+#[derive(Clone, Copy, PartialEq)]
+enum Query {
+    /// The handler reads it, and refuses unknown parameters.
+    Parsed,
+    Refused,
+}
+
+fn route<T: 'static>(
+    method: Method,
+    path: &'static str,
+    needs: Needs,
+    query: Query,
+    handler: impl Handler<T, Arc<App>>,
+) -> Route {
+    let guarded = move |State(app): State<Arc<App>>, request: Request| async move {
+        match check(&app, &request, needs, query) {
+            Ok(()) => handler.call(request, app).await,
+            Err(failure) => failure.into_response(),
+        }
+    };
+    let filter = MethodFilter::try_from(method.clone()).expect("routes have standard methods");
+    Route {
+        method,
+        path,
+        handler: on(filter, guarded),
+    }
+}
+
+/// Refuses a request before its handler runs.
+fn check(app: &App, request: &Request, needs: Needs, query: Query) -> Result<(), Failure> {
+    let (method, headers) = (request.method(), request.headers());
+    other_sites::check(method, headers, &app.addresses.own.http)?;
+    app.credentials.tokens.check(needs, headers)?;
+    if query == Query::Refused && request.uri().query().is_some_and(|text| !text.is_empty()) {
+        return Err(Failure::malformed(format!(
+            "{method} takes no query at this path, and nothing was done. Remove the query, or write %3F for a question mark \
+             in a name. To write a key under a condition, send the header If-Match or If-None-Match"
+        )));
+    }
+    Ok(())
+}
+
+async fn not_found() -> Failure {
     Failure::new(
         ProblemKind::NotFound,
-        "unknown path. Use /v1/kv, /v1/kv/{key}, /v1/watch/kv, /v1/counters/{name}, /v1/leases/{name}, /v1/status, \
-         /v1/explain, /v1/members, /healthz, /readyz or /metrics",
+        "unknown path. GET / lists the routes",
     )
 }
 
@@ -78,12 +146,8 @@ async fn observe(State(app): State<Arc<App>>, request: Request, next: Next) -> R
     let start = app.env.now();
     let route = route_of(request.uri().path());
     let method = method_of(request.method());
-    // Not layers of their own, which would cost each request several allocations.
-    let mut response = match other_sites::check(request.method(), request.uri(), request.headers())
-    {
-        Ok(()) => leftover::receive(&app, request, next).await,
-        Err(failure) => failure.into_response(),
-    };
+    // Not a layer of its own, which would cost each request several allocations.
+    let mut response = leftover::receive(&app, request, next).await;
     let headers = response.headers_mut();
     headers.insert(
         HeaderName::from_static(names::NODE),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::Message;
@@ -13,6 +14,8 @@ use tokio::task::JoinHandle;
 
 use super::addresses::Advertised;
 use super::connections::{self, max_connections};
+use super::credentials::Credentials;
+use super::https::Https;
 use super::join::join;
 use super::raft_thread::RaftThread;
 use super::start::Prepared;
@@ -27,6 +30,7 @@ pub struct Server {
     raft_address: SocketAddr,
     http_address: SocketAddr,
     certificates: Option<Certificates>,
+    credentials: Arc<Credentials>,
     http: JoinHandle<()>,
 }
 
@@ -72,6 +76,10 @@ impl Server {
         let settings = Settings::new(options, raft_address, http_address)?;
         warn_about_missing_addresses(&settings.options, &settings.own);
         warn_about_missing_tls(&settings.options, settings.join.is_some());
+        let credentials = settings.credentials.clone();
+        if let Some(exposure) = credentials.exposure(http_address) {
+            tracing::warn!("{exposure}");
+        }
         let current_env = || System::current().map_err(|source| ServeError::Start { source });
         let env = current_env()?;
         let joined = match settings.request_to_join(&*env)? {
@@ -105,7 +113,12 @@ impl Server {
             Member::start(prepared, current_env()?, links)?
         };
         thread.end_with(member.node());
-        let clients = connections::serve(http, member.router(), max_connections, member.stopping());
+        let tls = {
+            let credentials = credentials.clone();
+            move || credentials.https.as_ref().map(Https::acceptor)
+        };
+        let (router, free) = (member.router(), member.connections());
+        let clients = connections::serve(http, tls, router, free, member.stopping());
         let http = tokio::spawn(clients);
         tracing::info!(
             id = member.node().id().0,
@@ -120,6 +133,7 @@ impl Server {
             raft_address,
             http_address,
             certificates,
+            credentials,
             http,
         })
     }
@@ -139,9 +153,15 @@ impl Server {
         self.http_address
     }
 
-    /// Reloads the certificates of this node. `None` without TLS.
+    /// Reloads only the certificates for other nodes, without their metric: see [`reload`](Self::reload). `None` without TLS.
     pub fn certificates(&self) -> Option<&Certificates> {
         self.certificates.as_ref()
+    }
+
+    /// Reads the files of all certificates and tokens again, as `quorate serve` does at SIGHUP. If a file cannot be used, this logs an
+    /// error, and the node keeps the old content. Reads from disk, so it may block for a moment.
+    pub fn reload(&self) {
+        self.credentials.reload(self.certificates.as_ref());
     }
 
     /// The Raft node.

@@ -14,6 +14,7 @@ use quorate_raft_node::{FlightRecorder, NodeOptions};
 
 use super::addresses::Advertised;
 use super::changes::ChangeLimits;
+use super::credentials::Credentials;
 use super::identity::{Identity, LOG_DIRECTORY};
 use super::limits::WantedLimits;
 use super::{IdentityError, MemberOptions, ServeError, ServeOptions};
@@ -26,6 +27,7 @@ pub(crate) struct Settings {
     pub(super) options: ServeOptions,
     pub(super) own: Advertised,
     pub(super) join: Option<String>,
+    pub(super) credentials: Arc<Credentials>,
     pub(super) wanted_limits: WantedLimits,
     /// [`open`](Self::open) sets its seed.
     pub(crate) node: NodeOptions,
@@ -49,7 +51,7 @@ impl Settings {
         raft: SocketAddr,
         http: SocketAddr,
     ) -> Result<Self, ServeError> {
-        let own = Advertised::new(
+        let mut own = Advertised::new(
             member.advertise.as_deref(),
             member.advertise_http.as_deref(),
             raft,
@@ -57,7 +59,12 @@ impl Settings {
             !member.serve.peers.is_empty(),
         )
         .map_err(ServeError::usage)?;
+        let credentials = Credentials::read(&member)?;
+        if credentials.https.is_some() {
+            own.use_https().map_err(ServeError::usage)?;
+        }
         Ok(Self {
+            credentials: Arc::new(credentials),
             wanted_limits: WantedLimits::of(&member),
             node: node_options(&member, &own),
             log: LogOptions::default(),

@@ -56,6 +56,8 @@ impl Browser {
         }
         let capabilities = json!({ "capabilities": { "alwaysMatch": {
             "goog:chromeOptions": { "binary": chromium, "args": arguments },
+            // The authorities of the tests are private.
+            "acceptInsecureCerts": true,
             "goog:loggingPrefs": { "browser": "ALL" },
         } } });
         let sessions = format!("http://127.0.0.1:{port}/session");

@@ -9,6 +9,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::serve::access::{ADMIN, DATA, Secrets};
 use crate::serve::processes::{Cluster, Node};
 use crate::serve::support::nowhere;
 use driver::Browser;
@@ -96,7 +97,33 @@ async fn a_cluster_is_watched_and_attacked_from_its_page() {
     browser.wait_for("Node 1 has not answered since").await;
     browser.click("#alarm a").await;
     browser.wait_for("Node 2 of quorate").await;
+    the_page_asks_for_tokens(&browser).await;
     browser.end().await;
+}
+
+async fn the_page_asks_for_tokens(browser: &Browser) {
+    let (cluster, secrets) = (Cluster::new(), Secrets::new());
+    let mut command = cluster.command(1, &["--allow-faults"]);
+    command.args(secrets.options());
+    let _node = Node::start(command);
+    let url = format!("https://{}/", cluster.http(1));
+    let enter = async |token: &str| {
+        let keys = format!("{token}{}", driver::ENTER);
+        browser.press("#token", &keys).await;
+    };
+    browser.open(&url).await;
+    browser.wait_for("This node needs a token.").await;
+    enter("wrong").await;
+    browser.wait_for("The token was refused.").await;
+    enter(DATA).await;
+    browser.wait_for("Leads in term").await;
+    browser.press("#heal", driver::ENTER).await;
+    browser.wait_for("need the token for administration").await;
+    assert_eq!(browser.overflow_at(360).await, 0);
+    enter(ADMIN).await;
+    browser.press("#heal", driver::ENTER).await;
+    browser.wait_for("All links of this node are healed.").await;
+    assert_eq!(browser.run("return location.href").await, url);
 }
 
 /// Sends requests from the page of another site to the first node.
@@ -105,6 +132,10 @@ async fn other_sites_cannot_change_anything(browser: &Browser, nodes: &[Node]) {
     browser.open(&nodes[1].url("/healthz")).await;
     let cut = json!({ "cut": [2] });
     let new = json!({ "id": 9, "address": nowhere() });
+    let (add, lease) = (
+        json!({ "add": 1 }),
+        json!({ "owner": "x", "ttl_ms": 600_000 }),
+    );
     // Browsers ask the node before they send PUT. They send POST, and do not show the answer.
     for (method, mode, path, body, expected) in [
         ("PUT", "cors", "/v1/faults", &cut, "refused"),
@@ -116,6 +147,8 @@ async fn other_sites_cannot_change_anything(browser: &Browser, nodes: &[Node]) {
             "refused",
         ),
         ("POST", "no-cors", "/v1/members", &new, "opaque"),
+        ("POST", "no-cors", "/v1/counters/n", &add, "opaque"),
+        ("POST", "no-cors", "/v1/leases/l", &lease, "opaque"),
     ] {
         let url = nodes[0].url(path);
         let request = json!({ "method": method, "mode": mode, "body": body.to_string() });
@@ -125,6 +158,8 @@ async fn other_sites_cannot_change_anything(browser: &Browser, nodes: &[Node]) {
         assert_eq!(browser.run(&script).await, expected, "{method} {path}");
     }
     assert_eq!(nodes[0].member_count().await, 3);
+    let status = nodes[0].http.status().await;
+    assert_eq!((status.counters, status.leases), (0, 2));
     assert_eq!(nodes[0].faults().await["cut"], json!([]));
     // This also clears the log.
     let errors = browser.errors().await.join("\n");

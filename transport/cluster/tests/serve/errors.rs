@@ -16,7 +16,7 @@ async fn unknown_paths_and_methods_are_refused() {
     let dir = directory();
     let node = single(dir.path()).await;
     let http = &node.http;
-    for path in ["/", "/v1/kv/", "/v2/kv/a"] {
+    for path in ["/v1", "/v1/kv/", "/v2/kv/a"] {
         http.get(path).await.problem(ProblemKind::NotFound);
     }
     let answer = http.post("/v1/kv/a", "1").await;

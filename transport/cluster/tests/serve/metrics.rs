@@ -24,6 +24,10 @@ async fn requests_and_the_state_are_counted() {
         "quorate_http_requests_total{route=\"/v1/kv/{key}\",method=\"GET\",status=\"404\"} 1",
         "quorate_is_leader 1",
         "quorate_keys 1",
+        "quorate_max_state_bytes 536870912",
+        "quorate_max_leases 100000",
+        "quorate_max_idempotency_keys 1000000",
+        "quorate_open_requests 0",
         "quorate_elections_won_total 1",
         concat!(
             "quorate_build_info{version=\"",
@@ -34,7 +38,14 @@ async fn requests_and_the_state_are_counted() {
         assert!(text.lines().any(|found| found == line), "{line}\n{text}");
     }
     let samples = check_format(text);
+    assert!(text.contains("# HELP quorate_log_time_ms Deprecated"));
+    for (name, max) in &samples {
+        if let Some(used) = name.strip_prefix("quorate_max_") {
+            assert!(samples[&*format!("quorate_{used}")] < *max, "{name}");
+        }
+    }
     for name in [
+        "quorate_http_connections",
         "process_open_fds",
         "process_max_fds",
         "quorate_log_sync_duration_seconds_count",

@@ -1,6 +1,8 @@
 //! `quorate serve` with real sockets and disks.
 
+pub(crate) mod access;
 mod admin;
+mod api_page;
 mod backup;
 mod cells;
 mod cluster;
@@ -21,4 +23,5 @@ mod process;
 pub(crate) mod processes;
 pub(crate) mod support;
 mod tls;
+mod unit;
 mod watch;

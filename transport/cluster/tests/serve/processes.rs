@@ -9,6 +9,7 @@ use std::{fs, thread};
 
 use quorate::api::{MemberRole, Members};
 use quorate_test_kit::{Process, Signal, eventually, until};
+use serde_json::Value;
 use tempfile::{NamedTempFile, TempDir};
 
 use super::support::{Answer, Http, REQUEST_TIMEOUT, STEADY, directory, nowhere};
@@ -73,9 +74,12 @@ impl Node {
     fn ready(mut command: Command, log: NamedTempFile) -> Self {
         let process = Process::start(command.stdout(Stdio::piped()));
         let line = process.line().unwrap_or_default();
-        let (start, http) = line.rsplit_once(" http=").unwrap_or_default();
+        let json: Value = serde_json::from_str(&line).unwrap_or_default();
+        let plain = line.rsplit_once(" http=");
+        let plain = plain.filter(|(start, _)| start.starts_with("ready id="));
+        let http = json["http"].as_str().or(plain.map(|(_, http)| http));
         let said = || fs::read_to_string(&log).unwrap();
-        assert!(start.starts_with("ready id="), "{line:?}\n{}", said());
+        let http = http.unwrap_or_else(|| panic!("{line:?}\n{}", said()));
         let http = Http::new(http);
         Self { process, http, log }
     }
@@ -162,6 +166,11 @@ impl Cluster {
         let mut all = self.addresses.lock().unwrap();
         let of_node = all.entry(id).or_insert_with(|| [nowhere(), nowhere()]);
         of_node.clone()
+    }
+
+    pub(crate) fn raft(&self, id: u64) -> String {
+        let [raft, _] = self.addresses(id);
+        raft
     }
 
     pub(crate) fn http(&self, id: u64) -> String {

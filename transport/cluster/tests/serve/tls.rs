@@ -13,10 +13,10 @@ use super::support::{directory, three};
 
 const DOMAIN: &str = "prod.example";
 
-struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub(super) struct Authority(pub(super) CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
@@ -51,6 +51,12 @@ async fn nodes_in_one_process_can_use_certificates() {
     })
     .await;
     nodes[0].http.put("/v1/kv/a", "1").await.ok();
+    let metrics = nodes[0].http.get("/metrics").await;
+    for option in ["tls-cert", "tls-ca"] {
+        // The default of rcgen is the year 4096.
+        let expiry = format!("_timestamp_seconds{{option=\"{option}\"}} 67090118400\n");
+        assert!(metrics.text().contains(&expiry), "{}", metrics.text());
+    }
     assert!(
         nodes
             .iter()

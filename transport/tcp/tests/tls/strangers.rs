@@ -174,7 +174,7 @@ async fn a_node_with_tls_and_one_without_tell_their_operators() {
     // Node 2 dials node 1.
     log.warns(&[
         "refused a connection",
-        "the peer does not speak TLS; set TcpOptions::tls on all",
+        "the peer does not speak TLS; give certificates to all",
     ])
     .await;
     log.warns(&[

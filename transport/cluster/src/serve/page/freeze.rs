@@ -23,11 +23,11 @@ const SCRIPT: &str = "read -r _; kill -STOP \"$0\"; sleep \"$1\"; kill -CONT \"$
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Freeze {
+struct Freeze {
     seconds: u64,
 }
 
-pub(super) async fn freeze(State(app): State<Arc<App>>, body: Body) -> Answered {
+pub(in crate::serve) async fn freeze(State(app): State<Arc<App>>, body: Body) -> Answered {
     if app.faults.is_none() {
         return Err(admin::not_allowed());
     }

@@ -1,7 +1,9 @@
 //! The data of the page.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use axum::extract::State;
 use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_raft_node::ReadLevel;
@@ -21,7 +23,7 @@ const MAX_AGE: Duration = Duration::from_millis(500);
 const SHOWN_LEASES: usize = 50;
 
 #[derive(Default)]
-pub(super) struct Cache(Mutex<Option<Cached>>);
+pub(in crate::serve) struct Cache(Mutex<Option<Cached>>);
 
 struct Cached {
     made: Instant,
@@ -44,8 +46,12 @@ struct Live {
     requests: Durations,
 }
 
+pub(in crate::serve) async fn live(State(app): State<Arc<App>>) -> Answered {
+    app.page.answer(&app).await
+}
+
 impl Cache {
-    pub(super) async fn answer(&self, app: &App) -> Answered {
+    async fn answer(&self, app: &App) -> Answered {
         // Requests that come meanwhile wait for the same answer.
         let mut cached = self.0.lock().await;
         let now = app.env.now();
@@ -56,7 +62,7 @@ impl Cache {
             None => {
                 // Cannot fail: it has only text and numbers.
                 let body =
-                    serde_json::to_vec(&live(app, faults.clone()).await?).unwrap_or_default();
+                    serde_json::to_vec(&gather(app, faults.clone()).await?).unwrap_or_default();
                 let body = Bytes::from(body);
                 *cached = Some(Cached {
                     made: now,
@@ -70,7 +76,7 @@ impl Cache {
     }
 }
 
-async fn live(app: &App, faults: Option<Faults>) -> Result<Live, Failure> {
+async fn gather(app: &App, faults: Option<Faults>) -> Result<Live, Failure> {
     let (node, sizes) = admin::inspect(app).await?;
     let explanation = admin::explanation(app).await?;
     Ok(Live {

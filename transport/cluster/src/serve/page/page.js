@@ -14,23 +14,46 @@ let lastSeen = 0;
 /// Rates and latencies between two polls.
 const points = [];
 
+/// The token stays in this tab, and is sent only to this node. Paths are relative, because a proxy may add a prefix.
 async function request(path, options) {
-  const response = await fetch(path, { signal: AbortSignal.timeout(TIMEOUT_MS), ...options });
+  const token = sessionStorage.getItem("token");
+  const headers = token ? { authorization: `Bearer ${token}` } : {};
+  const response = await fetch(path, { signal: AbortSignal.timeout(TIMEOUT_MS), headers, ...options });
   const body = await response.json();
-  if (!response.ok) throw new Error(body.detail ?? `status ${response.status}`);
-  return body;
+  if (response.ok) return body;
+  const needsToken = /:(unauthorized|forbidden)$/.test(body.type);
+  // The user may have entered another token meanwhile.
+  if (needsToken && token === sessionStorage.getItem("token")) askForToken(token, options);
+  throw Object.assign(new Error(body.detail ?? `status ${response.status}`), { needsToken });
 }
+
+function askForToken(refused, isControl) {
+  const wanted = isControl ? "The controls need the token for administration." : "This node needs a token.";
+  at("token-label").textContent = refused ? `The token was refused. ${wanted}` : wanted;
+  if (!at("access").hidden) return;
+  at("access").hidden = false;
+  at("token").focus();
+}
+
+at("access").addEventListener("submit", (event) => {
+  event.preventDefault();
+  sessionStorage.setItem("token", at("token").value.trim());
+  at("access").reset();
+  at("access").hidden = true;
+  poll();
+});
 
 async function poll() {
   try {
-    const live = await request("/v1/live");
+    const live = await request("v1/live");
     const now = performance.now();
     if (last) points.push(point(last, live, (now - lastSeen) / 1000));
     points.splice(0, points.length - POINTS);
     [last, lastSeen] = [live, now];
     show(live);
   } catch (error) {
-    showGone(error);
+    if (error.needsToken) at("state").hidden = at("alarm").hidden = true;
+    else showGone(error);
   }
 }
 
@@ -102,7 +125,7 @@ function showGone(error) {
 
 function link(id, http) {
   const link = document.createElement("a");
-  link.href = /^https?:/.test(http) ? http : `http://${http}`;
+  link.href = /^https?:/.test(http) ? `${http}/` : `http://${http}`;
   link.textContent = nodeName(id);
   return link;
 }
@@ -173,7 +196,7 @@ function visible(text) {
   return text.replace(/[\p{Cc}\p{Cf}\u2028\u2029]/gu, "\ufffd");
 }
 
-/// Sends a fault. Browsers do not let other sites send PUT.
+/// Sends a fault.
 async function act(path, body, done) {
   try {
     await request(path, { method: "PUT", body: JSON.stringify(body) });
@@ -189,16 +212,16 @@ function toggleLink(id) {
   const others = cut.filter((other) => other !== id);
   const isCut = others.length < cut.length;
   const faults = { ...last.faults, cut: isCut ? others : [...cut, id] };
-  return act("/v1/faults", faults, `The link to node ${id} is ${isCut ? "healed" : "cut"}.`);
+  return act("v1/faults", faults, `The link to node ${id} is ${isCut ? "healed" : "cut"}.`);
 }
 
 at("isolate").addEventListener("click", () => {
   const ids = last.members.members.map(({ id }) => id);
   const cut = ids.filter((id) => id !== last.status.id);
-  act("/v1/faults", { ...last.faults, cut }, "All links of this node are cut.");
+  act("v1/faults", { ...last.faults, cut }, "All links of this node are cut.");
 });
-at("heal").addEventListener("click", () => act("/v1/faults", {}, "All links of this node are healed."));
-at("freeze").addEventListener("click", () => act("/v1/faults/freeze", { seconds: 5 }, "This node stands still for 5 seconds."));
+at("heal").addEventListener("click", () => act("v1/faults", {}, "All links of this node are healed."));
+at("freeze").addEventListener("click", () => act("v1/faults/freeze", { seconds: 5 }, "This node stands still for 5 seconds."));
 
 /// What happened between two polls. Latencies are in milliseconds.
 function point(before, after, seconds) {

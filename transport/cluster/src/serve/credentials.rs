@@ -1,0 +1,149 @@
+//! The certificates and tokens of a node: reads them, reloads them, and says what is missing.
+
+use std::net::SocketAddr;
+
+use quorate_tcp::{Certificates, TlsOptions};
+use tokio_rustls::rustls::pki_types::UnixTime;
+
+use super::access::{Needs, Tokens};
+use super::https::{Https, certificates, first_expiry};
+use super::{MemberOptions, ServeError};
+use crate::sync::{Lock, lock};
+
+/// An option without its dashes, and when the first certificate in its file expires.
+type Expiry = (&'static str, UnixTime);
+
+#[derive(Debug)]
+pub(super) struct Credentials {
+    pub(super) tokens: Tokens,
+    pub(super) https: Option<Https>,
+    /// The files for connections between nodes. The transport has their certificates.
+    tls: Option<TlsOptions>,
+    tls_expiries: Lock<Vec<Expiry>>,
+}
+
+impl Credentials {
+    pub(super) fn read(options: &MemberOptions) -> Result<Self, ServeError> {
+        let https = options.http_cert.as_ref().zip(options.http_key.as_ref());
+        let https = https.map(|(certificate, key)| Https::read(certificate, key));
+        let tls = options.serve.tls.clone();
+        Ok(Self {
+            tokens: Tokens::read(options)?,
+            https: https.transpose()?,
+            tls_expiries: Lock::new(tls.iter().flat_map(expiries).collect()),
+            tls,
+        })
+    }
+
+    /// Reads all files again, and logs each result. An unusable file does not hold back the others.
+    pub(super) fn reload(&self, of_transport: Option<&Certificates>) {
+        let mut results = Vec::new();
+        if let Some(certificates) = of_transport {
+            let reloaded = certificates.reload();
+            if reloaded.is_ok() {
+                let renewed = self.tls.iter().flat_map(expiries).collect();
+                *lock(&self.tls_expiries) = renewed;
+            }
+            let reloaded = reloaded.map_err(|source| ServeError::Tls { source });
+            results.push(("certificates", "--tls-cert", reloaded));
+        }
+        if let Some(https) = &self.https {
+            results.push(("certificates", "--http-cert", https.reload()));
+        }
+        for file in self.tokens.files() {
+            results.push(("token", file.option, file.reload()));
+        }
+        if results.is_empty() {
+            tracing::info!("SIGHUP reloads the certificates and tokens, but this node has none");
+        }
+        for (what, option, result) in results {
+            match result {
+                Ok(()) => tracing::info!("reloaded the {what} of {option}"),
+                Err(error) => tracing::error!(
+                    %error,
+                    "cannot reload the {what} of {option}, and keeps the old content. Correct the file, and send SIGHUP again"
+                ),
+            }
+        }
+    }
+
+    /// Of the certificates in use, whatever their files have meanwhile.
+    pub(super) fn expiries(&self) -> Vec<Expiry> {
+        let mut all = lock(&self.tls_expiries).clone();
+        let of_https = self.https.as_ref().and_then(Https::expiry);
+        all.extend(of_https.map(|expiry| ("http-cert", expiry)));
+        all
+    }
+
+    /// The warning for a node that listens for clients on `http`, if other machines reach it unprotected.
+    pub(super) fn exposure(&self, http: SocketAddr) -> Option<String> {
+        let is_open = |needs| self.tokens.required(needs).is_none();
+        let mut risks = Vec::new();
+        if is_open(Needs::Admin) {
+            risks.push(
+                "everybody who reaches it can read and write all data, and change the members: set --data-token-file and \
+                 --admin-token-file",
+            );
+        } else if is_open(Needs::Data) {
+            risks.push(
+                "everybody who reaches it can read and write all data: set --data-token-file",
+            );
+        }
+        if self.https.is_none() {
+            risks.push("its connections are not encrypted: set --http-cert and --http-key");
+        }
+        let is_exposed = !risks.is_empty() && !http.ip().to_canonical().is_loopback();
+        is_exposed.then(|| {
+            let risks = risks.join("; ");
+            format!("this node listens for clients beyond loopback, on {http}; {risks}")
+        })
+    }
+}
+
+fn expiries(tls: &TlsOptions) -> impl Iterator<Item = Expiry> {
+    let files = [("tls-cert", &tls.certificate), ("tls-ca", &tls.authorities)];
+    files.into_iter().filter_map(|(option, path)| {
+        let expiry = first_expiry(&certificates(option, path).ok()?)?;
+        Some((option, expiry))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::serve::ServeOptions;
+
+    #[test]
+    fn a_node_beyond_loopback_names_the_options_that_it_lacks() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = |name: &str, text: &str| {
+            fs::write(dir.path().join(name), text).unwrap();
+            Some(dir.path().join(name))
+        };
+        let warning = |options: &MemberOptions, http: &str| {
+            let credentials = Credentials::read(options).unwrap();
+            assert!(!format!("{credentials:?}").contains("s3cret"));
+            credentials.exposure(http.parse().unwrap())
+        };
+        let named = |options: &MemberOptions| {
+            let warning = warning(options, "0.0.0.0:8101").unwrap_or_default();
+            ["--admin-token-file", "--data-token-file", "--http-cert"]
+                .map(|it| warning.contains(it))
+        };
+        let mut options = MemberOptions::from(ServeOptions::new(1, "x"));
+        for local in ["127.0.0.1:1", "[::1]:1", "[::ffff:127.0.0.1]:1"] {
+            assert_eq!(warning(&options, local), None);
+        }
+        assert_eq!(named(&options), [true, true, true]);
+        options.admin_token_file = file("admin", "s3cret");
+        assert_eq!(named(&options), [false, true, true]);
+        options.data_token_file = options.admin_token_file.take();
+        assert_eq!(named(&options), [false, false, true]);
+        let made = rcgen::generate_simple_self_signed(["n1".to_owned()]).unwrap();
+        options.http_cert = file("cert", &made.cert.pem());
+        options.http_key = file("key", &made.signing_key.serialize_pem());
+        assert_eq!(warning(&options, "0.0.0.0:8101"), None);
+    }
+}

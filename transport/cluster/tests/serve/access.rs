@@ -1,0 +1,227 @@
+//! HTTPS and tokens for clients.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use axum::http::Method;
+use quorate::api::ProblemKind;
+use quorate::serve::{MemberOptions, Server};
+use quorate_test_kit::{Signal, eventually, soon};
+use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+
+use super::processes::{Cluster, Node, serve};
+use super::support::{Http, STEADY, directory, options};
+use super::tls::Authority;
+
+pub(crate) const DATA: &str = "s3cret-for-data";
+pub(crate) const ADMIN: &str = "s3cret-for-admins";
+
+pub(crate) fn bearer(token: &str) -> String {
+    format!("Bearer {token}")
+}
+
+/// The files for HTTPS and both tokens, each with the name of its option.
+pub(crate) struct Secrets {
+    dir: tempfile::TempDir,
+    authority: Authority,
+}
+
+impl Secrets {
+    pub(crate) fn new() -> Self {
+        let secrets = Self {
+            dir: directory(),
+            authority: Authority::new(),
+        };
+        secrets.write("http-ca", &secrets.authority.0.pem());
+        secrets.write("data-token-file", &format!("{DATA}\n"));
+        secrets.write("admin-token-file", ADMIN);
+        secrets.certify(2100);
+        secrets
+    }
+
+    fn path(&self, option: &str) -> String {
+        self.dir.path().join(option).display().to_string()
+    }
+
+    fn write(&self, option: &str, text: &str) {
+        fs::write(self.path(option), text).unwrap();
+    }
+
+    /// Writes a certificate that expires when this year begins.
+    fn certify(&self, year: i32) {
+        let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        params.not_after = date_time_ymd(year, 1, 1);
+        let key = KeyPair::generate().unwrap();
+        let certificate = params.signed_by(&key, &self.authority.0).unwrap();
+        self.write("http-cert", &certificate.pem());
+        self.write("http-key", &key.serialize_pem());
+    }
+
+    /// The options of `quorate serve`.
+    pub(crate) fn options(&self) -> [String; 5] {
+        [
+            "http-cert",
+            "http-key",
+            "http-ca",
+            "data-token-file",
+            "admin-token-file",
+        ]
+        .map(|option| format!("--{option}={}", self.path(option)))
+    }
+
+    fn start(&self, data: &Path) -> Node {
+        let mut command = serve(data, &[]);
+        command.args(self.options()).env("RUST_LOG", "trace");
+        Node::start(command)
+    }
+
+    /// Sends the whole request over HTTPS, and then reads the answer.
+    async fn send(&self, address: &str, request: &str, token: &str, body: &[u8]) -> String {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.authority.0.der().clone()).unwrap();
+        #[allow(deprecated)] // why: the test needs no post-quantum key exchange.
+        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let config = config.with_safe_default_protocol_versions().unwrap();
+        let config = config.with_root_certificates(roots).with_no_client_auth();
+        let exchange = async {
+            let socket = TcpStream::connect(address).await.unwrap();
+            let name = "127.0.0.1".try_into().unwrap();
+            let stream = TlsConnector::from(Arc::new(config)).connect(name, socket);
+            let mut stream = stream.await.unwrap();
+            let head = format!(
+                "{request} HTTP/1.1\r\nhost: n\r\nauthorization: Bearer {token}\r\ncontent-length: {}\r\n\
+                 connection: close\r\n\r\n",
+                body.len()
+            );
+            stream.write_all(head.as_bytes()).await.unwrap();
+            stream.write_all(body).await.unwrap();
+            stream.flush().await.unwrap();
+            let mut answer = String::new();
+            stream.read_to_string(&mut answer).await.unwrap();
+            answer
+        };
+        soon(request, exchange).await
+    }
+
+    /// Waits for an answer with this text.
+    async fn gets(&self, node: &Node, request: &str, token: &str, text: &str) {
+        eventually(&format!("{text} for {request}"), async || {
+            let answer = self.send(node.http.address(), request, token, b"").await;
+            answer.contains(text).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn certificates_and_tokens_are_reloaded_and_never_logged() {
+    let (dir, secrets) = (directory(), Secrets::new());
+    let mut node = secrets.start(dir.path());
+    let expiry = |seconds: u64| format!("_timestamp_seconds{{option=\"http-cert\"}} {seconds}\n");
+    secrets.gets(&node, "PUT /v1/kv/a", DATA, "200 OK").await;
+    let (in_2100, in_2101) = (expiry(4_102_444_800), expiry(4_133_980_800));
+    secrets.gets(&node, "GET /metrics", DATA, &in_2100).await;
+
+    secrets.certify(2101);
+    secrets.write("data-token-file", "s3cret-of-today");
+    secrets.write("admin-token-file", "\n");
+    node.process.signal(Signal::HUP);
+    node.logs("cannot reload the token of --admin-token").await;
+    secrets.gets(&node, "GET /v1/kv/a", DATA, " 401 ").await;
+    let new = "s3cret-of-today";
+    secrets.gets(&node, "GET /metrics", new, &in_2101).await;
+
+    secrets.write("http-key", &KeyPair::generate().unwrap().serialize_pem());
+    node.process.signal(Signal::HUP);
+    node.logs("cannot reload the certificates of --http").await;
+    secrets.gets(&node, "GET /v1/backup", ADMIN, "200 OK").await;
+
+    // A client that never finishes its handshake does not hold up the stop.
+    let mut slow = TcpStream::connect(node.http.address()).await.unwrap();
+    slow.write_all(&[22, 3]).await.unwrap();
+    let plain = node.http.send(Method::PUT, "/v1/kv/a", &[], "1").await;
+    let problem = plain.problem(ProblemKind::MalformedRequest);
+    assert!(problem.detail.contains("https://"), "{problem:?}");
+    node.stop();
+    let log = node.log();
+    assert!(!log.contains("s3cret") && !log.contains("did not finish"));
+}
+
+#[test]
+fn an_unusable_file_is_named_before_the_data_directory_is_created() {
+    let dir = directory();
+    let data = dir.path().join("data");
+    for option in [
+        "http-cert",
+        "http-key",
+        "data-token-file",
+        "admin-token-file",
+    ] {
+        let secrets = Secrets::new();
+        secrets.write(option, "\n");
+        let output = serve(&data, &[]).args(secrets.options()).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{said}");
+        let named = format!("--{option} {}", secrets.path(option));
+        assert!(said.contains(&named) && !data.exists(), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_sends_a_huge_body_before_it_reads_gets_its_answer() {
+    let (dir, secrets) = (directory(), Secrets::new());
+    let node = secrets.start(dir.path());
+    let body = vec![0; 50 << 20];
+    for (token, status) in [(DATA, " 413 "), ("wrong", " 401 ")] {
+        let answer = secrets
+            .send(node.http.address(), "PUT /v1/kv/a", token, &body)
+            .await;
+        assert!(answer.contains(status), "{answer}");
+    }
+}
+
+#[tokio::test]
+async fn redirects_lead_to_https_and_never_away_from_it() {
+    let (cluster, secrets) = (Cluster::new(), Secrets::new());
+    let start = async |id, is_https: bool| {
+        let mut options = MemberOptions::from(options(id, cluster.data(id)));
+        options.serve.election_timeout = STEADY;
+        options.serve.listen = cluster.raft(id).parse().unwrap();
+        options.serve.http = cluster.http(id).parse().unwrap();
+        let other = 3 - id;
+        let peer = format!("{other}={},{}", cluster.raft(other), cluster.http(other));
+        options.serve.add_peer(peer.parse().unwrap()).unwrap();
+        options.http_cert = is_https.then(|| secrets.path("http-cert").into());
+        options.http_key = is_https.then(|| secrets.path("http-key").into());
+        Server::start(options).await.unwrap()
+    };
+    let (secure, plain) = (start(1, true).await, start(2, false).await);
+    let lead = async |from: &Server, to: &Server| {
+        eventually("the other leader", async || {
+            let _ = from.node().hand_over().await;
+            (from.node().status().raft.leader == Some(to.id())).then_some(())
+        })
+        .await;
+    };
+    lead(&plain, &secure).await;
+    let location = format!("https://{}/v1/kv/a", cluster.http(1));
+    eventually("a redirect to HTTPS", async || {
+        let answer = Http::new(cluster.http(2)).put("/v1/kv/a", "1").await;
+        (answer.header("location") == location).then_some(())
+    })
+    .await;
+    lead(&secure, &plain).await;
+    let answer = secrets
+        .send(&cluster.http(1), "PUT /v1/kv/a", DATA, b"")
+        .await;
+    assert!(
+        answer.contains(" 503 ") && answer.contains("has no HTTPS"),
+        "{answer}"
+    );
+}
