@@ -20,6 +20,7 @@ use clap::{Parser, Subcommand};
 pub use self::backup::{BackupArgs, RestoreArgs};
 pub use self::check::{AnyFormat, CheckArgs, CheckOptions, HistoryFormat, Model};
 pub use self::completions::CompletionsArgs;
+pub(crate) use self::connect::ClientArgs;
 pub use self::connect::ConnectArgs;
 pub use self::demo::{DemoArgs, HolderArgs, PictureArgs};
 pub use self::invocation::Invocation;

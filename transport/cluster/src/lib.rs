@@ -66,6 +66,7 @@ pub mod service;
 pub mod sim;
 
 mod html;
+mod interrupts;
 mod numbers;
 mod sync;
 mod terminal;

@@ -4,86 +4,200 @@ use std::io::ErrorKind;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
+
 use crate::api::{AddMember, Member, MemberRole, Members};
 use crate::cli::{MembersArgs, MembersCommand};
-use crate::client::{Client, Outcome, Route};
+use crate::client::{Client, Outcome, Route, normalize};
+use crate::commands::{CommandError, PAUSE, Session, indented, say};
 use crate::terminal::{Table, print};
 
-/// Longer than the default `--request-timeout-ms` of a node.
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// The time that the leader has for a change. Longer than the default `--request-timeout-ms` of a node.
+const CHANGE: Duration = Duration::from_secs(8);
+/// The least time that a node has for a recovery.
+const RECOVERY: Duration = Duration::from_secs(90);
+/// How long the command waits for the end of an election.
+const ELECTION: Duration = Duration::from_secs(5);
+/// How long each member has to answer, and how long a majority must be silent before it counts as lost.
+const SILENCE: Duration = Duration::from_secs(2);
 
 /// Runs the command, and prints the members after it.
 pub async fn run(args: MembersArgs) -> ExitCode {
-    let servers: Vec<_> = args.server.split(',').collect();
-    let mut client = Client::new(servers.clone(), TIMEOUT).discovering_nodes();
-    let outcome = match args.command.unwrap_or(MembersCommand::List) {
-        MembersCommand::List => list(&mut client).await,
-        MembersCommand::Add { id, address, http } => {
-            client.add_member(&AddMember { id, address, http }).await
+    match ask_and_print(args).await {
+        Ok(()) => ExitCode::SUCCESS,
+        // The change is done, also if nobody reads the output any more.
+        Err(CommandError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {
+            ExitCode::SUCCESS
         }
-        MembersCommand::Promote { id } => client.promote_member(id, None).await,
-        MembersCommand::Remove { id } => client.remove_member(id).await,
-        MembersCommand::Replace { old, new } => client.promote_member(new, Some(old)).await,
-        MembersCommand::Recover { .. } if servers.len() > 1 => {
-            eprintln!(
-                "quorate members: only one node can recover the cluster, but --server names {}. Name the one with the \
-                 newest data",
-                servers.len()
-            );
-            return ExitCode::from(2);
-        }
-        MembersCommand::Recover { accept_data_loss } => client.recover(0, accept_data_loss).await,
-    };
-    let error = match outcome {
-        Outcome::Ok(members) => {
-            let printed = print(if args.json {
-                // Cannot fail: the members have only text and numbers.
-                serde_json::to_string_pretty(&members).unwrap_or_default() + "\n"
+        Err(error) => {
+            say("members", &error);
+            ExitCode::from(if matches!(error, CommandError::Input(_)) {
+                2
             } else {
-                table(&members)
-            });
-            match printed {
-                // The change is done, also if nobody reads the output any more.
-                Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-                    format!("cannot write to standard output: {error}")
-                }
-                _ => return ExitCode::SUCCESS,
-            }
+                1
+            })
         }
-        Outcome::Refused(problem) => problem.detail,
-        Outcome::Unknown(failure) | Outcome::Failed(failure) => failure.to_string(),
-    };
-    eprintln!("quorate members: {error}");
-    ExitCode::FAILURE
-}
-
-/// Prefers the answer of the leader, which knows the progress of the members.
-async fn list(client: &mut Client) -> Outcome<Members> {
-    let asked = client.members(Route::Leader).await;
-    let Outcome::Ok(members) = &asked else {
-        return asked;
-    };
-    let leader = members
-        .members
-        .iter()
-        .find(|m| Some(m.id) == members.leader);
-    match leader {
-        Some(Member {
-            progress: None,
-            http: Some(http),
-            ..
-        }) if !http.contains("://") => {
-            let mut leader = Client::new([http], TIMEOUT);
-            match leader.members(Route::Only(0)).await {
-                Outcome::Ok(members) => Outcome::Ok(members),
-                _ => asked,
-            }
-        }
-        _ => asked,
     }
 }
 
-fn table(members: &Members) -> String {
+async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
+    let servers = args.server.split(',').map(|server| {
+        normalize(server).map_err(|what| {
+            CommandError::Input(format!(
+                "cannot use {server:?} in --server or QUORATE_SERVER: {what}"
+            ))
+        })
+    });
+    let servers = servers.collect::<Result<Vec<_>, _>>()?;
+    let mut session = Session::connect(&servers, args.timeout, &args.client)?;
+    let timeout = Duration::from_secs(args.timeout);
+    let deadline = Instant::now() + timeout;
+    let client = session.client.clone();
+    let command = args.command.unwrap_or(MembersCommand::List);
+    let is_list = matches!(command, MembersCommand::List);
+    let members = match command {
+        MembersCommand::List => session.read(list).await,
+        MembersCommand::Add { id, address, http } => {
+            let member = AddMember { id, address, http };
+            change(session, deadline, async |client| {
+                client.add_member(&member).await
+            })
+            .await
+        }
+        MembersCommand::Promote { id } => {
+            change(session, deadline, async |client| {
+                client.promote_member(id, None).await
+            })
+            .await
+        }
+        MembersCommand::Remove { id } => {
+            change(session, deadline, async |client| {
+                client.remove_member(id).await
+            })
+            .await
+        }
+        MembersCommand::Replace { old, new } => {
+            let replace = async |client: &mut Client| client.promote_member(new, Some(old)).await;
+            change(session, deadline, replace).await
+        }
+        MembersCommand::Recover { .. } if servers.len() > 1 => Err(CommandError::Input(format!(
+            "only one node can recover the cluster, but --server names {}. Name the one with the newest data",
+            servers.len()
+        ))),
+        MembersCommand::Recover { accept_data_loss } => {
+            let recover = async |client: &mut Client| client.recover(0, accept_data_loss).await;
+            session.send_once(timeout.max(RECOVERY), recover).await
+        }
+    };
+    let (members, silent) = await_leader(&client, &servers, members?, deadline).await;
+    // A change has just been confirmed by a majority.
+    let silent = if is_list { &silent[..] } else { &[] };
+    Ok(print(if args.json {
+        indented(&members)
+    } else {
+        table(&members, silent)
+    })?)
+}
+
+async fn list(client: &mut Client) -> Outcome<Members> {
+    client.members(Route::Leader).await
+}
+
+/// A change may take long, so it goes to a node that has just answered.
+async fn change(
+    mut session: Session,
+    deadline: Instant,
+    ask: impl AsyncFnMut(&mut Client) -> Outcome<Members>,
+) -> Result<Members, CommandError> {
+    session.read(list).await?;
+    session.set_patience(deadline - Instant::now());
+    session.with_attempts(CHANGE).write(ask).await
+}
+
+/// Returns the members as the leader knows them, with their progress. Waits for the end of an election.
+///
+/// Without a leader, returns the `first` answer and the voters that do not answer.
+async fn await_leader(
+    client: &Client,
+    servers: &[String],
+    first: Members,
+    deadline: Instant,
+) -> (Members, Vec<u64>) {
+    let start = Instant::now();
+    let ask = async |address: &String| {
+        let mut client = client.only_for(address)?;
+        client.set_timeout(SILENCE);
+        let answer = client.members(Route::Only(0)).await.ok();
+        Some(answer.filter(|answer| answer.cluster == first.cluster))
+    };
+    let mut led = first.clone();
+    while leader(&led).is_none() {
+        let told = first.members.iter();
+        let told = join_all(told.map(async |member| ask(member.http.as_ref()?).await));
+        let (told, named) = tokio::join!(told, join_all(servers.iter().map(&ask)));
+        let mut answers = told.iter().chain(&named).flatten().flatten();
+        if let Some(answer) = answers.find(|answer| is_led_and_current(answer, &first)) {
+            led = answer.clone();
+            break;
+        }
+        // A voter that could not be asked may be running.
+        let silent = first.members.iter().zip(&told);
+        let silent = silent.filter(|(member, answer)| is_voter(member) && **answer == Some(None));
+        let silent: Vec<_> = silent.map(|(member, _)| member.id).collect();
+        let wait = if lacks_majority(&first, &silent) {
+            SILENCE
+        } else {
+            ELECTION
+        };
+        if Instant::now() >= deadline.min(start + wait) {
+            return (first, silent);
+        }
+        sleep(PAUSE).await;
+    }
+    if let Some(Member {
+        progress: None,
+        http: Some(http),
+        ..
+    }) = leader(&led)
+        && let Some(Some(own)) = ask(http).await
+        && is_led_and_current(&own, &first)
+    {
+        led = own;
+    }
+    (led, Vec::new())
+}
+
+/// `None` also if the leader has just removed itself.
+fn leader(members: &Members) -> Option<&Member> {
+    members
+        .members
+        .iter()
+        .find(|member| Some(member.id) == members.leader)
+}
+
+/// A follower may not know the newest change yet.
+fn is_led_and_current(answer: &Members, first: &Members) -> bool {
+    let role = |member: &Member| (member.id, member.role);
+    let has_same_members = answer
+        .members
+        .iter()
+        .map(role)
+        .eq(first.members.iter().map(role));
+    leader(answer).is_some_and(|leader| leader.progress.is_some() || has_same_members)
+}
+
+fn is_voter(member: &Member) -> bool {
+    member.role == MemberRole::Voter
+}
+
+fn lacks_majority(members: &Members, silent: &[u64]) -> bool {
+    let voters = members.members.iter().filter(|member| is_voter(member));
+    !silent.is_empty() && 2 * silent.len() >= voters.count()
+}
+
+/// `silent` are the voters that do not answer.
+fn table(members: &Members, silent: &[u64]) -> String {
     let mut rows = vec![["ID", "ROLE", "ADDRESS", "HTTP", "STATE"].map(str::to_owned)];
     for member in &members.members {
         let role = match member.role {
@@ -100,13 +214,23 @@ fn table(members: &Members) -> String {
         ]);
     }
     let mut table = Table::new().lines(&rows);
-    if members.leader.is_none() {
-        let last = members.last_entry;
-        table.push_str(&format!(
-            "\nNo leader is known. The last entry of this node has term {} and index {}. If a majority is lost for good, run\n\
+    if leader(members).is_some() {
+        return table;
+    }
+    let last = members.last_entry;
+    table += &format!(
+        "\nNo leader is known. The last entry of this node has term {} and index {}.\n",
+        last.term, last.index
+    );
+    if lacks_majority(members, silent) {
+        let silent: Vec<_> = silent.iter().map(u64::to_string).collect();
+        table += &format!(
+            "Too few voters answer; these do not: {}. Start them again. If they are lost for good, run\n\
              `quorate members recover` at the node with the highest term and, among these, the highest index.\n",
-            last.term, last.index
-        ));
+            silent.join(", ")
+        );
+    } else {
+        table += "An election may be running. `quorate status` shows what the cluster waits for.\n";
     }
     table
 }
@@ -140,9 +264,14 @@ ID  ROLE     ADDRESS  HTTP  STATE
 12  learner  b:1      -     3 entries behind
 3   voter    -        -     does not answer
 ";
-        assert_eq!(table(&members), expected);
+        assert_eq!(table(&members, &[]), expected);
         members.leader = None;
-        let said = table(&members);
-        assert!(said.contains("has term 2 and index 9"), "{said}");
+        let said = table(&members, &[]);
+        assert!(
+            said.contains("has term 2 and index 9") && !said.contains("recover"),
+            "{said}"
+        );
+        let said = table(&members, &[3]);
+        assert!(said.contains("members recover"), "{said}");
     }
 }

@@ -63,22 +63,40 @@ impl<const N: usize> Table<N> {
 
 /// Escapes characters that a terminal obeys: control characters, and those that change the direction of text.
 pub(crate) fn visible(text: &str) -> Cow<'_, str> {
-    let obeyed = |char: char| {
-        char.is_control()
-            || matches!(char, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
-    if !text.contains(obeyed) {
+    escaped(text, is_obeyed, |char| char.escape_default().to_string())
+}
+
+/// Like [`visible`] for JSON, whose value stays the same. JSON has escaped the characters below the space already.
+pub(crate) fn visible_json(json: &str) -> Cow<'_, str> {
+    let needs_escape = |char| char > ' ' && is_obeyed(char);
+    escaped(json, needs_escape, |char| {
+        format!("\\u{:04x}", u32::from(char))
+    })
+}
+
+fn is_obeyed(char: char) -> bool {
+    char.is_control()
+        || matches!(char, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+fn escaped(text: &str, needs_escape: fn(char) -> bool, escape: fn(char) -> String) -> Cow<'_, str> {
+    if !text.contains(needs_escape) {
         return text.into();
     }
     let mut escaped = String::with_capacity(text.len());
     for char in text.chars() {
-        if obeyed(char) {
-            escaped.extend(char.escape_default());
+        if needs_escape(char) {
+            escaped.push_str(&escape(char));
         } else {
             escaped.push(char);
         }
     }
     escaped.into()
+}
+
+/// Writes a line to standard error, with [`visible`] characters. Unlike `eprintln!`, it does not panic if nobody reads it any more.
+pub(crate) fn note(text: &str) {
+    let _ = writeln!(io::stderr(), "{}", visible(text));
 }
 
 /// Writes to standard output. Unlike `print!`, it does not panic if nobody reads it any more.

@@ -1,10 +1,17 @@
-use clap::Args;
+use std::path::PathBuf;
+
+use clap::builder::{OsStringValueParser, TypedValueParser};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+
+use crate::client::normalize;
 
 /// The options of all commands that ask a running cluster.
 #[derive(Args, Clone, Debug)]
 #[non_exhaustive]
 pub struct ConnectArgs {
-    /// The HTTP address of a member. With several, separated by commas, the command works while one of them is down.
+    /// The HTTP address of a member: HOST:PORT, or a URL with http:// or https://. With several, separated by commas, the command works
+    /// while one of them is down.
     #[arg(
         long = "server",
         value_name = "ADDR",
@@ -12,11 +19,14 @@ pub struct ConnectArgs {
         hide_env_values = true,
         value_delimiter = ',',
         default_value = "127.0.0.1:8101",
-        value_parser = server,
+        value_parser = normalize,
         global = true
     )]
     pub servers: Vec<String>,
-    /// How long to retry until the cluster answers, in seconds. A retry never repeats a write that was done.
+    #[command(flatten)]
+    pub(crate) client: ClientArgs,
+    /// How long to retry until the cluster answers, in seconds. A retry never repeats a write that was done. Without this option, the
+    /// command ends after 2 s if no address has ever accepted a connection.
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600), global = true)]
     pub timeout: u64,
     /// Print JSON.
@@ -24,12 +34,49 @@ pub struct ConnectArgs {
     pub json: bool,
 }
 
-fn server(text: &str) -> Result<String, String> {
-    match text.split_once("://") {
-        None | Some(("http", _)) if !text.is_empty() => Ok(text.to_owned()),
-        _ => Err(
-            "it must be HOST:PORT of a member. This command speaks plain HTTP, and not to a proxy with TLS"
-                .to_owned(),
-        ),
+// The options of the client beside --server and --timeout. The command must have a field `timeout` after this one, because
+// clap forgets the source of a value when it reads the value.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ClientArgs {
+    /// A file with the token that the cluster asks for.
+    #[arg(long, value_name = "FILE", env = "QUORATE_TOKEN_FILE", hide_env_values = true, value_parser = path(), global = true)]
+    pub(crate) token_file: Option<PathBuf>,
+    /// A PEM file with authorities to trust for https://, beside those of the system.
+    #[arg(long, value_name = "FILE", env = "QUORATE_CA_FILE", hide_env_values = true, value_parser = path(), global = true)]
+    pub(crate) ca_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) timeout: TimeoutSource,
+}
+
+/// Accepts an empty path, so that an empty variable can count as unset.
+fn path() -> impl TypedValueParser<Value = PathBuf> {
+    OsStringValueParser::new().map(PathBuf::from)
+}
+
+/// Tells the default of `--timeout` from the same number on the command line.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TimeoutSource {
+    pub(crate) is_default: bool,
+}
+
+impl FromArgMatches for TimeoutSource {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let is_default = matches.value_source("timeout") == Some(ValueSource::DefaultValue);
+        Ok(Self { is_default })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Args for TimeoutSource {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
     }
 }

@@ -19,8 +19,8 @@ use crate::service::Guard;
         quorate kv watch                   show each change\n  \
         quorate kv put --help              explain how to write only if a condition holds\n\n\
         EXIT CODES: 0 done; 1 refused: there is no such key, or a condition does not hold; 2 invalid\n\
-        option; 3 the cluster did not answer, and nothing was written; 4 the write may have happened, or\n\
-        may happen later."
+        option, or the token was not accepted; 3 the cluster did not answer, and nothing was written; 4 the\n\
+        write may have happened, or may happen later."
 )]
 #[non_exhaustive]
 pub struct KvArgs {
@@ -59,7 +59,7 @@ pub enum KvCommand {
         /// The key to write.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         key: String,
-        /// The value. Without it, the value is read from standard input.
+        /// The value. Without it, the value is read from standard input. A dash is a value like any other.
         #[arg(allow_negative_numbers = true)]
         value: Option<String>,
         /// Read the value from this file.
@@ -101,8 +101,8 @@ pub enum KvCommand {
     },
     /// Print each change of the keys when it happens, until Ctrl-C.
     ///
-    /// If the node stops, the command goes on at the next one in --server. It ends if it has missed changes: list the keys again, and
-    /// watch since then.
+    /// If the node stops or has no leader, the command goes on at the next one in --server. It ends if no node accepts it for --timeout.
+    /// It also ends if it has missed changes: list the keys again, and watch since then.
     #[command(after_help = "EXAMPLES:\n  \
         quorate kv watch users/                      show who changes the keys that begin with users/\n  \
         quorate kv watch --since 17 --json           begin with the changes after revision 17")]

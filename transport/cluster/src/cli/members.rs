@@ -1,5 +1,7 @@
 use clap::{Parser, Subcommand};
 
+use super::ClientArgs;
+
 /// List or change the members of a running cluster.
 ///
 /// Each command prints the members. A change is complete when the command ends with exit code 0. It can be repeated.
@@ -11,14 +13,14 @@ use clap::{Parser, Subcommand};
         quorate members remove 3           remove node 3\n  \
         quorate members replace 2 4        let node 4 take the place of node 2\n\n\
         To add a member, start it with `quorate serve --join ADDR`. It adds itself.\n\n\
-        EXIT CODES: 0 done; 1 refused, or no answer; 2 invalid option."
+        EXIT CODES: 0 done; 1 refused, or no answer; 2 invalid option, or the token was not accepted."
 )]
 #[non_exhaustive]
 pub struct MembersArgs {
     /// `None` lists the members.
     #[command(subcommand)]
     pub command: Option<MembersCommand>,
-    /// The HTTP address of any member, or of several, separated by commas.
+    /// The HTTP address of any member, or of several, separated by commas: HOST:PORT, or a URL with http:// or https://.
     #[arg(
         long,
         value_name = "ADDR",
@@ -28,6 +30,12 @@ pub struct MembersArgs {
         global = true
     )]
     pub server: String,
+    #[command(flatten)]
+    pub(crate) client: ClientArgs,
+    /// How long to retry until the cluster answers and the change is complete, in seconds. Without this option, the command ends after
+    /// 2 s if no address has ever accepted a connection.
+    #[arg(long, value_name = "S", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3_600), global = true)]
+    pub timeout: u64,
     /// Print the members as JSON.
     #[arg(long, global = true)]
     pub json: bool,

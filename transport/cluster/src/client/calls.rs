@@ -9,13 +9,14 @@ use quorate_consistency::Level;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::connection::{Answer, Client, Route};
+use super::answer::Answer;
+use super::connection::{Client, Route};
 use super::options::{WriteOptions, percent_encoded};
 use super::outcome::Outcome;
 use crate::api::{
     AcquireLease, Add, AddMember, CounterValue, Deleted, Faults, KeyEntry, LeaseGranted,
-    LeaseReleased, LeaseState, List, Members, ProblemKind, PromoteMember, Recover, ReleaseLease,
-    RenewLease, Status, Written, header as names,
+    LeaseReleased, LeaseState, List, Members, PromoteMember, Recover, ReleaseLease, RenewLease,
+    Status, Written, header as names,
 };
 
 /// The result of a read, and how fresh it is.
@@ -199,11 +200,7 @@ impl Client {
     /// Why a node makes no progress, as text for people. `node` is its position in the list of [`Client::new`].
     pub async fn explain(&mut self, node: usize) -> Outcome<String> {
         let answer = self.ask("/v1/explain", Route::Only(node)).await;
-        answer.and_then(|answer| {
-            refused_or(answer, |answer| {
-                Outcome::Ok(String::from_utf8_lossy(&answer.body).into_owned())
-            })
-        })
+        answer.map(|answer| String::from_utf8_lossy(&answer.body).into_owned())
     }
 
     /// The members of the cluster, as a node knows them. Only the leader knows their progress.
@@ -250,7 +247,7 @@ impl Client {
             |request| request.header(CONTENT_TYPE, "application/json"),
         )
         .await
-        .and_then(|answer| refused_or(answer, |answer| json(&answer)))
+        .and_then(|answer| json(&answer))
     }
 
     /// Replaces the network faults of a node. `node` is its position in the list of [`Client::new`].
@@ -264,7 +261,7 @@ impl Client {
             |request| request.header(CONTENT_TYPE, "application/json"),
         )
         .await
-        .and_then(|answer| refused_or(answer, |answer| json(&answer)))
+        .and_then(|answer| json(&answer))
     }
 
     async fn ask(&mut self, path: &str, route: Route) -> Outcome<Answer> {
@@ -274,7 +271,7 @@ impl Client {
 
     async fn read<T: DeserializeOwned>(&mut self, path: &str, route: Route) -> Outcome<T> {
         let answer = self.ask(path, route).await;
-        answer.and_then(|answer| refused_or(answer, |answer| json(&answer)))
+        answer.and_then(|answer| json(&answer))
     }
 
     /// Reads something that may not exist.
@@ -286,13 +283,10 @@ impl Client {
     ) -> Outcome<Read<T>> {
         let answer = self.ask(path, route).await;
         answer.and_then(|answer| {
-            let headers = answer.headers.clone();
-            match refused_or(answer, |answer| read(&answer)) {
-                Outcome::Refused(problem) if problem.kind() == Some(ProblemKind::NotFound) => {
-                    Outcome::Ok(seen(&headers, None))
-                }
-                outcome => outcome.map(|found| seen(&headers, Some(found))),
+            if answer.is_absent() {
+                return Outcome::Ok(seen(&answer.headers, None));
             }
+            read(&answer).map(|found| seen(&answer.headers, Some(found)))
         })
     }
 
@@ -326,18 +320,7 @@ impl Client {
             }
         })
         .await
-        .and_then(|answer| refused_or(answer, |answer| json(&answer)))
-    }
-}
-
-/// Reads a successful answer. Any other answer is a refusal.
-fn refused_or<T>(answer: Answer, read: impl FnOnce(Answer) -> Outcome<T>) -> Outcome<T> {
-    if answer.status.is_success() {
-        return read(answer);
-    }
-    match answer.problem() {
-        Ok(problem) => Outcome::Refused(Box::new(problem)),
-        Err(failure) => Outcome::Unknown(failure),
+        .and_then(|answer| json(&answer))
     }
 }
 

@@ -3,17 +3,18 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
+use http_body_util::Full;
 use hyper::body::Incoming;
-use hyper::header::{HeaderMap, HeaderValue, LOCATION};
+use hyper::header::{AUTHORIZATION, HeaderValue, LOCATION};
 use hyper::http::request::Builder;
-use hyper::{Method, Request, Response, StatusCode, Uri};
-use hyper_util::client::legacy::Client as Http;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
+use hyper::{Method, Request, Response, StatusCode};
 
+use super::address::{self, is_https, normalize};
+use super::answer::Answer;
 use super::outcome::{Failure, Outcome};
-use crate::api::{Problem, ProblemKind, header as names};
+use super::pools::Pools;
+use crate::api::header as names;
+use crate::token::Token;
 
 /// Maximum number of redirects for one request.
 const MAX_REDIRECTS: usize = 4;
@@ -48,39 +49,62 @@ pub enum Route {
 /// ```
 #[derive(Clone, Debug)]
 pub struct Client {
-    http: Http<HttpConnector, Full<Bytes>>,
+    pools: Pools,
+    /// In normal form, unless they are invalid.
     nodes: Vec<String>,
     discovers_nodes: bool,
     leader: usize,
     timeout: Duration,
     session: Option<HeaderValue>,
+    token: Option<Token>,
+    has_reached_a_node: bool,
 }
 
-/// An answer that shows whether the request has run.
-pub(super) struct Answer {
-    pub(super) node: String,
-    pub(super) status: StatusCode,
-    pub(super) headers: HeaderMap,
-    pub(super) body: Bytes,
-}
+/// Why a [`Client`] cannot use a token or a certificate. Never quotes the token.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct CredentialsError(String);
 
 impl Client {
-    /// A session with the nodes at these `host:port`, or `http://host:port`. `timeout` is the maximum time for one request with its redirects.
+    /// A session with the nodes at these addresses. `timeout` is the maximum time for one request with its redirects.
+    ///
+    /// An address is `host:port`, or a URL with `http://` or `https://`, which may have the path of a proxy. HTTPS needs TLS 1.3, and
+    /// trusts the authorities of the system. Requests to an invalid address fail with [`Failure::Address`].
     pub fn new<N: Into<String>>(nodes: impl IntoIterator<Item = N>, timeout: Duration) -> Self {
-        let mut connector = HttpConnector::new();
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(timeout));
+        let nodes = nodes.into_iter().map(Into::into);
         Self {
-            http: Http::builder(TokioExecutor::new()).build(connector),
+            pools: Pools::new(timeout),
             nodes: nodes
-                .into_iter()
-                .map(|node| authority(node.into()))
+                .map(|node: String| normalize(&node).unwrap_or(node))
                 .collect(),
             discovers_nodes: false,
             leader: 0,
             timeout,
             session: None,
+            token: None,
+            has_reached_a_node: false,
         }
+    }
+
+    /// Sends `Authorization: Bearer <token>` with each request. The client then follows no redirect from HTTPS to HTTP.
+    ///
+    /// Ignores white space around the token. Fails unless the rest is printable ASCII without spaces.
+    pub fn with_token(self, token: &str) -> Result<Self, CredentialsError> {
+        match Token::new(token.as_bytes()) {
+            Ok(token) => Ok(self.with_bearer(token)),
+            Err(error) => Err(CredentialsError(error.to_string())),
+        }
+    }
+
+    pub(crate) fn with_bearer(mut self, token: Token) -> Self {
+        self.token = Some(token);
+        self
+    }
+
+    /// Also trusts the authorities in this PEM text for HTTPS. Fails if it has no certificate, or a damaged one.
+    pub fn with_authorities(mut self, pem: &[u8]) -> Result<Self, CredentialsError> {
+        self.pools.trust(pem).map_err(CredentialsError)?;
+        Ok(self)
     }
 
     /// Also follows redirects to nodes that are not in the list, and adds them to it. Use this if nodes can join the cluster.
@@ -99,7 +123,44 @@ impl Client {
         self.session.as_ref()?.to_str().ok()
     }
 
-    /// Sends a request, whose headers `dress` completes.
+    pub(crate) fn set_timeout(&mut self, timeout: Duration) {
+        self.timeout = timeout;
+    }
+
+    /// Whether a node of the service has answered at a route that it knows.
+    pub(crate) fn has_reached_a_node(&self) -> bool {
+        self.has_reached_a_node
+    }
+
+    /// A client with the same credentials for one address that the cluster has told. `None` if the address is invalid, or would take
+    /// the token from HTTPS to HTTP.
+    pub(crate) fn only_for(&self, address: &str) -> Option<Self> {
+        let node = normalize(address).ok()?;
+        let exposes_token = self.nodes.iter().any(|own| self.exposes_token(own, &node));
+        (self.nodes.contains(&node) || !exposes_token).then(|| Self {
+            nodes: vec![node],
+            leader: 0,
+            ..self.clone()
+        })
+    }
+
+    /// Asks the next node from now on, which knows the new leader or is it.
+    pub(super) fn leave_node(&mut self) {
+        self.leader = (self.leader + 1) % self.nodes.len().max(1);
+    }
+
+    /// Like [`leave_node`](Self::leave_node), if the node with this address would be asked next.
+    pub(crate) fn leave_node_at(&mut self, address: &str) {
+        if self
+            .nodes
+            .get(self.leader)
+            .is_some_and(|node| node == address)
+        {
+            self.leave_node();
+        }
+    }
+
+    /// Sends a request, whose headers `dress` completes. The answer is a success, or [says that something is absent](Answer::is_absent).
     pub(super) async fn exchange(
         &mut self,
         method: Method,
@@ -108,53 +169,59 @@ impl Client {
         route: Route,
         dress: impl Fn(Builder) -> Builder,
     ) -> Outcome<Answer> {
-        let timeout = self.timeout;
-        let outcome = tokio::time::timeout(timeout, self.follow(method, path, body, route, dress));
-        let outcome = match outcome.await {
-            Ok(outcome) => outcome,
-            Err(_) => Outcome::Unknown(Failure::Timeout(timeout)),
-        };
+        let outcome = tokio::time::timeout(self.timeout, async {
+            let (node, response) = match self.follow(method, path, body, route, dress).await {
+                Ok(answered) => answered,
+                Err(failure) => return unanswered(failure),
+            };
+            Answer::collect(node, response).await.and_then(|answer| {
+                if answer.status.is_success() || answer.is_absent() {
+                    return Outcome::Ok(answer);
+                }
+                answer.error(path)
+            })
+        });
+        let outcome = outcome.await.ok();
+        self.conclude(outcome, route)
+    }
+
+    /// Sends a `GET`, and returns the address of the node with its successful answer. The timeout ends before the body.
+    pub(crate) async fn open(
+        &mut self,
+        path: &str,
+        route: Route,
+    ) -> Outcome<(String, Response<Incoming>)> {
+        let outcome = tokio::time::timeout(self.timeout, async {
+            let answered = self.follow(Method::GET, path, Bytes::new(), route, |request| request);
+            match answered.await {
+                Ok((node, response)) if response.status().is_success() => {
+                    Outcome::Ok((node, response))
+                }
+                Ok((node, response)) => {
+                    let answer = Answer::collect(node, response).await;
+                    answer.and_then(|answer| answer.error(path))
+                }
+                Err(failure) => unanswered(failure),
+            }
+        });
+        let outcome = outcome.await.ok();
+        match self.conclude(outcome, route) {
+            // The request changes nothing.
+            Outcome::Unknown(failure) => Outcome::Failed(failure),
+            outcome => outcome,
+        }
+    }
+
+    /// Leaves a leader that may have failed. `outcome` is `None` after a timeout.
+    fn conclude<T>(&mut self, outcome: Option<Outcome<T>>, route: Route) -> Outcome<T> {
+        let outcome = outcome.unwrap_or(Outcome::Unknown(Failure::Timeout(self.timeout)));
         if route == Route::Leader && !outcome.is_definite() {
             self.leave_node();
         }
         outcome
     }
 
-    /// The leader may have failed. Asks the next node from now on, which knows the new leader or is it.
-    fn leave_node(&mut self) {
-        self.leader = (self.leader + 1) % self.nodes.len().max(1);
-    }
-
-    /// Opens a stream at any node. Returns also the `host:port` of the node.
-    pub(super) async fn open(&mut self, path: &str) -> Outcome<(String, Incoming)> {
-        let node = self.nodes.get(self.leader).cloned().unwrap_or_default();
-        let request = Request::get(format!("http://{node}{path}")).body(Full::default());
-        let request = match request {
-            Ok(request) => request,
-            Err(error) => return Outcome::Failed(Failure::Unsendable(error)),
-        };
-        let opening = async {
-            let response = self.send(&node, request).await?;
-            if response.status().is_success() {
-                return Ok(Outcome::Ok(response.into_body()));
-            }
-            let answer = judge(collect(&node, response).await?);
-            Ok(answer.and_then(|answer| match answer.problem() {
-                Ok(problem) => Outcome::Refused(Box::new(problem)),
-                Err(failure) => Outcome::Failed(failure),
-            }))
-        };
-        let opened = match tokio::time::timeout(self.timeout, opening).await {
-            Ok(Ok(opened)) => opened.map(|body| (node, body)),
-            Ok(Err(failure)) => Outcome::Failed(failure),
-            Err(_) => Outcome::Failed(Failure::Timeout(self.timeout)),
-        };
-        if !opened.is_definite() {
-            self.leave_node();
-        }
-        opened
-    }
-
+    /// Returns the first answer that is no redirect, and the address of its node.
     async fn follow(
         &mut self,
         method: Method,
@@ -162,151 +229,96 @@ impl Client {
         body: Bytes,
         route: Route,
         dress: impl Fn(Builder) -> Builder,
-    ) -> Outcome<Answer> {
+    ) -> Result<(String, Response<Incoming>), Failure> {
         let mut at = match route {
             Route::Leader => self.leader,
             Route::Node(node) | Route::Only(node) => node,
         };
-        for redirects in 0.. {
+        let mut redirects = 0;
+        loop {
             let node = self.nodes.get(at).cloned().unwrap_or_default();
-            let mut request = Request::builder()
-                .method(method.clone())
-                .uri(format!("http://{node}{path}"));
-            if let Some(session) = &self.session {
-                request = request.header(names::SESSION_TOKEN, session);
-            }
-            let request = match dress(request).body(Full::new(body.clone())) {
-                Ok(request) => request,
-                Err(error) => return Outcome::Failed(Failure::Unsendable(error)),
-            };
-            let answer = async { collect(&node, self.send(&node, request).await?).await };
-            let answer = match answer.await {
-                Ok(answer) => answer,
-                Err(failure @ Failure::Connect { .. }) => return Outcome::Failed(failure),
-                Err(failure) => return Outcome::Unknown(failure),
-            };
-            if let Some(session) = answer.headers.get(names::SESSION_TOKEN) {
+            let request = dress(self.request(&node, path)?.method(method.clone()));
+            let request = request.body(Full::new(body.clone()));
+            let response = self
+                .pools
+                .send(&node, request.map_err(Failure::Unsendable)?);
+            let response = response.await?;
+            let (status, headers) = (response.status(), response.headers());
+            self.has_reached_a_node |= headers.contains_key(names::NODE)
+                && (status != StatusCode::NOT_FOUND
+                    || headers.contains_key(names::CONSISTENCY_SERVED));
+            if let Some(session) = headers.get(names::SESSION_TOKEN) {
                 self.session = Some(session.clone());
             }
-            if answer.status != StatusCode::TEMPORARY_REDIRECT {
-                if route == Route::Leader {
+            if status != StatusCode::TEMPORARY_REDIRECT {
+                // After a failure, the next node must follow the one that was asked first. Otherwise, some are never asked.
+                if route == Route::Leader && !status.is_server_error() {
                     self.leader = at;
                 }
-                return judge(answer);
+                return Ok((node, response));
             }
-            let location = answer.headers.get(LOCATION).and_then(|l| l.to_str().ok());
+            let location = headers.get(LOCATION).and_then(|l| l.to_str().ok());
             let location = location.unwrap_or_default().to_owned();
-            let target = location.parse::<Uri>().ok();
-            let target = target.as_ref().and_then(|target| self.position(target));
-            let detail = match target {
-                _ if matches!(route, Route::Only(_)) => "Route::Only allows no redirects",
-                _ if redirects >= MAX_REDIRECTS => {
-                    "there were too many redirects; retry when the cluster has a leader"
-                }
-                None if self.discovers_nodes => {
-                    "this client only uses plain HTTP; ask the address on which the leader listens"
-                }
-                None => "the node is not in the list of Client::new",
-                Some(target) => {
-                    at = target;
-                    continue;
-                }
+            // The connection can be used again only after the whole body.
+            let _ = Answer::collect(node.clone(), response).await;
+            let target = if matches!(route, Route::Only(_)) {
+                Err("Route::Only allows no redirects")
+            } else if redirects >= MAX_REDIRECTS {
+                Err("there were too many redirects; retry when the cluster has a leader")
+            } else {
+                self.position(&node, address::of_redirect(&location, path))
             };
-            return Outcome::Failed(Failure::Redirect {
-                node: answer.node,
+            at = target.map_err(|detail| Failure::Redirect {
+                node,
                 location,
                 detail,
-            });
+            })?;
+            redirects += 1;
         }
-        // Unreachable: the loop ends only by returning.
-        Outcome::Unknown(Failure::Timeout(self.timeout))
     }
 
-    /// The position of a node in the list.
-    fn position(&mut self, target: &Uri) -> Option<usize> {
-        let authority = target.authority()?.as_str();
-        let known = self.nodes.iter().position(|node| node == authority);
-        if known.is_none() && self.discovers_nodes && target.scheme_str() == Some("http") {
-            self.nodes.push(authority.to_owned());
-            return Some(self.nodes.len() - 1);
-        }
-        known
-    }
-
-    async fn send(
-        &self,
-        node: &str,
-        request: Request<Full<Bytes>>,
-    ) -> Result<Response<Incoming>, Failure> {
-        self.http.request(request).await.map_err(|source| {
+    fn request(&self, node: &str, path: &str) -> Result<Builder, Failure> {
+        if let Err(detail) = normalize(node) {
             let node = node.to_owned();
-            if source.is_connect() {
-                return Failure::Connect { node, source };
-            }
-            let source = source.into();
-            Failure::ConnectionLost { node, source }
-        })
-    }
-}
-
-/// Waits for the whole answer.
-async fn collect(node: &str, response: Response<Incoming>) -> Result<Answer, Failure> {
-    let (parts, body) = response.into_parts();
-    let body = body.collect().await;
-    let body = body.map_err(|source| Failure::ConnectionLost {
-        node: node.to_owned(),
-        source: source.into(),
-    })?;
-    Ok(Answer {
-        node: node.to_owned(),
-        status: parts.status,
-        headers: parts.headers,
-        body: body.to_bytes(),
-    })
-}
-
-/// The `host:port` of a URL without a path.
-fn authority(node: String) -> String {
-    match node.strip_prefix("http://") {
-        Some(authority) => authority.trim_end_matches('/').to_owned(),
-        None => node,
-    }
-}
-
-/// Decides by the status whether the request has run.
-fn judge(answer: Answer) -> Outcome<Answer> {
-    if answer.status.is_success() || answer.status.is_client_error() {
-        return Outcome::Ok(answer);
-    }
-    let problem = match answer.problem() {
-        Ok(problem) => problem,
-        // The answer may be from a proxy that has forwarded the request.
-        Err(failure) => return Outcome::Unknown(failure),
-    };
-    match problem.kind() {
-        // The status is 507, but a retry does not help.
-        Some(ProblemKind::StorageFull) => Outcome::Refused(Box::new(problem)),
-        // A node that stops may have replicated the write before.
-        Some(ProblemKind::UnknownOutcome | ProblemKind::Stopped) | None => {
-            Outcome::Unknown(Failure::Unavailable(Box::new(problem)))
+            return Err(Failure::Address { node, detail });
         }
-        Some(_) if problem.status == 503 => {
-            Outcome::Failed(Failure::Unavailable(Box::new(problem)))
+        let mut request = Request::builder().uri(address::url(node, path));
+        if let Some(session) = &self.session {
+            request = request.header(names::SESSION_TOKEN, session);
         }
-        Some(_) => Outcome::Unknown(Failure::Unavailable(Box::new(problem))),
+        if let Some(token) = &self.token {
+            request = request.header(AUTHORIZATION, token.header());
+        }
+        Ok(request)
+    }
+
+    /// The position of the target of a redirect in the list, or why the client does not follow.
+    fn position(&mut self, from: &str, target: Option<String>) -> Result<usize, &'static str> {
+        let target = target.ok_or("the location is no address of a node")?;
+        if self.exposes_token(from, &target) {
+            return Err(
+                "the token would go from HTTPS to HTTP; give each node an https:// address with --advertise-http",
+            );
+        }
+        if let Some(known) = self.nodes.iter().position(|node| *node == target) {
+            return Ok(known);
+        }
+        if !self.discovers_nodes {
+            return Err("the node is not in the list of Client::new");
+        }
+        self.nodes.push(target);
+        Ok(self.nodes.len() - 1)
+    }
+
+    fn exposes_token(&self, from: &str, to: &str) -> bool {
+        self.token.is_some() && is_https(from) && !is_https(to)
     }
 }
 
-impl Answer {
-    pub(super) fn problem(&self) -> Result<Problem, Failure> {
-        serde_json::from_slice(&self.body).map_err(|error| self.unintelligible(error))
-    }
-
-    pub(super) fn unintelligible(&self, detail: impl ToString) -> Failure {
-        Failure::Unintelligible {
-            node: self.node.clone(),
-            status: self.status.as_u16(),
-            detail: detail.to_string(),
-        }
+/// Only a request that was sent may have run.
+fn unanswered<T>(failure: Failure) -> Outcome<T> {
+    match failure {
+        Failure::ConnectionLost { .. } => Outcome::Unknown(failure),
+        _ => Outcome::Failed(failure),
     }
 }

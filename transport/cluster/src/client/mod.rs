@@ -12,21 +12,26 @@
 //! | send requests, follow redirects to the leader, and read your own writes | [`Client`] |
 //! | choose the node that answers | [`Route`] |
 //! | make a write safe to retry, conditional, or protected by a lease | [`WriteOptions`] |
+//! | reach a cluster that has a token or private certificates | [`Client::with_token`], [`Client::with_authorities`] |
 //! | follow the changes of keys | [`Client::watch`] |
 //! | keep locks and elections in the cluster | [`QuorateCells`] |
 
+mod address;
+mod answer;
 mod calls;
 mod cells;
 mod connection;
 mod options;
 mod outcome;
+mod pools;
 #[cfg(test)]
 mod tests;
 mod watch;
 
+pub(crate) use address::normalize;
 pub use calls::{Found, Page, Read};
 pub use cells::QuorateCells;
-pub use connection::{Client, Route};
+pub use connection::{Client, CredentialsError, Route};
 pub use options::WriteOptions;
 pub(crate) use outcome::cause;
 pub use outcome::{Failure, Outcome};

@@ -68,7 +68,7 @@ impl<T> Outcome<T> {
     }
 }
 
-/// Why a request got no usable answer. `node` is the `host:port` of the node.
+/// Why a request got no usable answer. `node` is the address of the node.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
@@ -79,6 +79,12 @@ pub enum Failure {
         node: String,
         source: hyper_util::client::legacy::Error,
     },
+    /// Nothing was sent.
+    #[error("cannot use the address {node:?}: {detail}")]
+    Address { node: String, detail: &'static str },
+    /// The TLS handshake has failed. Nothing was sent.
+    #[error("cannot connect to {node} with TLS: {detail}")]
+    Tls { node: String, detail: String },
     /// The request may have been sent.
     #[error("the connection to {node} was lost before the answer was complete: {}", cause(&**source))]
     ConnectionLost {

@@ -47,8 +47,20 @@ async fn only_a_node_can_say_that_a_key_is_missing() {
         let mut client = Client::new([address], PATIENCE);
         client.get("a", Level::Linearizable, Route::Leader).await
     };
-    let node = refusing(ProblemKind::NotFound).await;
-    assert_eq!(get(node).await.ok().unwrap().found, None);
+    let absent = || async {
+        (
+            [(names::CONSISTENCY_SERVED, "linearizable")],
+            problem(ProblemKind::NotFound),
+        )
+    };
+    let node = serve(Router::new().fallback(absent)).await;
+    assert_eq!(get(node.clone()).await.ok().unwrap().found, None);
+    assert!(matches!(
+        get(format!("{node}/v1/kv")).await,
+        Outcome::Failed(Failure::Address { .. })
+    ));
+    let unknown_route = refusing(ProblemKind::NotFound).await;
+    assert!(!get(unknown_route).await.is_definite());
     let other = serve(Router::new()).await;
     assert!(!get(other).await.is_definite());
 }
@@ -79,14 +91,6 @@ async fn an_answer_is_read_with_its_headers() {
     assert_eq!(read.served, Some(Level::Linearizable));
     assert_eq!(read.staleness, Some(Duration::from_millis(3)));
     assert_eq!(read.node, Some(2));
-}
-
-#[tokio::test]
-async fn a_missing_key_is_an_answer() {
-    let address = refusing(ProblemKind::NotFound).await;
-    let mut client = Client::new([address], PATIENCE);
-    let outcome = client.get("a", Level::Eventual, Route::Only(0)).await;
-    assert_eq!(outcome.ok().unwrap().found, None);
 }
 
 #[tokio::test]

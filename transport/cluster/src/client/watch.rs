@@ -6,12 +6,13 @@ use std::time::Duration;
 use bytes::BytesMut;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use hyper::header::CONTENT_TYPE;
 use serde_json::from_slice;
 
-use super::connection::Client;
+use super::connection::{Client, Route};
 use super::options::percent_encoded;
 use super::outcome::{Failure, Outcome};
-use crate::api::KeyChange;
+use crate::api::{KeyChange, Problem, ProblemKind};
 
 /// A node sends something every 15 s.
 const MAX_SILENCE: Duration = Duration::from_secs(40);
@@ -19,7 +20,8 @@ const MAX_SILENCE: Duration = Duration::from_secs(40);
 /// The changes of keys, from [`Client::watch`].
 ///
 /// The end of the connection is a [`Failure`]. Then watch again since [`revision`](Self::revision): no change is lost or repeated, also on
-/// another node.
+/// another node. A node that has lost contact with the leader ends the connection, and fails the next watch. Then the client asks the next
+/// node.
 #[derive(Debug)]
 pub struct Watch {
     node: String,
@@ -35,17 +37,33 @@ impl Client {
         if let Some(since) = since {
             path.push_str(&format!("&since={since}"));
         }
-        let opened = self.open(&path).await;
-        opened.map(|(node, body)| Watch {
-            node,
-            body,
-            received: BytesMut::new(),
-            revision: since,
+        let opened = self.open(&path, Route::Leader).await;
+        opened.and_then(|(node, response)| {
+            let media_type = response.headers().get(CONTENT_TYPE);
+            if !media_type.is_some_and(|text| text.as_bytes().starts_with(b"text/event-stream")) {
+                self.leave_node();
+                return Outcome::Failed(Failure::Unintelligible {
+                    node,
+                    status: response.status().as_u16(),
+                    detail: "the body is no stream of events".to_owned(),
+                });
+            }
+            Outcome::Ok(Watch {
+                node,
+                body: response.into_body(),
+                received: BytesMut::new(),
+                revision: since,
+            })
         })
     }
 }
 
 impl Watch {
+    /// The address of the node that sends the changes.
+    pub(crate) fn node(&self) -> &str {
+        &self.node
+    }
+
     /// The watcher has got all changes up to this revision. `None` if the node has not said yet where it begins.
     pub fn revision(&self) -> Option<u64> {
         self.revision
@@ -101,7 +119,12 @@ impl Watch {
             })
         };
         Some(if is_problem {
-            from_slice(data?).map_or_else(unreadable, |problem| Outcome::Refused(Box::new(problem)))
+            from_slice(data?).map_or_else(unreadable, |problem: Box<Problem>| {
+                if problem.kind().is_some_and(ProblemKind::is_worth_a_retry) {
+                    return Outcome::Failed(Failure::Unavailable(problem));
+                }
+                Outcome::Refused(problem)
+            })
         } else {
             from_slice(data?).map_or_else(unreadable, Outcome::Ok)
         })

@@ -5,19 +5,19 @@ use std::io::{self, IsTerminal, Read};
 use std::process::ExitCode;
 
 use super::pages::print_pages;
-use super::session::{PAUSE, once};
-use super::{CommandError, Session, line};
+use super::session::once;
+use super::{CommandError, PAUSE, Session, line, say};
 use crate::api::{KeyEntry, MAX_VALUE_BYTES, ProblemKind};
 use crate::cli::{KvArgs, KvCommand, WriteArgs};
 use crate::client::{Client, Outcome, Page, Route, WriteOptions};
 use crate::service::Condition;
-use crate::terminal::{Table, print, visible};
+use crate::terminal::{Table, note, print, visible};
 
 const HEAD: [&str; 3] = ["KEY", "REVISION", "VALUE"];
 
 pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
     let json = args.connect.json;
-    let mut session = Session::new(&args.connect);
+    let mut session = Session::new(&args.connect)?;
     match args.command {
         KvCommand::Get { key, level } => {
             let level = level.consistency;
@@ -46,7 +46,15 @@ pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
             write,
         } => {
             let value = match (value, file) {
-                (Some(value), _) => value.into(),
+                (Some(value), _) => {
+                    if value == "-" {
+                        say(
+                            "kv",
+                            "the value is a dash. To read the value from standard input, leave it out",
+                        );
+                    }
+                    value.into()
+                }
                 (None, Some(file)) => {
                     let name = file.display().to_string();
                     let opened = File::open(file).map_err(|error| unreadable(&name, &error))?;
@@ -54,7 +62,7 @@ pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
                 }
                 (None, None) => {
                     if io::stdin().is_terminal() {
-                        eprintln!("Type the value. End it with Ctrl-D at the start of a line.");
+                        note("Type the value. End it with Ctrl-D at the start of a line.");
                     }
                     read_value("standard input", io::stdin())?
                 }
@@ -110,7 +118,9 @@ pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
                 print_pages(&mut session, json, page, Some(HEAD), row, ask).await?
             };
             if io::stderr().is_terminal() {
-                eprintln!("later changes: quorate kv watch --since {revision}");
+                note(&format!(
+                    "later changes: quorate kv watch --since {revision}"
+                ));
             }
         }
         KvCommand::Watch { prefix, since } => watch(session, json, &prefix, since).await?,
@@ -187,6 +197,7 @@ async fn watch(
             }
         }
         since = watch.revision();
+        session.client.leave_node_at(watch.node());
         tokio::time::sleep(PAUSE).await;
     }
 }

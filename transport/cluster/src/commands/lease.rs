@@ -23,7 +23,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
     let json = args.connect.json;
-    let mut session = Session::new(&args.connect);
+    let mut session = Session::new(&args.connect)?;
     match args.command {
         LeaseCommand::List { prefix, level } => {
             let page = Page {

@@ -15,11 +15,11 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 
-use self::session::Session;
+pub(crate) use self::session::{PAUSE, Session};
 use crate::api::ProblemKind;
 use crate::cli::{self, CompletionsArgs, KvArgs, LeaseArgs, StatusArgs};
 use crate::client::Failure;
-use crate::terminal::{print, visible};
+use crate::terminal::{note, print, visible_json};
 
 /// Runs `quorate kv`.
 pub async fn kv(args: KvArgs) -> ExitCode {
@@ -61,16 +61,17 @@ fn finish(command: &str, done: Result<ExitCode, CommandError>) -> ExitCode {
 }
 
 /// Prints an error. It may quote text of a user or a server.
-fn say(command: &str, error: impl Display) {
-    eprintln!("quorate {command}: {}", visible(&error.to_string()));
+pub(crate) fn say(command: &str, error: impl Display) {
+    note(&format!("quorate {command}: {error}"));
 }
 
 /// Why a command has failed.
 #[derive(Debug, thiserror::Error)]
-enum CommandError {
+pub(crate) enum CommandError {
     /// The cluster has answered. Nothing was changed.
     #[error("{0}")]
     Refused(String),
+    /// An option or the input is invalid, or the token was not accepted.
     #[error("{0}")]
     Input(String),
     /// Nothing was changed.
@@ -101,6 +102,9 @@ fn advice(failure: &Failure) -> &'static str {
             ". Set --server or QUORATE_SERVER to the HTTP addresses of running members"
         }
         (Failure::Redirect { .. }, _) => ". Name all members in --server or QUORATE_SERVER",
+        (Failure::Tls { .. }, _) => {
+            ". Check that the address serves HTTPS with TLS 1.3. For a private authority, set --ca-file or QUORATE_CA_FILE"
+        }
         (_, Some(ProblemKind::NoLeader)) => ". `quorate status` shows what the cluster waits for",
         _ => "",
     }
@@ -109,5 +113,10 @@ fn advice(failure: &Failure) -> &'static str {
 /// One line of JSON.
 fn line(value: &impl Serialize) -> String {
     // Cannot fail: the answers have only text and numbers.
-    serde_json::to_string(value).unwrap_or_default() + "\n"
+    visible_json(&serde_json::to_string(value).unwrap_or_default()).into_owned() + "\n"
+}
+
+/// JSON in indented lines.
+pub(crate) fn indented(value: &impl Serialize) -> String {
+    visible_json(&serde_json::to_string_pretty(value).unwrap_or_default()).into_owned() + "\n"
 }

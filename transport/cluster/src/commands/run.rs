@@ -37,7 +37,10 @@ pub(super) async fn run(
 ) -> ExitCode {
     let ttl = Duration::from_secs(args.ttl);
     // Several renewals must fail before the lease is lost.
-    let mut session = Session::with_attempts(connect, ttl / 6);
+    let mut session = match Session::new(connect) {
+        Ok(session) => session.with_attempts(ttl / 6),
+        Err(error) => return failed(error.exit_code(), error),
+    };
     let (granted, sent_at) = match acquire(&mut session, args).await {
         Ok(granted) => granted,
         Err(error) => {

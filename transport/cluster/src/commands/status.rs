@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{CommandError, Session};
+use super::{CommandError, Session, indented};
 use crate::api::{Member, Status};
 use crate::cli::StatusArgs;
-use crate::client::{Client, Outcome, Route};
+use crate::client::{Client, Outcome, Route, normalize};
 use crate::numbers::grouped;
 use crate::terminal::{Table, print, visible};
 
@@ -30,19 +30,18 @@ struct Asked {
 }
 
 pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
-    let mut session = Session::with_attempts(&args.connect, PATIENCE);
+    let mut session = Session::new(&args.connect)?;
     let members = session.read(async |client| client.members(Route::Leader).await);
     let members = members.await?;
     // Behind a proxy, only --server has the addresses of the nodes themselves.
-    let told = members
-        .members
-        .iter()
-        .filter_map(|member| member.http.clone());
-    let told = told.filter(|address| !address.contains("://"));
+    let told = members.members.iter().filter_map(address);
     let addresses: BTreeSet<_> = told.chain(args.connect.servers).collect();
     let asking: Vec<_> = addresses
         .into_iter()
-        .map(|address| (address.clone(), tokio::spawn(ask(address))))
+        .filter_map(|address| {
+            let client = session.client.only_for(&address)?;
+            Some((address, tokio::spawn(ask(client))))
+        })
         .collect();
     let mut answers = BTreeMap::new();
     for (address, answer) in asking {
@@ -53,11 +52,14 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
         answers.insert(key.map_err(|_| address), answer);
     }
     let members_asked = members.members.into_iter().map(|member| {
-        let http = member.http.clone().unwrap_or_default();
+        let http = address(&member).unwrap_or_default();
         let answer = answers.remove(&Ok(member.id));
         let answer = answer.or_else(|| answers.remove(&Err(http)));
         let unknown = || Answer {
-            status: Err("its own address is not known. Add it to --server".to_owned()),
+            status: Err(
+                "it has not answered at a known address. Add its own address to --server"
+                    .to_owned(),
+            ),
             explanation: String::new(),
         };
         Asked {
@@ -80,8 +82,12 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
     Ok(ExitCode::from(u8::from(leader.is_none())))
 }
 
-async fn ask(address: String) -> Answer {
-    let mut client = Client::new([address], PATIENCE);
+fn address(member: &Member) -> Option<String> {
+    normalize(member.http.as_ref()?).ok()
+}
+
+async fn ask(mut client: Client) -> Answer {
+    client.set_timeout(PATIENCE);
     let status = match client.status(0).await {
         Outcome::Ok(status) => Ok(status),
         Outcome::Refused(problem) => Err(problem.detail),
@@ -169,8 +175,5 @@ fn as_json(cluster: &str, leader: Option<u64>, asked: &[Asked]) -> String {
             })
         })
         .collect();
-    format!(
-        "{:#}\n",
-        json!({ "cluster": cluster, "leader": leader, "members": members })
-    )
+    indented(&json!({ "cluster": cluster, "leader": leader, "members": members }))
 }

@@ -8,7 +8,6 @@ use quorate_clocks::SystemClock;
 use tokio::task::JoinSet;
 
 use super::history::{self, Record};
-use super::interrupts::Interrupts;
 use super::nemesis::{Nemesis, mend};
 use super::observe::{ObserveError, Observer};
 use super::outputs::{OutputError, Outputs};
@@ -23,6 +22,7 @@ use super::timeline::Timeline;
 use super::verdict;
 use super::workload::{self, Context, End, LAST_ANSWERS};
 use crate::cli::{DemoArgs, PictureArgs};
+use crate::interrupts::Interrupts;
 
 /// Exit code: a promise was broken or not tested.
 const BROKEN: u8 = 1;
@@ -99,7 +99,7 @@ async fn run_to_report(
     progress.phase("starting nodes");
     let (mut cluster, mut observer) = tokio::select! {
         started = start(args.nodes) => started?,
-        () = interrupts.next() => return Err(DemoError::Interrupted),
+        _ = interrupts.next() => return Err(DemoError::Interrupted),
     };
     let attacked = attack(
         args,
@@ -121,7 +121,7 @@ async fn run_to_report(
             Err(panic) => std::panic::resume_unwind(panic.into_panic()),
         },
         // The thread of the check cannot be cancelled, so end the process.
-        () = interrupts.next() => {
+        _ = interrupts.next() => {
             progress.clear();
             drop(cluster);
             std::process::exit(i32::from(INTERRUPTED))
@@ -195,7 +195,7 @@ async fn attack(
     };
     let (outage, interrupted) = tokio::select! {
         ended = nemesis.run() => (ended.err().map(|error| error.to_string()), false),
-        () = interrupts.next() => (None, true),
+        _ = interrupts.next() => (None, true),
     };
     context.end.now(clock);
     let seconds = clock.now().as_nanos() as f64 / 1e9;
@@ -211,7 +211,7 @@ async fn attack(
     };
     let settled = tokio::select! {
         settled = closing => settled,
-        () = interrupts.next() => return Err(DemoError::Interrupted),
+        _ = interrupts.next() => return Err(DemoError::Interrupted),
     };
     ticker.abort();
     let recorded = recorder.take();

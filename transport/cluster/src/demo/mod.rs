@@ -22,7 +22,6 @@
 mod drive;
 mod history;
 mod holder;
-mod interrupts;
 mod nemesis;
 mod observe;
 mod outputs;

@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderName, HeaderValue};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use axum::response::IntoResponse;
 use bytes::Bytes;
 use futures_util::stream;
+use quorate_clocks::Instant;
 use quorate_raft_node::env::Timer;
 use quorate_raft_node::{ReadFailed, ReadLevel};
 use tokio::sync::{OwnedSemaphorePermit, watch};
@@ -28,8 +30,32 @@ const HEARTBEAT: Duration = Duration::from_secs(15);
 /// How long a watcher looks at no more changes when the last ones were of other keys. Otherwise, many watchers would slow down every
 /// write.
 const PAUSE: Duration = Duration::from_millis(50);
+/// A node ends its streams if its state may be older than this many election timeouts. An election takes less.
+const MAX_AGE_IN_ELECTIONS: u32 = 6;
+/// The least value of that limit. With a short election timeout, a busy machine would otherwise end streams.
+const MIN_MAX_AGE: Duration = Duration::from_secs(3);
 
-pub(super) async fn watch_keys(State(app): State<Arc<App>>, head: Head) -> Answered {
+pub(super) async fn watch_keys(
+    State(app): State<Arc<App>>,
+    headers: HeaderMap,
+    head: Head,
+) -> Answered {
+    let accepted = headers.get(header::ACCEPT);
+    let is_event_source = accepted.is_some_and(|accepted| accepted == EVENTS);
+    let failure = match open(app, &head).await {
+        Err(failure) if is_event_source => failure,
+        answered => return answered,
+    };
+    let problem = failure.json();
+    let response = failure.into_response();
+    if response.status() != StatusCode::SERVICE_UNAVAILABLE {
+        return Ok(response);
+    }
+    // After another status than 200, an `EventSource` never connects again. It does after an empty stream, and ignores the comment.
+    Ok(typed(EVENTS, format!("retry: 1000\n: {problem}\n\n")))
+}
+
+async fn open(app: Arc<App>, head: &Head) -> Answered {
     let (prefix, since) = head.watch()?;
     let place = app.watchers.clone().try_acquire_owned().map_err(|_| {
         Failure::new(
@@ -39,15 +65,20 @@ pub(super) async fn watch_keys(State(app): State<Arc<App>>, head: Head) -> Answe
     })?;
     let news = lock(&app.changes).subscribe();
     let position = begin(&app, since).await?;
-    let mut heartbeat = app.env.timer();
-    heartbeat.set(Some(app.env.now()));
+    let now = app.env.now();
+    let mut check = app.env.timer();
+    check.set(Some(now + MIN_MAX_AGE));
     let watcher = Watcher {
         stopping: app.stopping.clone(),
         app,
         prefix,
         position,
+        told: None,
+        applied: 0,
         news,
-        heartbeat,
+        check,
+        heartbeat: now,
+        phase: Phase::Running,
         _place: place,
     };
     let events = stream::unfold(Some(watcher), async |watcher| {
@@ -69,8 +100,8 @@ pub(super) async fn watch_keys(State(app): State<Arc<App>>, head: Head) -> Answe
 /// The revision after which the events begin. By default, the newest one of the cluster.
 async fn begin(app: &App, since: Option<u64>) -> Result<u64, Failure> {
     let mut state = position(app, ReadLevel::Local).await;
-    if let Ok((applied, _)) = state
-        && since.is_none_or(|since| since > applied)
+    if let Ok(Position { applied, age, .. }) = state
+        && (since.is_none_or(|since| since > applied) || age >= max_age(app))
     {
         // This node may lack the last revisions, also if it has just become the leader.
         let current = app
@@ -79,7 +110,9 @@ async fn begin(app: &App, since: Option<u64>) -> Result<u64, Failure> {
             .await;
         state = current.map_err(|_| behind(app, since, applied))?;
     }
-    let (applied, forgotten) = state.map_err(|failed| match failed {
+    let Position {
+        applied, forgotten, ..
+    } = state.map_err(|failed| match failed {
         ReadFailed::Overloaded => Failure::new(ProblemKind::Overloaded, failed.to_string()),
         _ => Failure::stopped(),
     })?;
@@ -96,16 +129,32 @@ async fn begin(app: &App, since: Option<u64>) -> Result<u64, Failure> {
     }
 }
 
-/// The newest revision of this node, and the one up to which it has forgotten the changes.
-async fn position(app: &App, level: ReadLevel) -> Result<(u64, u64), ReadFailed> {
-    let read = app.node.read(level, |replica, at| {
-        (at.applied.0, replica.changes().begin(at.applied.0))
+/// How far this node is.
+#[derive(Clone, Copy)]
+struct Position {
+    /// The newest revision.
+    applied: u64,
+    /// The changes up to this revision are forgotten.
+    forgotten: u64,
+    /// How old the state may be.
+    age: Duration,
+}
+
+fn max_age(app: &App) -> Duration {
+    MIN_MAX_AGE.max(MAX_AGE_IN_ELECTIONS * app.election_timeout)
+}
+
+async fn position(app: &App, level: ReadLevel) -> Result<Position, ReadFailed> {
+    let read = app.node.read(level, |replica, at| Position {
+        applied: at.applied.0,
+        forgotten: replica.changes().begin(at.applied.0),
+        age: at.staleness.unwrap_or(Duration::MAX),
     });
     read.await
 }
 
 /// Like [`position`], when this node has applied everything that was committed before. Waits for a leader.
-async fn current_position(app: &App) -> Result<(u64, u64), ReadFailed> {
+async fn current_position(app: &App) -> Result<Position, ReadFailed> {
     loop {
         if app.node.leader().await.is_err() {
             return Err(ReadFailed::Stopped);
@@ -120,8 +169,8 @@ async fn current_position(app: &App) -> Result<(u64, u64), ReadFailed> {
 fn behind(app: &App, since: Option<u64>, applied: u64) -> Failure {
     let wait = app.session_wait.as_millis();
     let lacks = match since {
-        Some(since) => format!("and not {since} yet"),
-        None => "and may lack newer ones".to_owned(),
+        Some(since) if since > applied => format!("and not {since} yet"),
+        _ => "and may lack newer ones".to_owned(),
     };
     Failure::new(
         ProblemKind::SessionBehind,
@@ -142,56 +191,128 @@ fn missed(position: u64) -> Failure {
     )
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Phase {
+    Running,
+    /// The node stops or is out of date. It sends at most one more piece of changes.
+    Ending,
+    /// Only the position is left to send.
+    Ended,
+}
+
 struct Watcher {
     app: Arc<App>,
     prefix: String,
     /// The client has got all changes up to this revision.
     position: u64,
+    /// The last id that the client has got.
+    told: Option<u64>,
+    /// The node had applied this revision at the last check. It can be beyond the last change of a key.
+    applied: u64,
     news: watch::Receiver<u64>,
     stopping: watch::Receiver<bool>,
-    heartbeat: Box<dyn Timer>,
+    /// When the age of the state is checked next.
+    check: Box<dyn Timer>,
+    /// The first check after this time sends the position.
+    heartbeat: Instant,
+    phase: Phase,
     _place: OwnedSemaphorePermit,
 }
 
 impl Watcher {
-    /// The next events. `None` if the node stops.
+    /// The next events. `None` at the end of the stream, after which the client should connect again.
+    ///
+    /// Fails only if the client has missed changes, because clients take the event of a problem for final.
     async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
-        while !*self.stopping.borrow() {
+        while self.phase != Phase::Ended {
+            if self.phase == Phase::Running && *self.stopping.borrow() {
+                self.check().await;
+                self.phase = Phase::Ending;
+            }
             self.news.mark_unchanged();
             let piece = lock(&self.app.changes).after(self.position, &self.prefix);
             let piece = piece.ok_or_else(|| missed(self.position))?;
             let has_moved = piece.position != self.position;
             self.position = piece.position;
-            if !piece.changes.is_empty() {
-                return self.app.sent(events(&piece.changes)).map(Some);
+            if piece.is_last {
+                // `applied` was read before the piece, so all changes up to it were looked at.
+                self.position = self.position.max(self.applied);
             }
-            if has_moved {
-                if piece.is_last {
-                    self.app.env.sleep(PAUSE).await;
+            if let (Some(first), Some(last)) = (piece.changes.first(), piece.changes.last()) {
+                let Ok(events) = self.app.sent(events(&piece.changes)) else {
+                    self.position = first.revision - 1;
+                    break;
+                };
+                self.told = Some(last.revision);
+                if self.phase == Phase::Ending {
+                    self.phase = Phase::Ended;
                 }
+                return Ok(Some(events));
+            }
+            if !piece.is_last {
                 continue;
             }
-            let heartbeat = poll_fn(|cx| {
-                if self.heartbeat.is_due(cx) {
-                    Poll::Ready(())
-                } else {
-                    Poll::Pending
-                }
-            });
-            tokio::select! {
-                biased;
-                _ = self.stopping.changed() => break,
-                () = heartbeat => {
-                    self.heartbeat.set(Some(self.app.env.now() + HEARTBEAT));
-                    // Without data, it is no event for the client, but a browser remembers the id.
-                    return Ok(Some(format!("id: {}\n\n", self.position).into()));
-                }
-                news = self.news.changed() => if news.is_err() {
-                    break;
-                },
+            if self.phase == Phase::Ending {
+                break;
             }
+            let now = self.app.env.now();
+            if now >= self.heartbeat {
+                self.heartbeat = now + HEARTBEAT;
+                return Ok(Some(self.tell_position()));
+            }
+            if has_moved {
+                self.app.env.sleep(PAUSE).await;
+            }
+            self.wait().await;
         }
-        Ok(None)
+        self.phase = Phase::Ended;
+        Ok((self.told != Some(self.position)).then(|| self.tell_position()))
+    }
+
+    /// Waits for changes, for the next check, or for the end of the node.
+    async fn wait(&mut self) {
+        let check = poll_fn(|cx| {
+            if self.check.is_due(cx) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        });
+        let has_ended = tokio::select! {
+            biased;
+            stopping = self.stopping.changed() => stopping.is_err(),
+            () = check => return self.check().await,
+            news = self.news.changed() => news.is_err(),
+        };
+        if has_ended {
+            self.phase = Phase::Ending;
+        }
+    }
+
+    /// Reads how far the node is, and ends the stream if the node may lack changes for too long.
+    async fn check(&mut self) {
+        let (app, max_age) = (&self.app, max_age(&self.app));
+        let read = app.env.timeout(max_age, position(app, ReadLevel::Local));
+        let age = match read.await {
+            Ok(Ok(position)) => {
+                self.applied = position.applied;
+                position.age
+            }
+            Ok(Err(ReadFailed::Overloaded)) => Duration::ZERO,
+            _ => Duration::MAX,
+        };
+        if age >= max_age {
+            self.phase = Phase::Ending;
+            return;
+        }
+        let wait = (max_age - age).clamp(PAUSE, MIN_MAX_AGE);
+        self.check.set(Some(app.env.now() + wait));
+    }
+
+    /// Without data, it is no event for the client, but a browser remembers the id.
+    fn tell_position(&mut self) -> Bytes {
+        self.told = Some(self.position);
+        format!("id: {}\n\n", self.position).into()
     }
 }
 

@@ -1,14 +1,16 @@
 //! `quorate kv`, `quorate lease` and `quorate status` as processes.
 
+mod client;
+
 use std::process::{Output, Stdio};
 
 use quorate::api::{KeyChange, KeyEntry, LeaseState};
 use quorate::serve::ServeOptions;
-use quorate_test_kit::{PATIENCE, free_address, soon};
+use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 
-use super::support::{Running, directory, options, settled, single, single_with, three};
+use super::support::{Events, Running, directory, options, settled, single, single_with, three};
 
 fn quorate(servers: &str, arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
@@ -125,6 +127,25 @@ async fn lists_have_all_pages_and_no_control_characters() {
 }
 
 #[tokio::test]
+async fn a_dash_is_a_value_with_a_warning_and_json_has_no_control_characters() {
+    let dir = directory();
+    let node = single(dir.path()).await;
+    let key = "a\u{7f}\u{9b}\u{202e}";
+    let put = run(&node, &["kv", "put", key, "-"]).await;
+    assert!(
+        String::from_utf8_lossy(&put.stderr).contains("standard input"),
+        "{put:?}"
+    );
+    let json = done(&node, &["kv", "list", "--json"]).await;
+    assert!(json.contains("a\\u007f\\u009b\\u202e"), "{json}");
+    let entry: KeyEntry = serde_json::from_str(&json).unwrap();
+    assert_eq!(
+        (&entry.key[..], &entry.value.unwrap()[..]),
+        (key, &b"-"[..])
+    );
+}
+
+#[tokio::test]
 async fn a_lease_is_held_by_one_and_protects_writes() {
     let dir = directory();
     let node = single(dir.path()).await;
@@ -224,6 +245,40 @@ async fn a_watcher_goes_on_at_another_node() {
 }
 
 #[tokio::test]
+async fn a_watcher_leaves_a_node_that_is_cut_off() {
+    let dir = directory();
+    let mut nodes = three(dir.path(), |options| options.allow_faults = true).await;
+    let first = nodes[0].http.put("/v1/kv/a", "1").await.ok().revision();
+    let lone = nodes.remove(2);
+    let servers = format!("{},{}", lone.http.address(), nodes[0].http.address());
+    let arguments = ["kv", "watch", "--since", &(first - 1).to_string()];
+    let mut watch = quorate(&servers, &arguments).spawn().unwrap();
+    let mut changes = BufReader::new(watch.stdout.take().unwrap()).lines();
+    soon("the first change", changes.next_line()).await.unwrap();
+    let cut = format!("{{\"cut\":[{},{}]}}", nodes[0].id(), nodes[1].id());
+    lone.http.put("/v1/faults", cut).await.ok();
+    settled(&mut nodes).await;
+    done(&nodes[0], &["kv", "put", "a", "after"]).await;
+    let change = soon("the next change", changes.next_line()).await;
+    assert!(change.unwrap().unwrap().ends_with("after"));
+
+    let path = format!("/v1/watch/kv?since={first}");
+    eventually("a refused watch", async || {
+        let opened = Events::open(lone.http.address(), &path, &[]).await;
+        opened.is_none().then_some(())
+    })
+    .await;
+    // After another status than 200, a browser would never connect again.
+    let mut events = lone
+        .http
+        .watch(&path, &[("accept", "text/event-stream")])
+        .await;
+    while let Some(event) = events.next().await {
+        assert_eq!(event.data, "");
+    }
+}
+
+#[tokio::test]
 async fn a_cluster_that_does_not_answer_is_no_refusal() {
     let dir = directory();
     let node = single_with(ServeOptions {
@@ -233,10 +288,9 @@ async fn a_cluster_that_does_not_answer_is_no_refusal() {
     .await;
     let address = node.http.address().to_owned();
     node.server.shutdown().await.unwrap();
-    let get = quorate(&address, &["kv", "get", "a"])
-        .output()
-        .await
-        .unwrap();
+    let mut get = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    get.args(["kv", "get", "a", "--timeout", "1", "--server", &address]);
+    let get = get.output().await.unwrap();
     assert_eq!(get.status.code(), Some(3), "{get:?}");
     let said = String::from_utf8(get.stderr).unwrap();
     for part in ["cannot connect to 127.0.0.1:", "refused", "QUORATE_SERVER"] {

@@ -233,13 +233,24 @@ async fn a_slow_watcher_is_told_that_it_has_missed_changes() {
 }
 
 #[tokio::test]
-async fn the_events_end_when_the_node_stops() {
+async fn the_events_end_with_the_newest_position_when_the_node_stops() {
     let dir = directory();
     let node = single(dir.path()).await;
-    let mut events = node.http.watch("/v1/watch/kv", &[]).await;
+    let mut events = node.http.watch("/v1/watch/kv?prefix=a", &[]).await;
     events.next().await.unwrap();
+    node.http.put("/v1/kv/other", "1").await.ok();
+    let newest = node
+        .http
+        .post("/v1/counters/c", "{\"add\":1}")
+        .await
+        .ok()
+        .revision();
     let stopped = tokio::spawn(node.server.shutdown());
-    assert!(events.next().await.is_none());
+    let mut position = 0;
+    while let Some(event) = events.next().await {
+        position = event.id.parse().unwrap();
+    }
+    assert!(position >= newest, "{position} < {newest}");
     stopped.await.unwrap().unwrap();
 }
 

@@ -1,0 +1,92 @@
+//! What an answer says about its request.
+
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use hyper::header::HeaderMap;
+use hyper::{Response, StatusCode};
+
+use super::outcome::{Failure, Outcome};
+use crate::api::{Problem, ProblemKind, header as names};
+
+/// A whole answer.
+pub(super) struct Answer {
+    pub(super) node: String,
+    pub(super) status: StatusCode,
+    pub(super) headers: HeaderMap,
+    pub(super) body: Bytes,
+}
+
+impl Answer {
+    /// Waits for the body.
+    pub(super) async fn collect(node: String, response: Response<Incoming>) -> Outcome<Self> {
+        let (parts, body) = response.into_parts();
+        match body.collect().await {
+            Ok(body) => Outcome::Ok(Self {
+                node,
+                status: parts.status,
+                headers: parts.headers,
+                body: body.to_bytes(),
+            }),
+            Err(source) => {
+                let source = source.into();
+                Outcome::Unknown(Failure::ConnectionLost { node, source })
+            }
+        }
+    }
+
+    /// Whether a node has read its state, and has not found the key or the lease.
+    ///
+    /// An unknown route has the same status and the same kind of problem. Only the answer to a read names its consistency level.
+    pub(super) fn is_absent(&self) -> bool {
+        self.status == StatusCode::NOT_FOUND && self.headers.contains_key(names::CONSISTENCY_SERVED)
+    }
+
+    /// Decides whether the request for `path` has run, if the status is no success.
+    pub(super) fn error<T>(&self, path: &str) -> Outcome<T> {
+        let problem = serde_json::from_slice::<Problem>(&self.body).ok();
+        let problem = problem.filter(|problem| problem.problem_type.starts_with("urn:quorate:"));
+        // Among the other routes, only those of one member say that something does not exist.
+        if self.status == StatusCode::NOT_FOUND
+            && (problem.is_none() || !path.starts_with("/v1/members/"))
+        {
+            let route = path.split('?').next().unwrap_or_default();
+            return Outcome::Failed(self.unintelligible(format!("the route {route} is unknown")));
+        }
+        let Some(problem) = problem.or_else(|| self.denial()).map(Box::new) else {
+            // The answer may be from a proxy that has forwarded the request.
+            return Outcome::Unknown(self.unintelligible("the body is no error of this service"));
+        };
+        match problem.kind() {
+            _ if self.status.is_client_error() => Outcome::Refused(problem),
+            // The status is 507, but a retry does not help.
+            Some(ProblemKind::StorageFull) => Outcome::Refused(problem),
+            // A node that stops may have replicated the write before.
+            Some(ProblemKind::UnknownOutcome | ProblemKind::Stopped) | None => {
+                Outcome::Unknown(Failure::Unavailable(problem))
+            }
+            Some(_) if problem.status == 503 => Outcome::Failed(Failure::Unavailable(problem)),
+            Some(_) => Outcome::Unknown(Failure::Unavailable(problem)),
+        }
+    }
+
+    /// The problem of a proxy that does not let the client in.
+    fn denial(&self) -> Option<Problem> {
+        let status = self.status.as_u16();
+        matches!(status, 401 | 403).then(|| Problem {
+            problem_type: "about:blank".to_owned(),
+            title: "Access denied".to_owned(),
+            status,
+            detail: format!("{} denies access with status {status}", self.node),
+            ..Problem::default()
+        })
+    }
+
+    pub(super) fn unintelligible(&self, detail: impl ToString) -> Failure {
+        Failure::Unintelligible {
+            node: self.node.clone(),
+            status: self.status.as_u16(),
+            detail: detail.to_string(),
+        }
+    }
+}

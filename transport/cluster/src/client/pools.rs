@@ -1,0 +1,120 @@
+//! Connections with and without TLS.
+
+use std::error::Error;
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::{Request, Response};
+use hyper_rustls::HttpsConnector;
+use hyper_util::client::legacy::Client as Pool;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
+
+use super::address::is_https;
+use super::outcome::Failure;
+
+type HttpsPool = Pool<HttpsConnector<HttpConnector>, Full<Bytes>>;
+
+/// Clones share their connections.
+#[derive(Clone, Debug)]
+pub(super) struct Pools {
+    connector: HttpConnector,
+    http: Pool<HttpConnector, Full<Bytes>>,
+    /// Made at its first use, because reading the system's authorities takes time.
+    https: Arc<OnceLock<HttpsPool>>,
+    private_authorities: Arc<RootCertStore>,
+}
+
+impl Pools {
+    pub(super) fn new(connect_timeout: Duration) -> Self {
+        let mut connector = HttpConnector::new();
+        connector.set_nodelay(true);
+        connector.set_connect_timeout(Some(connect_timeout));
+        connector.enforce_http(false);
+        Self {
+            http: Pool::builder(TokioExecutor::new()).build(connector.clone()),
+            connector,
+            https: Arc::default(),
+            private_authorities: Arc::new(RootCertStore::empty()),
+        }
+    }
+
+    /// Also trusts the authorities in this PEM text.
+    pub(super) fn trust(&mut self, pem: &[u8]) -> Result<(), String> {
+        let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
+        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+        let certificates =
+            certificates.map_err(|error| format!("the PEM text is damaged: {error}"))?;
+        if certificates.is_empty() {
+            return Err(
+                "found no certificate. It must be PEM text with BEGIN CERTIFICATE".to_owned(),
+            );
+        }
+        for certificate in certificates {
+            let added = Arc::make_mut(&mut self.private_authorities).add(certificate);
+            added.map_err(|error| format!("a certificate cannot be used: {error}"))?;
+        }
+        self.https = Arc::default();
+        Ok(())
+    }
+
+    pub(super) async fn send(
+        &self,
+        node: &str,
+        request: Request<Full<Bytes>>,
+    ) -> Result<Response<Incoming>, Failure> {
+        let response = if is_https(node) {
+            self.https
+                .get_or_init(|| self.https_pool())
+                .request(request)
+        } else {
+            self.http.request(request)
+        };
+        response.await.map_err(|source| {
+            let node = node.to_owned();
+            if !source.is_connect() {
+                let source = source.into();
+                return Failure::ConnectionLost { node, source };
+            }
+            match tls_error(&source).map(ToString::to_string) {
+                Some(detail) => Failure::Tls { node, detail },
+                None => Failure::Connect { node, source },
+            }
+        })
+    }
+
+    #[allow(deprecated)] // why: ring has no post-quantum key exchange. A program that needs one sets the default.
+    fn https_pool(&self) -> HttpsPool {
+        let mut authorities = RootCertStore::clone(&self.private_authorities);
+        // A system without authorities can still use the private ones.
+        authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        let provider = CryptoProvider::get_default().cloned();
+        let provider = provider.unwrap_or_else(|| Arc::new(ring::default_provider()));
+        let config = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .expect("the provider supports TLS 1.3")
+            .with_root_certificates(authorities)
+            .with_no_client_auth();
+        let connector = HttpsConnector::from((self.connector.clone(), config));
+        Pool::builder(TokioExecutor::new()).build(connector)
+    }
+}
+
+fn tls_error<'a>(mut error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
+    while !error.is::<rustls::Error>() {
+        // The `source` of an `io::Error` skips the error that it wraps.
+        error = match error.downcast_ref::<io::Error>() {
+            Some(wrapper) => wrapper.get_ref()?,
+            None => error.source()?,
+        };
+    }
+    error.downcast_ref()
+}

@@ -1,0 +1,95 @@
+//! The signals that end a process, for commands that must clean up first.
+
+use std::io;
+#[cfg(unix)]
+use std::task::Poll;
+
+#[cfg(unix)]
+use rustix::process::Signal;
+#[cfg(unix)]
+use tokio::signal::unix::{self, SignalKind};
+
+/// Catches the signals that would end this process, except for those that report a crash. They stay caught after a drop.
+///
+/// A SIGHUP that was ignored at the start, as under `nohup`, stays ignored.
+pub(crate) struct Interrupts {
+    #[cfg(unix)]
+    signals: Vec<(i32, unix::Signal)>,
+}
+
+#[cfg(unix)]
+impl Interrupts {
+    pub(crate) fn new() -> io::Result<Self> {
+        let catch = |number| Ok((number, unix::signal(SignalKind::from_raw(number))?));
+        let everywhere = [
+            Signal::INT,
+            Signal::TERM,
+            Signal::QUIT,
+            Signal::ABORT,
+            Signal::USR1,
+            Signal::USR2,
+            Signal::ALARM,
+            Signal::VTALARM,
+            Signal::PROF,
+            Signal::XCPU,
+            Signal::XFSZ,
+        ];
+        let hangup = (!is_hangup_ignored()).then_some(Signal::HUP);
+        let numbers = everywhere.into_iter().chain(hangup).map(Signal::as_raw);
+        let mut signals = numbers.map(catch).collect::<io::Result<Vec<_>>>()?;
+        // The C library may reserve some of the real-time signals.
+        signals.extend(only_on_linux().into_iter().flat_map(catch));
+        Ok(Self { signals })
+    }
+
+    /// Waits for the next signal, and returns its number.
+    pub(crate) async fn next(&mut self) -> i32 {
+        std::future::poll_fn(|cx| {
+            for (number, signal) in &mut self.signals {
+                if signal.poll_recv(cx).is_ready() {
+                    return Poll::Ready(*number);
+                }
+            }
+            Poll::Pending
+        })
+        .await
+    }
+}
+
+#[cfg(not(unix))]
+impl Interrupts {
+    pub(crate) fn new() -> io::Result<Self> {
+        Ok(Self {})
+    }
+
+    /// Waits for Ctrl-C, and returns the number of SIGINT.
+    pub(crate) async fn next(&mut self) -> i32 {
+        let _ = tokio::signal::ctrl_c().await;
+        2
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn only_on_linux() -> Vec<i32> {
+    let named = [Signal::IO, Signal::POWER].map(Signal::as_raw);
+    let real_time = 34..=64;
+    named.into_iter().chain(real_time).collect()
+}
+
+#[cfg(all(unix, not(target_os = "linux")))]
+fn only_on_linux() -> Vec<i32> {
+    Vec::new()
+}
+
+#[cfg(unix)]
+fn is_hangup_ignored() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    if let Some(mask) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) {
+        // SIGHUP is the lowest bit.
+        return u128::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask & 1 == 1);
+    }
+    // A child inherits ignored signals, so it survives its own SIGHUP.
+    let mut shell = std::process::Command::new("/bin/sh");
+    let ended = shell.args(["-c", "kill -HUP $$"]).status();
+    ended.is_ok_and(|ended| ended.success())
+}
