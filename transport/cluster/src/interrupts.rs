@@ -93,3 +93,39 @@ fn is_hangup_ignored() -> bool {
     let ended = shell.args(["-c", "kill -HUP $$"]).status();
     ended.is_ok_and(|ended| ended.success())
 }
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::process::Command;
+
+    use quorate_test_kit::{soon, this_test};
+    use rustix::process::{getpid, kill_process};
+
+    use super::*;
+
+    const IS_CHILD: &str = "QUORATE_TEST_UNDER_NOHUP";
+
+    #[tokio::test]
+    async fn signals_are_caught_but_an_ignored_hangup_stays_ignored() {
+        if std::env::var_os(IS_CHILD).is_none() {
+            let test = this_test(
+                "interrupts::tests::signals_are_caught_but_an_ignored_hangup_stays_ignored",
+            );
+            let mut nohup = Command::new("nohup");
+            nohup.arg(test.get_program()).args(test.get_args());
+            let output = nohup.env(IS_CHILD, "1").output().unwrap();
+            assert!(
+                String::from_utf8_lossy(&output.stdout).contains("1 passed"),
+                "{output:?}"
+            );
+            return;
+        }
+        let mut interrupts = Interrupts::new().unwrap();
+        for signal in [Signal::TERM, Signal::QUIT, Signal::USR1, Signal::ALARM] {
+            kill_process(getpid(), Signal::HUP).unwrap();
+            kill_process(getpid(), signal).unwrap();
+            assert_eq!(soon("a signal", interrupts.next()).await, signal.as_raw());
+        }
+        assert!(is_hangup_ignored());
+    }
+}

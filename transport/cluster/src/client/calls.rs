@@ -199,7 +199,11 @@ impl Client {
 
     /// Why a node makes no progress, as text for people. `node` is its position in the list of [`Client::new`].
     pub async fn explain(&mut self, node: usize) -> Outcome<String> {
-        let answer = self.ask("/v1/explain", Route::Only(node)).await;
+        self.text("/v1/explain", node).await
+    }
+
+    pub(crate) async fn text(&mut self, path: &str, node: usize) -> Outcome<String> {
+        let answer = self.ask(path, Route::Only(node)).await;
         answer.map(|answer| String::from_utf8_lossy(&answer.body).into_owned())
     }
 

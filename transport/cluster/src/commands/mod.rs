@@ -4,6 +4,7 @@
 
 mod kv;
 mod lease;
+mod limits;
 mod pages;
 mod run;
 mod session;

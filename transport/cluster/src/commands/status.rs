@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use super::limits::{self, Limit};
 use super::{CommandError, Session, indented};
 use crate::api::{Member, Status};
 use crate::cli::StatusArgs;
@@ -21,6 +22,8 @@ struct Answer {
     status: Result<Status, String>,
     /// What it waits for. Empty if it has not answered.
     explanation: String,
+    /// The limits that it has reached, or nearly.
+    limits: Vec<Limit>,
 }
 
 /// A member, and its own answer.
@@ -61,6 +64,7 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
                     .to_owned(),
             ),
             explanation: String::new(),
+            limits: Vec::new(),
         };
         Asked {
             member,
@@ -93,14 +97,16 @@ async fn ask(mut client: Client) -> Answer {
         Outcome::Refused(problem) => Err(problem.detail),
         Outcome::Unknown(failure) | Outcome::Failed(failure) => Err(failure.to_string()),
     };
-    let explanation = match &status {
+    let (mut explanation, mut metrics) = (None, None);
+    if status.is_ok() {
         // Nodes of earlier versions cannot explain.
-        Ok(_) => client.explain(0).await.ok().unwrap_or_default(),
-        Err(_) => String::new(),
-    };
+        explanation = client.explain(0).await.ok();
+        metrics = client.text("/metrics", 0).await.ok();
+    }
     Answer {
         status,
-        explanation,
+        explanation: explanation.unwrap_or_default(),
+        limits: limits::reached(&metrics.unwrap_or_default()),
     }
 }
 
@@ -135,6 +141,22 @@ fn as_text(cluster: &str, leader: Option<u64>, asked: &[Asked]) -> String {
                 .flat_map(|lines| lines.lines())
                 .map(visible_line),
         );
+    }
+    text + &limit_lines(asked)
+}
+
+/// Names a limit of the cluster once, and a limit of a node with its id.
+fn limit_lines(asked: &[Asked]) -> String {
+    let mut named = BTreeSet::new();
+    let mut text = String::new();
+    for Asked { member, answer } in asked {
+        for limit in &answer.limits {
+            match limit.cluster_option() {
+                Some(option) if named.insert(option) => text += &visible_line(&limit.to_string()),
+                Some(_) => {}
+                None => text += &visible_line(&format!("n{}: {limit}", member.id)),
+            }
+        }
     }
     text
 }
@@ -172,6 +194,7 @@ fn as_json(cluster: &str, leader: Option<u64>, asked: &[Asked]) -> String {
                 "status": asked.answer.status.as_ref().ok(),
                 "error": asked.answer.status.as_ref().err(),
                 "explanation": asked.answer.explanation,
+                "limits_reached": asked.answer.limits,
             })
         })
         .collect();

@@ -4,6 +4,7 @@ mod client;
 
 use std::process::{Output, Stdio};
 
+use axum::http::Method;
 use quorate::api::{KeyChange, KeyEntry, LeaseState};
 use quorate::serve::ServeOptions;
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
@@ -269,13 +270,9 @@ async fn a_watcher_leaves_a_node_that_is_cut_off() {
     })
     .await;
     // After another status than 200, a browser would never connect again.
-    let mut events = lone
-        .http
-        .watch(&path, &[("accept", "text/event-stream")])
-        .await;
-    while let Some(event) = events.next().await {
-        assert_eq!(event.data, "");
-    }
+    let accept = [("accept", "text/event-stream")];
+    let empty = lone.http.send(Method::GET, &path, &accept, "").await.ok();
+    assert!(empty.text().starts_with("retry: "), "{}", empty.text());
 }
 
 #[tokio::test]

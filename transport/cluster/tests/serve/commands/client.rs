@@ -97,6 +97,7 @@ impl Mock {
 }
 
 /// The acceptor for a certificate of 127.0.0.1, and this certificate as PEM.
+#[allow(deprecated)] // why: the test needs no post-quantum key exchange.
 fn certified() -> (Option<TlsAcceptor>, String) {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
