@@ -3,10 +3,11 @@
 mod client;
 
 use std::process::{Output, Stdio};
+use std::time::Duration;
 
 use axum::http::Method;
 use quorate::api::{KeyChange, KeyEntry, LeaseState};
-use quorate::serve::ServeOptions;
+use quorate::serve::{MemberOptions, ServeOptions};
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
@@ -222,6 +223,22 @@ async fn a_cluster_without_one_node_is_shown_and_written() {
 }
 
 #[tokio::test]
+async fn the_status_names_a_limit_that_is_reached() {
+    let dir = directory();
+    let mut limited = MemberOptions::from(options(1, dir.path()));
+    limited.max_leases = Some(1);
+    let node = single_with(limited).await;
+    done(&node, &["lease", "acquire", "a", "--ttl", "600"]).await;
+    eventually("the limit in the status", async || {
+        let status = done(&node, &["status"]).await;
+        status
+            .contains("the limit of leases is reached: 1 of 1")
+            .then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_watcher_goes_on_at_another_node() {
     let dir = directory();
     let mut nodes = three(dir.path(), |_| {}).await;
@@ -248,8 +265,14 @@ async fn a_watcher_goes_on_at_another_node() {
 #[tokio::test]
 async fn a_watcher_leaves_a_node_that_is_cut_off() {
     let dir = directory();
-    let mut nodes = three(dir.path(), |options| options.allow_faults = true).await;
-    let first = nodes[0].http.put("/v1/kv/a", "1").await.ok().revision();
+    let mut nodes = three(dir.path(), |options| {
+        options.allow_faults = true;
+        options.election_timeout = Duration::from_millis(500);
+        options.session_wait = Duration::from_millis(100);
+    })
+    .await;
+    let written = done(&nodes[0], &["kv", "put", "a", "1"]).await;
+    let first: u64 = written["revision ".len()..].trim().parse().unwrap();
     let lone = nodes.remove(2);
     let servers = format!("{},{}", lone.http.address(), nodes[0].http.address());
     let arguments = ["kv", "watch", "--since", &(first - 1).to_string()];
