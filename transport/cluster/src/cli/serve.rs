@@ -62,8 +62,9 @@ pub struct ServeArgs {
 #[derive(Args, Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct MemberArgs {
-    /// Join a running cluster through this HTTP address of any member. The node becomes a voter when it has caught up. Only
-    /// the first start needs an answer from that member: a data directory that belongs to a member ignores this option.
+    /// Join a running cluster through this HTTP address of any member: HOST:PORT or a URL, or several, separated by commas. With
+    /// --http-cert, HOST:PORT means HTTPS. The node becomes a voter when it has caught up. Only the first start needs an answer: a
+    /// data directory that belongs to a member does not join again. Without an answer in 60 s, the node exits with code 6.
     #[arg(long, value_name = "ADDR", conflicts_with = "peers")]
     pub join: Option<String>,
     /// The address at which the other nodes reach this one. Required if --listen is 0.0.0.0 and the others do not name this
@@ -75,14 +76,14 @@ pub struct MemberArgs {
     /// --advertise.
     #[arg(long, value_name = "HOST:PORT|URL")]
     pub advertise_http: Option<String>,
-    /// The certificate for clients in PEM, followed by intermediate ones. With it, --http speaks only HTTPS. It must name the
+    /// The certificate for clients in PEM, followed by intermediate ones. With it, --http speaks only HTTPS (TLS 1.3). It must name the
     /// host at which clients reach this node: see --advertise-http. SIGHUP reloads it.
     #[arg(long, value_name = "FILE", requires = "http_key")]
     pub http_cert: Option<PathBuf>,
     /// The private key of --http-cert, in PEM.
     #[arg(long, value_name = "FILE", requires = "http_cert")]
     pub http_key: Option<PathBuf>,
-    /// The certificate authorities that --join trusts for HTTPS, in PEM. Default: those of the system.
+    /// The certificate authorities that --join trusts for HTTPS, in PEM, beside those of the system.
     #[arg(long, value_name = "FILE")]
     pub http_ca: Option<PathBuf>,
     /// A file with the token that clients need for data, status and metrics, the same on all nodes. Clients send it as

@@ -16,6 +16,7 @@ use tokio::sync::{Semaphore, watch};
 use super::addresses::Addresses;
 use super::changes::Changes;
 use super::credentials::Credentials;
+use super::direct::Hints;
 use super::faults::FaultSwitch;
 use super::limits::WantedLimits;
 use super::metrics::Requests;
@@ -39,6 +40,7 @@ pub(super) struct App {
     /// The only way to clocks, timers and tasks, so that a simulation can replace them.
     pub(super) env: Arc<dyn Env>,
     pub(super) addresses: Addresses,
+    pub(super) hints: Hints,
     pub(super) credentials: Arc<Credentials>,
     /// Whether the node is shutting down.
     pub(super) is_stopping: AtomicBool,

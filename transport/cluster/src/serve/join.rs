@@ -1,74 +1,159 @@
 //! Joining a running cluster.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
-use tokio::time::{Instant, sleep};
 
-use super::{ServeError, ServeOptions};
-use crate::api::{AddMember, Members};
-use crate::client::{Client, Outcome, Route};
+use super::access::Needs;
+use super::direct::find_leader;
+use super::{ServeError, Settings};
+use crate::api::{AddMember, Members, Problem};
+use crate::client::{Client, Failure, Outcome, Route};
+use crate::commands::{CommandError, Session};
 
 /// How long a node tries to join. The members may start at the same time, and need a leader first.
 const PATIENCE: Duration = Duration::from_secs(60);
-const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// Makes this node a learner of the cluster of `server`, the HTTP address of any member. Returns the addresses of the
-/// members for other nodes.
+/// Makes this node a learner of the cluster of `server`, the value of `--join`. Returns the addresses of the members for other nodes.
 ///
 /// The leader makes the node a voter when it has caught up: see [`maintain`](super::members::maintain).
 pub(super) async fn join(
-    options: &ServeOptions,
+    settings: &Settings,
     server: &str,
     request: &AddMember,
 ) -> Result<BTreeMap<NodeId, String>, ServeError> {
-    let failed = |what: String| ServeError::Join {
+    let anonymous = anonymous_client(settings)?;
+    let client = match settings.credentials.tokens.required(Needs::Admin) {
+        Some(file) => anonymous.clone().with_bearer(file.token()),
+        None => anonymous.clone(),
+    };
+    let mut joiner = Joiner {
         server: server.to_owned(),
-        what,
+        cluster: settings.options.cluster.clone(),
+        request: request.clone(),
+        anonymous,
+        logged: String::new(),
     };
-    // The leader answers within its request timeout, also if the change takes longer.
-    let timeout = options.request_timeout + Duration::from_secs(5);
-    let mut client = Client::new([server], timeout).discovering_nodes();
-    let deadline = Instant::now() + PATIENCE;
-    let mut logged = String::new();
-    let members = loop {
-        let failure = match ask(&mut client, options, request).await {
-            Outcome::Ok(members) if members.cluster != options.cluster => {
-                return Err(failed(format!(
-                    "its name is {:?}, not {:?}. Use --cluster {}",
-                    members.cluster, options.cluster, members.cluster
-                )));
-            }
-            Outcome::Ok(members) => break members,
-            Outcome::Refused(problem) => return Err(failed(problem.detail)),
-            Outcome::Unknown(failure) | Outcome::Failed(failure) => failure.to_string(),
-        };
-        if Instant::now() >= deadline {
-            return Err(ServeError::JoinUnanswered {
-                server: server.to_owned(),
-                what: failure,
-            });
-        }
-        if failure != logged {
-            tracing::warn!(server, %failure, "cannot join the cluster yet, and tries again");
-            logged = failure;
-        }
-        sleep(RETRY_AFTER).await;
-    };
+    let mut session = Session::of(client, PATIENCE);
+    let answered = session.write(async move |client| joiner.attempt(client).await);
+    let members = answered
+        .await
+        .map_err(|error| ServeError::JoinUnanswered {
+            server: server.to_owned(),
+            what: match error {
+                CommandError::Unknown { failure } | CommandError::NoAnswer { failure } => {
+                    explain(&failure)
+                }
+                other => other.to_string(),
+            },
+        })??;
     tracing::info!(server, "joined the cluster");
     let others = members.members.into_iter();
-    let others = others.filter(|member| member.id != options.id.0);
+    let others = others.filter(|member| member.id != request.id);
     Ok(others
         .filter_map(|member| Some((NodeId(member.id), member.address?)))
         .collect())
 }
 
-/// Changes nothing in a cluster with another name.
-async fn ask(client: &mut Client, options: &ServeOptions, request: &AddMember) -> Outcome<Members> {
-    match client.members(Route::Leader).await {
-        Outcome::Ok(members) if members.cluster == options.cluster => {}
-        other => return other,
+/// A client without a token. It follows redirects only to the addresses of `--join`.
+fn anonymous_client(settings: &Settings) -> Result<Client, ServeError> {
+    let timeout = settings.options.request_timeout;
+    let client = Client::new(&settings.hints.joined_through, timeout.min(PATIENCE / 10));
+    let Some(path) = &settings.http_ca else {
+        return Ok(client);
+    };
+    let pem = fs::read(path).map_err(|error| ServeError::file("--http-ca", path, error))?;
+    let client = client.with_authorities(&pem);
+    client.map_err(|error| ServeError::file("--http-ca", path, error))
+}
+
+struct Joiner {
+    server: String,
+    cluster: String,
+    request: AddMember,
+    anonymous: Client,
+    /// The last failure in the log.
+    logged: String,
+}
+
+impl Joiner {
+    /// An error ends the attempts.
+    async fn attempt(&mut self, client: &mut Client) -> Outcome<Result<Members, ServeError>> {
+        let failure = match self.ask(client).await {
+            Outcome::Ok(members) if members.cluster != self.cluster => {
+                return Outcome::Ok(Err(self.refused(format!(
+                    "its name is {:?}, not {:?}. Use --cluster {}",
+                    members.cluster, self.cluster, members.cluster
+                ))));
+            }
+            Outcome::Ok(members) => return Outcome::Ok(Ok(members)),
+            Outcome::Refused(problem) => return Outcome::Ok(Err(self.error_of(*problem))),
+            Outcome::Unknown(failure) | Outcome::Failed(failure) => failure,
+        };
+        let text = explain(&failure);
+        if text != self.logged {
+            tracing::warn!(
+                server = self.server,
+                failure = text,
+                "cannot join the cluster yet"
+            );
+            self.logged = text;
+        }
+        Outcome::Failed(failure)
     }
-    client.add_member(request).await
+
+    /// Changes nothing in a cluster with another name.
+    async fn ask(&self, client: &mut Client) -> Outcome<Members> {
+        let members = match client.members(Route::Leader).await {
+            Outcome::Ok(members) if members.cluster == self.cluster => members,
+            other => return other,
+        };
+        let member = client.clone();
+        let redirected = match client.add_member(&self.request).await {
+            redirected @ Outcome::Failed(Failure::Redirect { .. }) => redirected,
+            other => return other,
+        };
+        // A copy follows the redirect, so that `client` never adds an unusable address to its list.
+        let mut following = member.clone().discovering_nodes();
+        match following.add_member(&self.request).await {
+            // A problem without a kind is from a proxy.
+            Outcome::Refused(problem) if problem.kind().is_some() => Outcome::Refused(problem),
+            joined @ (Outcome::Ok(_) | Outcome::Failed(Failure::Unavailable(_))) => joined,
+            _ => match find_leader(member, &members, &self.anonymous).await {
+                Some(mut leader) => leader.add_member(&self.request).await,
+                None => redirected,
+            },
+        }
+    }
+
+    fn error_of(&self, problem: Problem) -> ServeError {
+        let advice = match problem.status {
+            400 => "",
+            401 | 403 => {
+                ". Give this node the --admin-token-file and --data-token-file of the members"
+            }
+            _ => return self.refused(problem.detail),
+        };
+        ServeError::usage(format!(
+            "cannot use --join {}: {}{advice}",
+            self.server, problem.detail
+        ))
+    }
+
+    fn refused(&self, what: String) -> ServeError {
+        let server = self.server.clone();
+        ServeError::Join { server, what }
+    }
+}
+
+/// The advice of the client is for its own options.
+fn explain(failure: &Failure) -> String {
+    match failure {
+        Failure::Redirect { location, .. } => format!(
+            "this node cannot use the leader's address {location}. Name the --http addresses of all members in --join"
+        ),
+        other => other.to_string().replace("--ca-file", "--http-ca"),
+    }
 }

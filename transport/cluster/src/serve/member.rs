@@ -90,6 +90,7 @@ impl Member {
                 peers: options.peers,
                 is_https: settings.credentials.https.is_some(),
             },
+            hints: settings.hints,
             credentials: settings.credentials,
             is_stopping: AtomicBool::new(false),
             stopping,

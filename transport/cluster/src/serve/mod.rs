@@ -41,6 +41,7 @@ mod changes;
 mod command;
 mod connections;
 mod credentials;
+mod direct;
 mod error;
 mod failure;
 mod faults;

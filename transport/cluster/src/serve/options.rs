@@ -10,6 +10,7 @@ use quorate_tcp::TlsOptions;
 
 use super::ServeError;
 use crate::cli::{MemberArgs, Peer, ServeArgs};
+use crate::client::normalize;
 use crate::service::Limits;
 
 /// Maximum length of [`ServeOptions::cluster`].
@@ -93,8 +94,8 @@ pub struct MemberOptions {
     /// The `host:port` or URL at which clients reach this node. Default: [`ServeOptions::http`], or its port on the host for other
     /// nodes if it is unspecified.
     pub advertise_http: Option<String>,
-    /// The HTTP address of any member of a running cluster. At its first start, the node joins this cluster. Later starts ignore the
-    /// address. Default: none, so the node founds a cluster with its [peers](ServeOptions::peers).
+    /// The HTTP address of any member of a running cluster, or several with commas between them. At its first start, the node joins
+    /// this cluster. Later starts need no answer. Default: none, so the node founds a cluster with its [peers](ServeOptions::peers).
     pub join: Option<String>,
     /// By how many percent the clock rate of each node may be wrong, at most 50. If one is further off, lease reads may be stale; the
     /// [`api`](crate::api) says when else. Default: 10, as NTP clients may change the rate by up to 8 %.
@@ -114,7 +115,8 @@ pub struct MemberOptions {
     pub http_cert: Option<PathBuf>,
     /// The PEM file with the private key of [`http_cert`](Self::http_cert).
     pub http_key: Option<PathBuf>,
-    /// The PEM file with the authorities that this node trusts when it [joins](Self::join) over HTTPS. Default: those of the system.
+    /// The PEM file with the authorities that this node trusts when it [joins](Self::join) over HTTPS. The node also trusts those of
+    /// the system.
     pub http_ca: Option<PathBuf>,
     /// The file with the bearer token for reading and writing. Default: none, so the data is open to all clients.
     pub data_token_file: Option<PathBuf>,
@@ -168,6 +170,20 @@ impl MemberOptions {
         Ok(options)
     }
 
+    /// The addresses in [`join`](Self::join), in their normal form.
+    pub(super) fn join_addresses(&self) -> Result<Vec<String>, ServeError> {
+        let parse = |text: &str| {
+            // Without the scheme, the token would travel unencrypted.
+            let lacks_scheme = self.http_cert.is_some() && !text.contains("://");
+            let scheme = if lacks_scheme { "https://" } else { "" };
+            normalize(&format!("{scheme}{}", text.trim())).map_err(|what| {
+                ServeError::usage(format!("--join has the address {text:?}: {what}"))
+            })
+        };
+        let texts = self.join.iter().flat_map(|list| list.split(','));
+        texts.map(parse).collect()
+    }
+
     pub(super) fn check(&self) -> Result<(), ServeError> {
         self.serve.check()?;
         if self.clock_drift > 50 {
@@ -207,6 +223,7 @@ impl MemberOptions {
                 "--advertise-http is {advertised}, but with --http-cert this node speaks only HTTPS. Use https://"
             )));
         }
+        self.join_addresses()?;
         if self.join.is_some() && !self.serve.peers.is_empty() {
             return Err(ServeError::usage(
                 "--join and --peer exclude each other. Use --join for a running cluster, and --peer for a new one",

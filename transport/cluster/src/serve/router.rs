@@ -13,7 +13,8 @@ use axum::routing::{MethodFilter, MethodRouter, on};
 use super::access::Needs;
 use super::app::App;
 use super::{
-    Failure, admin, backup, leftover, list, members, metrics, other_sites, page, read, watch, write,
+    Failure, admin, backup, direct, leftover, list, members, metrics, other_sites, page, read,
+    watch, write,
 };
 use crate::api::{ProblemKind, header as names};
 
@@ -44,6 +45,7 @@ fn routes() -> Vec<Route> {
         route(Method::POST,   "/v1/members",          Admin,   Refused, members::add),
         route(Method::POST,   "/v1/members/{id}",     Admin,   Refused, members::promote),
         route(Method::DELETE, "/v1/members/{id}",     Admin,   Refused, members::remove),
+        route(Method::GET,    "/v1/direct",           Admin,   Refused, direct::candidates),
         route(Method::GET,    "/v1/backup",           Admin,   Parsed,  backup::get_backup),
         route(Method::POST,   "/v1/recover",          Admin,   Refused, members::recover),
         route(Method::GET,    "/v1/faults",           Admin,   Refused, admin::get_faults),

@@ -83,7 +83,7 @@ impl Server {
         let current_env = || System::current().map_err(|source| ServeError::Start { source });
         let env = current_env()?;
         let joined = match settings.request_to_join(&*env)? {
-            Some((server, request)) => join(&settings.options, server, &request).await?,
+            Some((server, request)) => join(&settings, server, &request).await?,
             None => BTreeMap::new(),
         };
         let faults = settings.options.allow_faults.then(FaultSwitch::default);

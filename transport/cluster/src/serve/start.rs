@@ -4,6 +4,7 @@
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_raft_core::{Config, HardState, Membership, Persist, Recovered, Term};
@@ -15,6 +16,7 @@ use quorate_raft_node::{FlightRecorder, NodeOptions};
 use super::addresses::Advertised;
 use super::changes::ChangeLimits;
 use super::credentials::Credentials;
+use super::direct::Hints;
 use super::identity::{Identity, LOG_DIRECTORY};
 use super::limits::WantedLimits;
 use super::{IdentityError, MemberOptions, ServeError, ServeOptions};
@@ -27,6 +29,8 @@ pub(crate) struct Settings {
     pub(super) options: ServeOptions,
     pub(super) own: Advertised,
     pub(super) join: Option<String>,
+    pub(super) hints: Hints,
+    pub(super) http_ca: Option<PathBuf>,
     pub(super) credentials: Arc<Credentials>,
     pub(super) wanted_limits: WantedLimits,
     /// [`open`](Self::open) sets its seed.
@@ -65,12 +69,17 @@ impl Settings {
         }
         Ok(Self {
             credentials: Arc::new(credentials),
+            hints: Hints {
+                joined_through: member.join_addresses()?,
+                port: http.port(),
+            },
             wanted_limits: WantedLimits::of(&member),
             node: node_options(&member, &own),
             log: LogOptions::default(),
             changes: ChangeLimits::default(),
             options: member.serve,
             join: member.join,
+            http_ca: member.http_ca,
             own,
         })
     }

@@ -45,7 +45,7 @@ impl Secrets {
         secrets
     }
 
-    fn path(&self, option: &str) -> String {
+    pub(super) fn path(&self, option: &str) -> String {
         self.dir.path().join(option).display().to_string()
     }
 
@@ -82,7 +82,13 @@ impl Secrets {
     }
 
     /// Sends the whole request over HTTPS, and then reads the answer.
-    async fn send(&self, address: &str, request: &str, token: &str, body: &[u8]) -> String {
+    pub(super) async fn send(
+        &self,
+        address: &str,
+        request: &str,
+        token: &str,
+        body: &[u8],
+    ) -> String {
         let mut roots = RootCertStore::empty();
         roots.add(self.authority.0.der().clone()).unwrap();
         #[allow(deprecated)] // why: the test needs no post-quantum key exchange.

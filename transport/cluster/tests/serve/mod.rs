@@ -12,6 +12,7 @@ mod digests;
 mod errors;
 mod formats;
 mod idempotency;
+mod join;
 mod kv;
 mod leases;
 mod levels;

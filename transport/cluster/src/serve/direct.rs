@@ -1,0 +1,117 @@
+//! Finds the leader without the address that it advertises.
+//!
+//! The members record only one address for clients. It may be that of a proxy, which a new node cannot use. So a member tells where
+//! else the leader may listen, and the new node checks who answers there.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::State;
+use http_body_util::{BodyExt, Limited};
+use hyper::Response;
+use hyper::body::Incoming;
+use serde::{Deserialize, Serialize};
+
+use super::answer::{Answered, json};
+use super::app::App;
+use crate::api::{Members, header as names};
+use crate::client::{Client, Route};
+
+/// Maximum number of addresses that one search tries.
+const MAX_TRIED: usize = 16;
+/// Maximum size of the answer of a member.
+const MAX_BYTES: usize = 64 << 10;
+/// How long the body of that answer may take.
+const BODY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What the options of a node say about the sockets of the other members.
+#[derive(Clone, Debug)]
+pub(super) struct Hints {
+    /// The addresses of `--join`.
+    pub(super) joined_through: Vec<String>,
+    /// The port on which this node listens for clients. Members on different machines usually have the same one.
+    pub(super) port: u16,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Candidates {
+    addresses: Vec<String>,
+}
+
+/// `GET /v1/direct`: where the leader may listen for clients, the most likely address first.
+pub(super) async fn candidates(State(app): State<Arc<App>>) -> Answered {
+    let raft = app.node.status().raft;
+    let (known, hints) = (&app.addresses, &app.hints);
+    let scheme = if known.is_https { "https" } else { "http" };
+    let of_peer = raft
+        .leader
+        .and_then(|leader| known.peers.get(&leader)?.http.as_ref());
+    let of_peer = of_peer.map(|address| format!("{scheme}://{address}"));
+    let on_its_host = raft.leader.and_then(|leader| {
+        let address = known.raft(&raft.membership, leader)?;
+        let (host, _) = address.rsplit_once(':')?;
+        Some(format!("{scheme}://{host}:{}", hints.port))
+    });
+    let addresses = of_peer.into_iter().chain(on_its_host);
+    let addresses = addresses.chain(hints.joined_through.clone()).collect();
+    Ok(json(&Candidates { addresses }))
+}
+
+/// Returns a client for the leader. `member` asks the node that has answered with `members`. `anonymous` has no token.
+pub(super) async fn find_leader(
+    mut member: Client,
+    members: &Members,
+    anonymous: &Client,
+) -> Option<Client> {
+    let mut addresses = ask(&mut member).await?;
+    for tried in 0..MAX_TRIED {
+        let address = addresses.get(tried)?;
+        let (Some(mut probe), Some(mut node)) =
+            (anonymous.only_for(address), member.only_for(address))
+        else {
+            continue;
+        };
+        // Another program may listen there, and must not get the token.
+        let health = probe.open("/healthz", Route::Only(0)).await.ok();
+        let Some(id) = health.and_then(|(_, answer)| node_id(&answer)) else {
+            continue;
+        };
+        // Another cluster may have the same name and ids, but not the same addresses.
+        let told = node.members(Route::Only(0)).await.ok();
+        let address_in = |members: &Members| {
+            let mut members = members.members.iter();
+            members.find(|member| member.id == id)?.address.clone()
+        };
+        if told.is_none_or(|told| address_in(&told) != address_in(members)) {
+            continue;
+        }
+        if members.leader == Some(id) {
+            return Some(node);
+        }
+        for further in ask(&mut node).await.unwrap_or_default() {
+            if !addresses.contains(&further) {
+                addresses.push(further);
+            }
+        }
+    }
+    None
+}
+
+/// `None` if the member does not answer, or its version lacks the route.
+async fn ask(member: &mut Client) -> Option<Vec<String>> {
+    let (_, answer) = member.open("/v1/direct", Route::Leader).await.ok()?;
+    let body = Limited::new(answer.into_body(), MAX_BYTES).collect();
+    let body = tokio::time::timeout(BODY_TIMEOUT, body).await.ok()?.ok()?;
+    let candidates: Candidates = serde_json::from_slice(&body.to_bytes()).ok()?;
+    Some(candidates.addresses)
+}
+
+fn node_id(answer: &Response<Incoming>) -> Option<u64> {
+    answer
+        .headers()
+        .get(names::NODE)?
+        .to_str()
+        .ok()?
+        .parse()
+        .ok()
+}
