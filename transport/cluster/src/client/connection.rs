@@ -52,6 +52,8 @@ pub struct Client {
     pools: Pools,
     /// In normal form, unless they are invalid.
     nodes: Vec<String>,
+    /// How many of them the caller has named. The others are from redirects.
+    named: usize,
     discovers_nodes: bool,
     leader: usize,
     timeout: Duration,
@@ -72,11 +74,12 @@ impl Client {
     /// trusts the authorities of the system. Requests to an invalid address fail with [`Failure::Address`].
     pub fn new<N: Into<String>>(nodes: impl IntoIterator<Item = N>, timeout: Duration) -> Self {
         let nodes = nodes.into_iter().map(Into::into);
+        let nodes = nodes.map(|node: String| normalize(&node).unwrap_or(node));
+        let nodes: Vec<_> = nodes.collect();
         Self {
             pools: Pools::new(timeout),
-            nodes: nodes
-                .map(|node: String| normalize(&node).unwrap_or(node))
-                .collect(),
+            named: nodes.len(),
+            nodes,
             discovers_nodes: false,
             leader: 0,
             timeout,
@@ -139,6 +142,7 @@ impl Client {
         let exposes_token = self.nodes.iter().any(|own| self.exposes_token(own, &node));
         (self.nodes.contains(&node) || !exposes_token).then(|| Self {
             nodes: vec![node],
+            named: 1,
             leader: 0,
             ..self.clone()
         })
@@ -234,7 +238,7 @@ impl Client {
             Route::Leader => self.leader,
             Route::Node(node) | Route::Only(node) => node,
         };
-        let mut redirects = 0;
+        let (mut redirects, mut redirected_by) = (0, None);
         loop {
             let node = self.nodes.get(at).cloned().unwrap_or_default();
             let request = dress(self.request(&node, path)?.method(method.clone()));
@@ -249,6 +253,17 @@ impl Client {
                     || headers.contains_key(names::CONSISTENCY_SERVED));
             if let Some(session) = headers.get(names::SESSION_TOKEN) {
                 self.session = Some(session.clone());
+            }
+            // A proxy that the cluster advertises says nothing about the token. The leader may also be among the named nodes.
+            if at >= self.named
+                && matches!(status.as_u16(), 401 | 403)
+                && !headers.contains_key(names::NODE)
+            {
+                return Err(Failure::Redirect {
+                    node: redirected_by.unwrap_or_else(|| node.clone()),
+                    location: node,
+                    detail: "a proxy denies access there; name the addresses on which all nodes listen",
+                });
             }
             if status != StatusCode::TEMPORARY_REDIRECT {
                 // After a failure, the next node must follow the one that was asked first. Otherwise, some are never asked.
@@ -268,6 +283,7 @@ impl Client {
             } else {
                 self.position(&node, address::of_redirect(&location, path))
             };
+            redirected_by = Some(node.clone());
             at = target.map_err(|detail| Failure::Redirect {
                 node,
                 location,

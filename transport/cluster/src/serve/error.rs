@@ -65,7 +65,7 @@ pub enum ServeError {
     Join { server: String, what: String },
     /// No leader of the cluster has answered in time. A restart may succeed.
     #[error(
-        "cannot join the cluster through --join {server}: {what}. Check the address, and start this node again"
+        "cannot join the cluster through --join {server}: {what}. Start this node again when the cause is fixed"
     )]
     JoinUnanswered { server: String, what: String },
     /// The other members do not let this node take part.

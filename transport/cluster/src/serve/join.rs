@@ -1,6 +1,6 @@
 //! Joining a running cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ pub(super) async fn join(
         cluster: settings.options.cluster.clone(),
         request: request.clone(),
         anonymous,
-        logged: String::new(),
+        logged: BTreeSet::new(),
     };
     let mut session = Session::of(client, PATIENCE);
     let answered = session.write(async move |client| joiner.attempt(client).await);
@@ -74,8 +74,8 @@ struct Joiner {
     cluster: String,
     request: AddMember,
     anonymous: Client,
-    /// The last failure in the log.
-    logged: String,
+    /// Each failure is logged once.
+    logged: BTreeSet<String>,
 }
 
 impl Joiner {
@@ -93,13 +93,12 @@ impl Joiner {
             Outcome::Unknown(failure) | Outcome::Failed(failure) => failure,
         };
         let text = explain(&failure);
-        if text != self.logged {
+        if self.logged.insert(text.clone()) {
             tracing::warn!(
                 server = self.server,
                 failure = text,
                 "cannot join the cluster yet"
             );
-            self.logged = text;
         }
         Outcome::Failed(failure)
     }
@@ -118,9 +117,9 @@ impl Joiner {
         // A copy follows the redirect, so that `client` never adds an unusable address to its list.
         let mut following = member.clone().discovering_nodes();
         match following.add_member(&self.request).await {
-            // A problem without a kind is from a proxy.
-            Outcome::Refused(problem) if problem.kind().is_some() => Outcome::Refused(problem),
-            joined @ (Outcome::Ok(_) | Outcome::Failed(Failure::Unavailable(_))) => joined,
+            answered @ (Outcome::Ok(_)
+            | Outcome::Refused(_)
+            | Outcome::Failed(Failure::Unavailable(_))) => answered,
             _ => match find_leader(member, &members, &self.anonymous).await {
                 Some(mut leader) => leader.add_member(&self.request).await,
                 None => redirected,
@@ -148,12 +147,13 @@ impl Joiner {
     }
 }
 
-/// The advice of the client is for its own options.
+/// Adds advice in the terms of `quorate serve`.
 fn explain(failure: &Failure) -> String {
     match failure {
         Failure::Redirect { location, .. } => format!(
             "this node cannot use the leader's address {location}. Name the --http addresses of all members in --join"
         ),
-        other => other.to_string().replace("--ca-file", "--http-ca"),
+        Failure::Tls { .. } => format!("{failure}. A private authority needs --http-ca"),
+        other => other.to_string(),
     }
 }

@@ -79,7 +79,7 @@ async fn nodes_join_and_commands_work_with_https_and_both_tokens() {
 }
 
 #[tokio::test]
-async fn a_node_joins_through_any_member_although_all_advertise_a_proxy() {
+async fn nodes_and_commands_reach_the_leader_although_its_proxy_denies_access() {
     // The proxy of the guide refuses administration.
     let proxy = tokio::net::TcpListener::bind(free_address()).await.unwrap();
     let proxy_url = format!("http://{}", proxy.local_addr().unwrap());
@@ -99,6 +99,14 @@ async fn a_node_joins_through_any_member_although_all_advertise_a_proxy() {
         let joined = tokio::spawn(Server::start(member(id, nodes.last())));
         nodes.push(joined.await.unwrap().unwrap());
     }
+    // The commands get past the proxy if they know the leader, too.
+    let servers = nodes
+        .iter()
+        .rev()
+        .map(|node| node.http_address().to_string());
+    let servers = servers.collect::<Vec<_>>().join(",");
+    let put = quorate(&["kv", "put", "a", "1", "--server", &servers]);
+    tokio::task::spawn_blocking(|| run(put, 0)).await.unwrap();
 }
 
 #[tokio::test]
