@@ -71,11 +71,13 @@ pub enum ProblemKind {
     Unauthorized,
     /// The request has the data token, but needs the admin token.
     Forbidden,
+    /// The request came over plain HTTP, but the node speaks only HTTPS.
+    HttpsRequired,
 }
 
 /// Each kind with the end of its `type`, its title and its HTTP status.
 #[rustfmt::skip]
-const KINDS: [(ProblemKind, &str, &str, u16); 31] = {
+const KINDS: [(ProblemKind, &str, &str, u16); 32] = {
     use ProblemKind as K;
     [
         (K::MalformedRequest, "malformed-request", "Malformed request", 400),
@@ -105,6 +107,7 @@ const KINDS: [(ProblemKind, &str, &str, u16); 31] = {
         (K::FaultsNotAllowed, "faults-not-allowed", "Faults not allowed", 403),
         (K::Unauthorized, "unauthorized", "Token missing or wrong", 401),
         (K::Forbidden, "forbidden", "Admin token needed", 403),
+        (K::HttpsRequired, "https-required", "HTTPS required", 400),
         (K::Stopped, "stopped", "Node stopped", 503),
         (K::NotReady, "not-ready", "Node not ready", 503),
         (K::MembershipConflict, "membership-conflict", "Change of members refused", 409),

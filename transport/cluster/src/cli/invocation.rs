@@ -17,6 +17,7 @@ use super::{
 #[doc(hidden)]
 #[derive(Debug)]
 #[allow(missing_docs)]
+#[allow(clippy::large_enum_variant)] // why: a process has only one.
 pub enum Invocation {
     Serve(ServeArgs, MemberArgs),
     Members(MembersArgs),

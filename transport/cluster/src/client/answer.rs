@@ -58,6 +58,10 @@ impl Answer {
             return Outcome::Unknown(self.unintelligible("the body is no error of this service"));
         };
         match problem.kind() {
+            Some(ProblemKind::HttpsRequired) => Outcome::Failed(Failure::Address {
+                node: self.node.clone(),
+                detail: "the node speaks HTTPS. Begin its address with https://",
+            }),
             _ if self.status.is_client_error() => Outcome::Refused(problem),
             // The status is 507, but a retry does not help.
             Some(ProblemKind::StorageFull) => Outcome::Refused(problem),

@@ -10,7 +10,7 @@ use tokio_io_timeout::TimeoutStream;
 use tokio_rustls::TlsAcceptor;
 
 use super::Failure;
-use crate::api::Problem;
+use crate::api::{Problem, ProblemKind};
 
 /// How long a client may take to accept the next part of an answer.
 pub(super) const MAX_STALL: Duration = Duration::from_secs(30);
@@ -58,7 +58,11 @@ fn impatient(socket: &mut TcpStream) -> impl Stream {
 
 /// The answer to plain HTTP.
 fn use_https() -> String {
-    let body = Failure::malformed("this node speaks HTTPS. Begin its address with https://").json();
+    let body = Failure::new(
+        ProblemKind::HttpsRequired,
+        "this node speaks HTTPS. Begin its address with https://",
+    )
+    .json();
     format!(
         "HTTP/1.1 400 Bad Request\r\ncontent-type: {}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
         Problem::CONTENT_TYPE,

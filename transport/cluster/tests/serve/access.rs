@@ -15,7 +15,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-use super::processes::{Cluster, Node, serve};
+use super::processes::{Cluster, Node, quorate, serve};
 use super::support::{Http, STEADY, directory, options};
 use super::tls::Authority;
 
@@ -152,8 +152,12 @@ async fn certificates_and_tokens_are_reloaded_and_never_logged() {
     let mut slow = TcpStream::connect(node.http.address()).await.unwrap();
     slow.write_all(&[22, 3]).await.unwrap();
     let plain = node.http.send(Method::PUT, "/v1/kv/a", &[], "1").await;
-    let problem = plain.problem(ProblemKind::MalformedRequest);
-    assert!(problem.detail.contains("https://"), "{problem:?}");
+    plain.problem(ProblemKind::HttpsRequired);
+    // The exit code is not that of a missing key.
+    let plain = quorate(&["kv", "get", "a", "--server", node.http.address()]).output();
+    let plain = plain.unwrap();
+    let names_https = String::from_utf8_lossy(&plain.stderr).contains("https://");
+    assert!(names_https && plain.status.code() > Some(1), "{plain:?}");
     node.stop();
     let log = node.log();
     assert!(!log.contains("s3cret") && !log.contains("did not finish"));

@@ -157,7 +157,10 @@ struct Part<'a> {
 
 impl<'a> Part<'a> {
     fn parse(text: &'a str) -> Self {
-        let (head, body) = text.trim().split_once("\n\n").unwrap_or((text.trim(), ""));
+        let (head, body) = text
+            .trim()
+            .split_once("\n\n")
+            .unwrap_or_else(|| (text.trim(), ""));
         let mut lines = head.lines();
         Self {
             first_line: lines.next().unwrap(),

@@ -77,7 +77,9 @@ impl Node {
         let json: Value = serde_json::from_str(&line).unwrap_or_default();
         let plain = line.rsplit_once(" http=");
         let plain = plain.filter(|(start, _)| start.starts_with("ready id="));
-        let http = json["http"].as_str().or(plain.map(|(_, http)| http));
+        let http = json["http"]
+            .as_str()
+            .or_else(|| plain.map(|(_, http)| http));
         let said = || fs::read_to_string(&log).unwrap();
         let http = http.unwrap_or_else(|| panic!("{line:?}\n{}", said()));
         let http = Http::new(http);
