@@ -31,7 +31,7 @@
 //!   stay until it returns or is replaced.
 //! * Nodes fail by stopping or by losing messages, never by lying. The transport must authenticate the sender.
 //! * Disks keep what they have synced. A node whose disk was lost must not return under its old id, unless it was replaced by
-//!   others before.
+//!   others before. `quorate-paxos-node` notices such a node; the machine does not.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 
@@ -50,6 +50,7 @@ mod event;
 mod exhaustive;
 mod explain;
 mod gate;
+mod introduction;
 mod members;
 mod message;
 mod paxos;
@@ -68,6 +69,7 @@ pub use config::Config;
 pub use error::{MembersRefused, Refused, StartError};
 pub use event::{Abandoned, Cell, Event, Expected, Outcome, Read, Ticket};
 pub use explain::{Explanation, Step};
+pub use introduction::{Introduction, KnownDisk};
 pub use members::Members;
 pub use message::{Body, Change, Listed, Message};
 pub use paxos::Paxos;

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::{Ballot, Cell, Members, Version};
+use crate::{Ballot, Cell, Introduction, Members, Version};
 
 /// A message about one key. An answer has the ballot of its question.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -51,6 +51,8 @@ pub enum Body {
     List(Bytes),
     /// Answers [`Body::List`].
     Listed(Box<Listed>),
+    /// Tells the receiver's driver about disks. The machine sends none, and answers one like a question of the ballot's epoch.
+    Introduction(Box<Introduction>),
 }
 
 /// Some keys that a member holds.

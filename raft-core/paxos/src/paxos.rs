@@ -272,9 +272,12 @@ impl Paxos {
     fn receive(&mut self, from: NodeId, message: Message) {
         let Message { key, ballot, body } = message;
         match body {
-            Body::Prepare | Body::Accept { .. } | Body::Query | Body::Forget | Body::List(_) => {
-                self.serve(from, key, ballot, body)
-            }
+            Body::Prepare
+            | Body::Accept { .. }
+            | Body::Query
+            | Body::Forget
+            | Body::List(_)
+            | Body::Introduction(_) => self.serve(from, key, ballot, body),
             Body::Promise(_)
             | Body::Accepted
             | Body::Answer(_)

@@ -34,6 +34,9 @@ pub(crate) async fn run(
     loop {
         match add_one(&node).await {
             Ok(count) => println!("{id} has counted to {count}"),
+            Err(Failed::Stopped) => {
+                return Ok(node.shutdown().await.map_err(|fault| fault.to_string())?);
+            }
             Err(failed) => println!("{id}: {failed}"),
         }
         tokio::time::sleep(Duration::from_millis(500)).await;

@@ -9,6 +9,7 @@ use quorate_raft_node::env::{Env, Run, Schedule};
 use quorate_transport::{Receipt, Write};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::admission::Disks;
 use crate::store::{Found, Store};
 
 /// Asks for expired cells, beginning at a key.
@@ -17,8 +18,15 @@ pub(crate) struct Search {
     pub(crate) reply: oneshot::Sender<Found>,
 }
 
-/// The newest durable write, or why there will be no further ones.
-pub(crate) type Written = Result<Receipt, redb::Error>;
+/// What a commit has made durable, or why there will be no further ones.
+pub(crate) type Written = Result<Commit, redb::Error>;
+
+pub(crate) struct Commit {
+    /// The newest write of the machine.
+    pub(crate) receipt: Option<Receipt>,
+    /// The number that came with the known disks.
+    pub(crate) disks: Option<u64>,
+}
 
 /// Sends jobs to the worker. When this is dropped, the worker does the jobs that wait, and closes the store.
 pub(crate) struct Disk {
@@ -45,6 +53,7 @@ struct Waiting {
 #[derive(Default)]
 struct Jobs {
     writes: Vec<Write<Record>>,
+    disks: Option<(u64, Disks)>,
     /// The sweep waits for one search before it begins the next.
     search: Option<Search>,
 }
@@ -84,6 +93,11 @@ impl Disk {
             let writes = &mut waiting.jobs.writes;
             writes.extend(iter::from_fn(next).take(self.max_writes - writes.len()));
         });
+    }
+
+    /// Saves the known disks, at the latest together with the next writes. Replaces older ones that still wait.
+    pub(crate) fn save(&self, disks: (u64, Disks)) {
+        self.change(|waiting| waiting.jobs.disks = Some(disks));
     }
 
     pub(crate) fn search(&self, search: Search) {
@@ -144,17 +158,22 @@ impl Run for Worker {
 
 impl Jobs {
     const fn is_empty(&self) -> bool {
-        self.writes.is_empty() && self.search.is_none()
+        self.writes.is_empty() && self.disks.is_none() && self.search.is_none()
     }
 }
 
 impl Running {
     /// All writes share one commit, and so one flush of the disk.
     fn do_jobs(&mut self) -> Result<(), redb::Error> {
-        if let Some(newest) = self.jobs.writes.last() {
+        let receipt = self.jobs.writes.last().map(|write| write.receipt);
+        let (number, disks) = self.jobs.disks.take().unzip();
+        if receipt.is_some() || disks.is_some() {
             let records = self.jobs.writes.iter().map(|write| &write.what);
-            self.store.write(records)?;
-            self.report(Ok(newest.receipt));
+            self.store.write(records, disks.as_ref())?;
+            self.report(Ok(Commit {
+                receipt,
+                disks: number,
+            }));
             self.jobs.writes.clear();
         }
         if let Some(Search { from, reply }) = self.jobs.search.take() {

@@ -9,15 +9,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_paxos::{
-    Abandoned, Event, Expected, MembersRefused, Message, Paxos, QuorumSet, Read, Ticket,
+    Abandoned, Body, Event, Expected, MembersRefused, Message, Paxos, QuorumSet, Read, Ticket,
 };
 use quorate_raft_node::env::{Env, Timer};
-use quorate_transport::{Machine as _, Received, Refused, Transport};
+use quorate_transport::{Machine as _, Received, Refused, Transmit, Transport};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::coop::consume_budget;
 
 use crate::callers::{Caller, Callers, Reply};
-use crate::disk::{Disk, Search, Written};
+use crate::disk::{Commit, Disk, Search, Written};
+use crate::peers::Peers;
 use crate::{Failed, Fault};
 
 /// The shortest time between two warnings about messages that the transport always refuses.
@@ -58,6 +59,7 @@ pub(crate) enum Operation {
 
 pub(crate) struct Driver<T> {
     pub(crate) paxos: Paxos,
+    pub(crate) peers: Peers,
     pub(crate) transport: T,
     pub(crate) env: Arc<dyn Env>,
     pub(crate) requests: mpsc::Receiver<Request>,
@@ -69,13 +71,20 @@ pub(crate) struct Driver<T> {
 }
 
 impl<T: Transport<Message = Message>> Driver<T> {
-    /// Runs until the node is stopped, all handles are dropped, or the disk fails. Then frees the file and the transport.
+    /// Runs until the node is stopped, all handles are dropped, or a fault ends it. Then frees the file and the transport.
     pub(crate) async fn run(mut self) -> Result<(), Fault> {
         let mut timer = self.env.timer();
         let end = loop {
-            self.advance();
+            if let Err(fault) = self.advance() {
+                break Err(fault);
+            }
             let deadline = self.callers.first().map(|(until, _)| until);
-            timer.set(deadline.into_iter().chain(self.paxos.poll_timeout()).min());
+            let due = [
+                deadline,
+                self.paxos.poll_timeout(),
+                self.peers.poll_timeout(),
+            ];
+            timer.set(due.into_iter().flatten().min());
             if let ControlFlow::Break(end) = poll_fn(|cx| self.poll_inputs(&mut *timer, cx)).await {
                 break end;
             }
@@ -99,7 +108,7 @@ impl<T: Transport<Message = Message>> Driver<T> {
         let mut has_input = false;
         if let Poll::Ready(written) = self.written.poll_recv(cx) {
             match written {
-                Some(Ok(receipt)) => self.paxos.handle_written(receipt, self.env.now()),
+                Some(Ok(commit)) => self.take_commit(&commit),
                 Some(Err(error)) => return stop(Err(Fault::Disk(Arc::new(error)))),
                 // Only a panic ends the worker without an error.
                 None => return stop(Err(Fault::Abandoned)),
@@ -107,7 +116,8 @@ impl<T: Transport<Message = Message>> Driver<T> {
             has_input = true;
         }
         if let Poll::Ready(Received { from, message }) = self.transport.poll_recv(cx) {
-            self.paxos.handle_message(from, message, self.env.now());
+            self.peers
+                .receive(from, message, &mut self.paxos, self.env.now());
             has_input = true;
         }
         if let Poll::Ready(request) = self.requests.poll_recv(cx) {
@@ -125,12 +135,22 @@ impl<T: Transport<Message = Message>> Driver<T> {
         }
     }
 
+    fn take_commit(&mut self, commit: &Commit) {
+        if let Some(receipt) = commit.receipt {
+            self.paxos.handle_written(receipt, self.env.now());
+        }
+        if let Some(changes) = commit.disks {
+            self.peers.handle_saved(changes);
+        }
+    }
+
     /// Does all that is due, and passes on what follows from it.
-    fn advance(&mut self) {
+    fn advance(&mut self) -> Result<(), Fault> {
         let now = self.env.now();
         if self.paxos.poll_timeout().is_some_and(|due| due <= now) {
             self.paxos.handle_timeout(now);
         }
+        self.peers.advance(&mut self.paxos, now)?;
         self.drain();
         while let Some((until, ticket)) = self.callers.first()
             && until <= now
@@ -138,18 +158,40 @@ impl<T: Transport<Message = Message>> Driver<T> {
             self.give_up(ticket);
             self.drain();
         }
+        Ok(())
     }
 
     /// Moves everything out of the machine for which there is room.
     fn drain(&mut self) {
+        // The admission goes first, so that a disk with a vote is never new.
+        self.save_disks();
         self.disk.write(|| self.paxos.poll_write());
+        while let Some(transmit) = self.peers.poll_transmit(self.paxos.members()) {
+            self.send(transmit);
+        }
         while let Some(transmit) = self.paxos.poll_transmit() {
-            // The machine sends again what is lost.
-            if let Err(refused) = self.transport.send(transmit) {
-                self.take_refusal(&refused);
-            }
+            self.send(transmit);
         }
         self.answer();
+    }
+
+    fn save_disks(&mut self) {
+        if let Some(disks) = self.peers.poll_save() {
+            self.disk.save(disks);
+        }
+    }
+
+    /// The machine and `peers` send again what is lost.
+    fn send(&mut self, transmit: Transmit<Message>) {
+        match self.transport.send(transmit) {
+            Ok(()) => {}
+            Err(Refused::Unsupported(Transmit { to, message, .. }))
+                if matches!(message.body, Body::Introduction(_)) =>
+            {
+                self.peers.trust(to)
+            }
+            Err(refused) => self.take_refusal(&refused),
+        }
     }
 
     /// Tells callers the outcomes of their operations.
@@ -205,7 +247,10 @@ impl<T: Transport<Message = Message>> Driver<T> {
     /// Ends an operation without an outcome, and tells its caller whether it can still happen.
     fn give_up(&mut self, ticket: Ticket) {
         if let Some(caller) = self.callers.remove(ticket) {
-            let why = self.paxos.explain(&caller.key).to_string();
+            let mut why = self.paxos.explain(&caller.key).to_string();
+            if let Some(more) = self.peers.explain() {
+                why = format!("{why}. The node {more}");
+            }
             if caller.key.is_empty() {
                 tracing::info!("the change of the members is not complete yet: the node {why}");
             }
@@ -230,6 +275,7 @@ impl<T: Transport<Message = Message>> Driver<T> {
                 let _ = reply.send(Err(Failed::Stopped));
             }
         }
+        self.save_disks();
         drop(self.disk);
         // The worker closes the file before its end of this channel.
         while self.written.recv().await.is_some() {}

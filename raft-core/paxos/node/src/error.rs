@@ -30,7 +30,7 @@ pub enum Failed {
         /// What the node waited for.
         why: String,
     },
-    /// The node has stopped. Nothing was changed.
+    /// The node has stopped, and [`Node::failed`](crate::Node::failed) says why. Nothing was changed.
     #[error("the node has stopped")]
     Stopped,
 }
@@ -95,7 +95,7 @@ pub enum OpenError {
     Foreign { path: PathBuf },
 }
 
-/// A failure that ended a node. Remove the cause, and open the node again.
+/// A failure that ended a node. Its message says what to do.
 ///
 /// The other members lose nothing, because a node acknowledges only what is on its disk.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -107,4 +107,26 @@ pub enum Fault {
     /// The tokio runtime was shut down before the node, or the node panicked, which is a bug in this crate or in the transport.
     #[error("the tokio runtime ended before the node, or the node panicked")]
     Abandoned,
+    /// The node has a new directory, or one without the file `disk`, and a peer knows it on another disk. It has not voted.
+    #[error(
+        "{id} has run on another disk before, and has forgotten its promises. Check that its volume is mounted. If the disk is lost, \
+         start a node with another id and `Config::joining`, and replace {id} with `Node::change_members`"
+    )]
+    LostDisk {
+        /// This node.
+        id: NodeId,
+    },
+    /// The database was deleted, or replaced by an older copy. The node has not sent anything.
+    #[error(
+        "{} is not the newest database of {id}, so the node has forgotten promises. Put the newest one back, or start a node with \
+         another id and `Config::joining`, and replace {id} with `Node::change_members`. If {id} is the only member, delete the file \
+         `disk` beside the database to accept the loss",
+        path.display()
+    )]
+    Restored {
+        /// This node.
+        id: NodeId,
+        /// The database.
+        path: PathBuf,
+    },
 }

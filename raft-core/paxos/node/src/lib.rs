@@ -1,13 +1,17 @@
 #![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+mod admission;
 mod callers;
 mod cells;
 mod directory;
 mod disk;
 mod driver;
 mod error;
+mod identity;
+mod life;
 mod node;
+mod peers;
 mod store;
 mod sweep;
 

@@ -1,6 +1,7 @@
 //! The handle of a node.
 
 use std::borrow::Borrow;
+use std::future::poll_fn;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::Path;
 use std::sync::Arc;
@@ -14,10 +15,12 @@ use quorate_transport::Transport;
 use redb::StorageBackend;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::admission::Admission;
 use crate::callers::Callers;
 use crate::directory::{self, Backend};
 use crate::disk::Disk;
 use crate::driver::{Driver, Operation, Request};
+use crate::peers::Peers;
 use crate::store::Store;
 use crate::{ChangeFailed, Failed, Fault, OpenError, sweep};
 
@@ -55,9 +58,9 @@ impl Node {
     /// Call it inside a tokio runtime. The same call is right for the first start and for every later one: once the disk names the
     /// members, those of `config` do not count any more.
     ///
-    /// **A node must not lose its disk.** If its directory is empty although it has run before, it has forgotten what it promised,
-    /// and a value can be lost. Use [`reopen`](Self::reopen) where a volume may be missing, and replace a node with a lost disk by a
-    /// new one with another id.
+    /// A node whose directory was lost or restored has forgotten its promises. This call succeeds, and the node then ends with
+    /// [`Fault::LostDisk`] or [`Fault::Restored`]: see [`failed`](Self::failed). The [crate's front page](crate#lost-and-restored-disks)
+    /// lists the cases that nobody can notice. Use [`reopen`](Self::reopen) where a volume may be missing.
     ///
     /// # Errors
     ///
@@ -111,7 +114,7 @@ impl Node {
         backend: Backend<impl StorageBackend>,
         directory: &Path,
         config: Config,
-        transport: T,
+        mut transport: T,
         must_exist: bool,
     ) -> Result<Self, OpenError>
     where
@@ -122,14 +125,40 @@ impl Node {
         if needed > limit {
             return Err(OpenError::SmallMessages { needed, limit });
         }
-        let (store, recovered, life) = Store::open(&env, backend, directory, id, must_exist)?;
-        let paxos = Paxos::new(config, recovered, life, env.now())?;
-        let (disk, written) = Disk::start(&*env, store).map_err(OpenError::Thread)?;
+        let opened = Store::open(&env, backend, directory, id, must_exist)?;
         let (requests, waiting) = mpsc::channel(env.limits().max_queued);
         let (ended, end) = watch::channel(None);
-        env.spawn(Box::pin(sweep::run(env.clone(), requests.downgrade())));
+        let node = Self {
+            id,
+            env: env.clone(),
+            max_value_bytes,
+            requests,
+            end,
+        };
+        let Some(opened) = opened else {
+            let path = directory.join(directory::FILE);
+            let fault = Fault::Restored { id, path };
+            tracing::error!(%fault, "the node stops");
+            env.spawn(Box::pin(async move {
+                poll_fn(move |cx| transport.poll_close(cx)).await;
+                ended.send_replace(Some(Err(fault)));
+            }));
+            return Ok(node);
+        };
+        let life = opened.identity.life();
+        let admission = Admission::new(id, opened.identity, opened.disks);
+        let peers = Peers::new(
+            id,
+            admission,
+            config.retry_interval,
+            env.limits().max_queued,
+        );
+        let paxos = Paxos::new(config, opened.recovered, life, env.now())?;
+        let (disk, written) = Disk::start(&*env, opened.store).map_err(OpenError::Thread)?;
+        env.spawn(Box::pin(sweep::run(env.clone(), node.requests.downgrade())));
         let driver = Driver {
             paxos,
+            peers,
             transport,
             env: env.clone(),
             requests: waiting,
@@ -141,13 +170,7 @@ impl Node {
         env.spawn(Box::pin(async move {
             ended.send_replace(Some(driver.run().await));
         }));
-        Ok(Self {
-            id,
-            env,
-            max_value_bytes,
-            requests,
-            end,
-        })
+        Ok(node)
     }
 
     /// The id of this member.

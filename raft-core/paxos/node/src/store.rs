@@ -1,9 +1,12 @@
-//! What is on the disk: one redb database.
+//! The redb database of a node. `identity` describes the files beside it.
 //!
 //! | table | key | value |
 //! |---|---|---|
 //! | `records` | 0 and the key, 1 for the floor, 2 for the members | the time of the write (8 bytes), the record |
-//! | `about` | `format`, `node`, `life` | a number each |
+//! | `about` | `format`, `node`, `life`, `disk`, `commits`, and `new` until the disk is admitted | a number each |
+//! | `disks` | a voter | the epoch in which it joined, its disk, its life |
+//!
+//! Versions without admission write only `records` and the first three numbers. They ignore the rest, so they open this format, too.
 //!
 //! Times count for how long nodes have had the file open, in nanoseconds. After a restart, they continue from the newest write. So
 //! they are never ahead of the time that has really passed, whatever the calendar shows.
@@ -14,18 +17,19 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use quorate_cells::WriteId;
-use quorate_clocks::{Incarnation, Instant, NodeId, WallTime};
-use quorate_paxos::{Record, RecordKey, Recovered};
+use quorate_clocks::{Incarnation, Instant, NodeId};
+use quorate_paxos::{KnownDisk, Record, RecordKey, Recovered};
 use quorate_raft_node::env::Env;
 use redb::{Database, Error, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
 
+use crate::admission::Disks;
 use crate::directory::{self, Backend, FILE};
-use crate::{OpenError, cells};
+use crate::identity::{Commits, Identity};
+use crate::{OpenError, cells, life};
 
-const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records");
-const ABOUT: TableDefinition<'_, &str, u64> = TableDefinition::new("about");
-
-const FORMAT: u64 = 1;
+pub(crate) const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records");
+pub(crate) const ABOUT: TableDefinition<'_, &str, u64> = TableDefinition::new("about");
+pub(crate) const DISKS: TableDefinition<'_, u64, (u64, u64, u64)> = TableDefinition::new("disks");
 
 const HELD: u8 = 0;
 const FLOOR: u8 = 1;
@@ -34,6 +38,7 @@ const MEMBERS: u8 = 2;
 /// The records of a node, in a file that this process has locked.
 pub(crate) struct Store {
     database: Database,
+    commits: Commits,
     /// Dropped after the database, so that the next owner of the directory finds the file closed.
     _lock: Box<dyn Debug + Send + Sync>,
     env: Arc<dyn Env>,
@@ -43,15 +48,23 @@ pub(crate) struct Store {
     resumed: Instant,
 }
 
+/// What a node finds at its start.
+pub(crate) struct Opened {
+    pub(crate) store: Store,
+    pub(crate) recovered: Recovered,
+    pub(crate) identity: Identity,
+    pub(crate) disks: Disks,
+}
+
 impl Store {
-    /// Opens the file of node `id`, and begins a new life of the node.
+    /// Opens the file of node `id`, and begins a new life of the node. Returns `None` if the database has gone back.
     pub(crate) fn open(
         env: &Arc<dyn Env>,
         backend: Backend<impl StorageBackend>,
         directory: &Path,
         id: NodeId,
         must_exist: bool,
-    ) -> Result<(Self, Recovered, Incarnation), OpenError> {
+    ) -> Result<Option<Opened>, OpenError> {
         let path = directory.join(FILE);
         let failed = |source| OpenError::File {
             path: path.clone(),
@@ -71,34 +84,37 @@ impl Store {
             source,
         })?;
         let database = directory::open(files, backend, directory).map_err(failed)?;
-        let Some(about) = begin_life(&database, id, env.wall()).map_err(failed)? else {
-            return Err(OpenError::Foreign { path });
+        let Some((identity, commits)) = life::begin(&**env, &database, directory, id)? else {
+            return Ok(None);
         };
-        if about.format != FORMAT {
-            let format = about.format;
-            return Err(OpenError::Format { path, format });
-        }
-        if about.node != id {
-            let owner = about.node;
-            return Err(OpenError::OtherNode { path, owner, id });
-        }
+        let disks = recover_disks(&database).map_err(failed)?;
         let (recovered, resumed) = recover(&database).map_err(failed)?;
         let store = Self {
             database,
+            commits,
             _lock: lock,
             env: Arc::clone(env),
             opened: env.now(),
             resumed,
         };
-        Ok((store, recovered, about.life))
+        Ok(Some(Opened {
+            store,
+            recovered,
+            identity,
+            disks,
+        }))
     }
 
     fn now(&self) -> Instant {
         self.resumed + self.env.now().since(self.opened)
     }
 
-    /// Makes all records durable together.
-    pub(crate) fn write<'r>(&self, records: impl Iterator<Item = &'r Record>) -> Result<(), Error> {
+    /// Makes all records and `disks` durable together.
+    pub(crate) fn write<'r>(
+        &self,
+        records: impl Iterator<Item = &'r Record>,
+        disks: Option<&Disks>,
+    ) -> Result<(), Error> {
         let transaction = self.database.begin_write()?;
         let mut table = transaction.open_table(RECORDS)?;
         let now = self.now().as_nanos().to_le_bytes();
@@ -114,9 +130,21 @@ impl Store {
             record.encode(&mut value);
             table.insert(&key[..], &value[..])?;
         }
-        drop(table);
+        let mut about = transaction.open_table(ABOUT)?;
+        let count = about.get("commits")?.map_or(0, |count| count.value()) + 1;
+        about.insert("commits", count)?;
+        if let Some(disks) = disks {
+            let mut table = transaction.open_table(DISKS)?;
+            for known in disks.known.values() {
+                table.insert(known.node.0, (known.joined, known.disk, known.life.0))?;
+            }
+            if !disks.is_new {
+                about.remove("new")?;
+            }
+        }
+        drop((table, about));
         transaction.commit()?;
-        Ok(())
+        Ok(self.commits.write(count)?)
     }
 }
 
@@ -158,39 +186,20 @@ impl Store {
     }
 }
 
-struct About {
-    format: u64,
-    node: NodeId,
-    life: Incarnation,
-}
-
-/// Notes the owner of a new file, and counts a life if `id` owns the file. Returns `None` for the database of another program.
-fn begin_life(database: &Database, id: NodeId, wall: WallTime) -> Result<Option<About>, Error> {
-    let transaction = database.begin_write()?;
-    let is_new = transaction.list_tables()?.next().is_none()
-        && transaction.list_multimap_tables()?.next().is_none();
-    let mut table = transaction.open_table(ABOUT)?;
-    if !is_new && table.get("format")?.is_none() {
-        return Ok(None);
-    }
-    let get =
-        |name, default| Ok::<_, Error>(table.get(name)?.map_or(default, |number| number.value()));
-    // The first number is above those before a lost disk, so that not even then a ballot is used twice.
-    let new = wall.as_millis();
-    let about = About {
-        format: get("format", FORMAT)?,
-        node: NodeId(get("node", id.0)?),
-        life: Incarnation(get("life", new)?.saturating_add(1)),
+fn recover_disks(database: &Database) -> Result<Disks, Error> {
+    let transaction = database.begin_read()?;
+    let mut disks = Disks {
+        is_new: transaction.open_table(ABOUT)?.get("new")?.is_some(),
+        ..Disks::default()
     };
-    if about.format == FORMAT && about.node == id {
-        table.insert("format", FORMAT)?;
-        table.insert("node", id.0)?;
-        table.insert("life", about.life.0)?;
-        transaction.open_table(RECORDS)?;
+    for entry in transaction.open_table(DISKS)?.iter()? {
+        let (node, known) = entry?;
+        let (node, (joined, disk, life)) = (NodeId(node.value()), known.value());
+        disks
+            .known
+            .insert(node, KnownDisk::new(node, joined, disk, Incarnation(life)));
     }
-    drop(table);
-    transaction.commit()?;
-    Ok(Some(about))
+    Ok(disks)
 }
 
 /// Reads all records, and the time of the newest.
@@ -242,7 +251,9 @@ mod tests {
 
     fn start(directory: &Path, id: u64, must_exist: bool) -> Opened {
         let env = System::without_runtime();
-        Store::open(&env, system_backend, directory, NodeId(id), must_exist)
+        let opened = Store::open(&env, system_backend, directory, NodeId(id), must_exist)?;
+        let opened = opened.expect("the database has not gone back");
+        Ok((opened.store, opened.recovered, opened.identity.life()))
     }
 
     fn open(directory: &Path, id: u64) -> Opened {
@@ -277,7 +288,7 @@ mod tests {
     #[test]
     fn the_newest_records_are_there_in_the_next_life() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, recovered, Incarnation(first)) = open(directory.path(), 1).unwrap();
+        let (store, recovered, first) = open(directory.path(), 1).unwrap();
         assert_eq!(recovered, Recovered::default());
         let records = [
             held("a", 1, None),
@@ -285,12 +296,13 @@ mod tests {
             held("a", 2, None),
             Record::Removed("b".into()),
         ];
-        store.write(records.iter()).unwrap();
+        store.write(records.iter(), None).unwrap();
         drop(store);
         let (_store, recovered, life) = open(directory.path(), 1).unwrap();
         let mut expected = Recovered::default();
         expected.apply(held("a", 2, None));
-        assert_eq!((recovered, life), (expected, Incarnation(first + 1)));
+        assert_eq!(recovered, expected);
+        assert!(life > first);
     }
 
     fn expired(store: &Store) -> Vec<Bytes> {
@@ -309,7 +321,7 @@ mod tests {
             cell("cells/c", None),
             cell("other", Some(Duration::ZERO)),
         ];
-        store.write(records.iter()).unwrap();
+        store.write(records.iter(), None).unwrap();
         let written = store.now();
         assert_eq!(expired(&store), ["cells/a"]);
         drop(store);
@@ -326,7 +338,7 @@ mod tests {
         let step = Limits::REAL.max_queued;
         let cell = |number| cell(format!("cells/{number:04}"), Some(Duration::ZERO));
         let records: Vec<_> = (0..=step).map(cell).collect();
-        store.write(records.iter()).unwrap();
+        store.write(records.iter(), None).unwrap();
         let first = store
             .find_expired(&Bytes::from_static(cells::PREFIX))
             .unwrap();
@@ -370,12 +382,24 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let (store, ..) = open(directory.path(), 1).unwrap();
         let record = held("key", 1, Some("a chosen value".into()));
-        store.write([record].iter()).unwrap();
+        store.write([record].iter(), None).unwrap();
         drop(store);
         let path = directory.path().join(FILE);
         let mut bytes = fs::read(&path).unwrap();
         let at = bytes.windows(6).position(|found| found == b"chosen");
         bytes[at.unwrap()] ^= 1;
+        fs::write(&path, bytes).unwrap();
+        let damaged = error(open(directory.path(), 1));
+        assert!(damaged.ends_with("a new one with another id"), "{damaged}");
+    }
+
+    #[test]
+    fn a_changed_bit_in_the_file_disk_is_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        open(directory.path(), 1).unwrap();
+        let path = directory.path().join("disk");
+        let mut bytes = fs::read(&path).unwrap();
+        bytes[8] ^= 1;
         fs::write(&path, bytes).unwrap();
         let damaged = error(open(directory.path(), 1));
         assert!(damaged.ends_with("a new one with another id"), "{damaged}");

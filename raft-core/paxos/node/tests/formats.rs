@@ -6,7 +6,9 @@ use std::path::Path;
 
 use miniz_oxide::inflate::decompress_to_vec_zlib;
 use quorate_cells::{CellStore, Swap, Swapped, WriteId};
-use quorate_paxos_node::{Changed, Config, Expected, Memory, Node, NodeId, PaxosCells, Read};
+use quorate_paxos_node::{
+    Changed, Config, Expected, Fault, Memory, Node, NodeId, PaxosCells, Read,
+};
 use quorate_test_kit::{PATIENCE, eventually};
 use redb::{Database, TableDefinition};
 
@@ -56,6 +58,49 @@ async fn a_directory_of_format_1_keeps_everything() {
     assert!(matches!(created, Ok(Changed::Applied(version)) if version.0 > 100));
     let lease = PaxosCells::new(node).load(b"lease").await.unwrap().entry;
     assert_eq!(lease.expect("the cell is in the file").value, "bob");
+}
+
+/// Adds the disk 77 with one life and five commits. The node knows that it has had the disk 66 before.
+fn add_admission(directory: &Path, about: &[(&str, u64)]) -> Result<(), redb::Error> {
+    for (name, numbers) in [
+        ("disk", [77, 1, 0x9c89_f6c9_d85a_5644]),
+        ("commits", [77, 5, 0xcc0c_d0c6_f765_520c]),
+    ] {
+        fs::write(directory.join(name), numbers.map(u64::to_le_bytes).concat())?;
+    }
+    let database = Database::open(directory.join("registers.redb"))?;
+    let transaction = database.begin_write()?;
+    for (name, number) in about {
+        let table = TableDefinition::<&str, u64>::new("about");
+        transaction.open_table(table)?.insert(name, number)?;
+    }
+    let disks = TableDefinition::<u64, (u64, u64, u64)>::new("disks");
+    transaction.open_table(disks)?.insert(1, (1, 66, 1))?;
+    Ok(transaction.commit()?)
+}
+
+#[tokio::test]
+async fn a_directory_with_a_disk_id_keeps_its_admission() {
+    let start = async |about: &[(&str, u64)]| {
+        let directory = tempfile::tempdir().unwrap();
+        write_format_1(directory.path()).unwrap();
+        add_admission(directory.path(), about).unwrap();
+        let id = NodeId(1);
+        let transport = Memory::mesh([id], 64).remove(0);
+        let node = Node::reopen(directory.path(), Config::new(id, [id]), transport).unwrap();
+        let found = node.load("owner", Read::Newest, PATIENCE).await;
+        node.shutdown()
+            .await
+            .map(|()| found.unwrap().unwrap().value)
+    };
+    let admitted = start(&[("disk", 77), ("commits", 5)]).await;
+    assert_eq!(admitted.unwrap(), "ann");
+    let new = start(&[("disk", 77), ("commits", 5), ("new", 1)]).await;
+    assert!(matches!(new, Err(Fault::LostDisk { .. })), "{new:?}");
+    for (disk, commits) in [(77, 4), (66, 5)] {
+        let older = start(&[("disk", disk), ("commits", commits)]).await;
+        assert!(matches!(older, Err(Fault::Restored { .. })), "{older:?}");
+    }
 }
 
 /// The commit 30c7e66 has written the file, as n1. The founders were n1 and n2, and n2 was removed.

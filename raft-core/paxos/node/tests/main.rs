@@ -1,10 +1,13 @@
 //! Paxos nodes with real files, in one process and in processes that are killed, and on simulated computers.
 
 mod cells;
+mod cluster;
 mod counter;
 mod deadlines;
+mod disks;
 mod formats;
 mod guards;
 mod members;
 mod processes;
 mod simulation;
+mod upgrade;

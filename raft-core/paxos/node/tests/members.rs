@@ -9,6 +9,8 @@ use quorate_paxos_node::{
 use quorate_tcp::{TcpOptions, TcpPeers, TcpTransport};
 use quorate_test_kit::PATIENCE;
 
+use crate::cluster::{Cluster, change, create, exists, stop};
+
 struct Member {
     node: Node,
     address: String,
@@ -102,4 +104,22 @@ async fn a_change_without_a_quorum_can_be_completed_later() {
         new.node.load("key", Read::Newest, PATIENCE).await.unwrap(),
         None
     );
+}
+
+/// Node 3 knows only the founders, and node 4 has no operation that would tell it more.
+#[tokio::test]
+async fn a_member_that_missed_a_change_works() {
+    for has_run_before in [false, true] {
+        let cluster = Cluster::new();
+        if has_run_before {
+            stop(cluster.found().await).await;
+        }
+        let founders = [cluster.open(1).await, cluster.open(2).await];
+        let four = cluster.open(4).await;
+        create(&founders[0], "owner").await;
+        change(&founders[0], [1, 3, 4]).await;
+        stop(founders).await;
+        assert!(exists(&cluster.open(3).await, "owner").await);
+        stop([four]).await;
+    }
 }

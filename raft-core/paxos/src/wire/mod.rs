@@ -9,9 +9,10 @@
 //! | change | the accepted ballot 32, the first ballot 32, a flag, and with flag 1 the value, up to the end of the message |
 //!
 //! A message is its ballot, its key, and then the fields of its kind. The frame names the kind and the version. The bytes of a
-//! released version never change.
+//! released version never change. Version 2 only adds the introduction.
 
 mod fields;
+mod introduction;
 mod members;
 mod record;
 #[cfg(test)]
@@ -30,11 +31,12 @@ use fields::{
     BALLOT_BYTES, change_len, invalid, put_ballot, put_change_header, put_count, put_key,
     take_ballot, take_change, take_count, take_flag, take_key,
 };
+use introduction::{introduction_len, put_introduction, take_introduction};
 use members::take_members;
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
-/// Enough for the members and for the fixed fields of any message.
+/// Enough for the members, for an introduction, and for the fixed fields of any message.
 const FIXED_BYTES: usize = 8 << 10;
 
 impl Config {
@@ -49,6 +51,14 @@ impl Config {
 
 impl Wire for Message {
     const VERSION: u8 = VERSION;
+    const OLDEST: u8 = 1;
+
+    fn since(&self) -> u8 {
+        match self.body {
+            Body::Introduction(_) => 2,
+            _ => 1,
+        }
+    }
 
     fn kind(&self) -> u8 {
         match self.body {
@@ -65,6 +75,7 @@ impl Wire for Message {
             Body::Members(_) => 11,
             Body::List(_) => 12,
             Body::Listed(_) => 13,
+            Body::Introduction(_) => 14,
         }
     }
 
@@ -76,6 +87,7 @@ impl Wire for Message {
             Body::List(after) => 4 + after.len(),
             Body::Members(members) => members.encode().len(),
             Body::Listed(listed) => 13 + listed.keys.iter().map(|key| 4 + key.len()).sum::<usize>(),
+            Body::Introduction(introduction) => introduction_len(introduction),
             _ => 0,
         };
         BALLOT_BYTES + 4 + self.key.len() + body
@@ -95,7 +107,7 @@ impl Wire for Message {
     }
 
     fn decode(version: u8, kind: u8, body: Bytes) -> Result<Self, WireError> {
-        if version != VERSION {
+        if !(Self::OLDEST..=VERSION).contains(&version) {
             return Err(WireError::UnknownVersion {
                 version,
                 newest: VERSION,
@@ -121,6 +133,7 @@ impl Wire for Message {
             11 => Body::Members(Box::new(take_members(from, &body)?)),
             12 => Body::List(take_key(from)?),
             13 => Body::Listed(Box::new(take_listed(from)?)),
+            14 if version >= 2 => Body::Introduction(Box::new(take_introduction(from)?)),
             _ => return Err(WireError::UnknownKind { kind, version }),
         };
         match from.rest().len() {
@@ -152,6 +165,7 @@ fn put_without_value<'m>(message: &'m Message, out: &mut BytesMut) -> Option<&'m
         Body::Members(members) => out.put_slice(&members.encode()),
         Body::List(after) => put_key(after, out),
         Body::Listed(listed) => put_listed(listed, out),
+        Body::Introduction(introduction) => put_introduction(introduction, out),
         Body::Prepare
         | Body::Accepted
         | Body::Query

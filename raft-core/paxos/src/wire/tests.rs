@@ -10,7 +10,9 @@ use quorate_raft_core::{Membership, QuorumSet};
 use quorate_transport::{Pieces, Wire, WireError};
 
 use crate::acceptor::LISTED;
-use crate::{Ballot, Body, Change, Config, Listed, Members, Message, Record};
+use crate::{
+    Ballot, Body, Change, Config, Introduction, KnownDisk, Listed, Members, Message, Record,
+};
 
 const BALLOT: Ballot = Ballot {
     epoch: 1,
@@ -124,8 +126,41 @@ fn messages_of_version_1_have_these_bytes() {
         let bytes = encode(&message);
         let expected = bytes_of(&format!("BALLOT KEY {expected}"));
         assert_eq!((message.kind(), hex(&bytes)), (kind, expected));
-        assert_eq!(Message::decode(1, kind, bytes), Ok(message));
+        assert_eq!(message.since(), 1);
+        for version in [1, 2] {
+            assert_eq!(
+                Message::decode(version, kind, bytes.clone()).as_ref(),
+                Ok(&message)
+            );
+        }
     }
+}
+
+#[test]
+fn an_introduction_of_version_2_has_these_bytes() {
+    let introduction = Introduction {
+        joined: 1,
+        disk: 2,
+        lives: [Incarnation(3)].into(),
+        known: [KnownDisk::new(NodeId(4), 5, 6, Incarnation(7))].into(),
+        wants_answer: true,
+    };
+    let message = Message {
+        key: "key".into(),
+        ballot: BALLOT,
+        body: Body::Introduction(Box::new(introduction)),
+    };
+    let bytes = encode(&message);
+    let expected = bytes_of(
+        "BALLOT KEY 01 0100000000000000 0200000000000000 01000000 0300000000000000 \
+         01000000 0400000000000000 0500000000000000 0600000000000000 0700000000000000",
+    );
+    assert_eq!(
+        (message.kind(), message.since(), hex(&bytes)),
+        (14, 2, expected)
+    );
+    assert!(Message::decode(1, 14, bytes.clone()).is_err());
+    assert_eq!(Message::decode(2, 14, bytes), Ok(message));
 }
 
 #[test]
@@ -217,8 +252,8 @@ fn bytes() -> impl Strategy<Value = Bytes> {
 
 proptest! {
     #[test]
-    fn a_message_has_one_encoding(kind in 0..15_u8, bytes in bytes()) {
-        if let Ok(message) = Message::decode(1, kind, bytes.clone()) {
+    fn a_message_has_one_encoding(kind in 0..16_u8, bytes in bytes()) {
+        if let Ok(message) = Message::decode(2, kind, bytes.clone()) {
             prop_assert_eq!(message.kind(), kind);
             prop_assert_eq!(encode(&message), bytes);
         }

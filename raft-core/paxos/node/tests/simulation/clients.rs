@@ -11,6 +11,7 @@ use quorate_paxos_node::{
 use quorate_raft_log::files::{Fate, Operation};
 use quorate_raft_sim::real::{Computer, lock};
 
+use super::accidents;
 use super::history::{History, Write};
 use super::member::Member;
 
@@ -46,6 +47,9 @@ pub(super) async fn run(member: Arc<Member>) {
         {
             let member = Arc::clone(&member);
             Arc::clone(&member).spawn_user(Client { member, node }.contest(loser, winner));
+        }
+        if accidents::is_due(&member) {
+            member.stop_node();
         }
         match computer.below(40) {
             _ if !computer.may_act() => {}

@@ -13,6 +13,7 @@ use quorate_sim::Fault;
 use quorate_transport::{Received, Refused, Transmit, Transport};
 use redb::{BackendError, StorageBackend};
 
+use super::accidents;
 use super::member::Member;
 
 /// How long the same kinds of messages are lost.
@@ -55,6 +56,8 @@ impl StorageBackend for File {
 pub(super) struct Picky {
     pub(super) socket: Socket<Message>,
     pub(super) member: Arc<Member>,
+    /// The node runs on a wiped or restored directory.
+    pub(super) is_accident: bool,
 }
 
 impl Transport for Picky {
@@ -63,6 +66,7 @@ impl Transport for Picky {
     fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
         let computer = &self.member.computer;
         lock(&self.member.shared).last_message = computer.true_now();
+        accidents::watch(&self.member, &transmit.message, self.is_accident);
         let is_accept = matches!(transmit.message.body, Body::Accept { .. });
         if lock(&self.member.rival).is_some_and(|rival| is_accept || transmit.to == rival) {
             return Ok(());

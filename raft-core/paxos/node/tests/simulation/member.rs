@@ -11,12 +11,13 @@ use quorate_raft_log::files::{Fate, Operation};
 use quorate_raft_sim::real::{Computer, Network, Program, lock};
 use tokio::sync::Notify;
 
+use super::accidents::{self, Accidents};
 use super::devices::{File, Picky};
 use super::history::History;
 use super::{clients, operator};
 
 /// No part of this path exists at the first start.
-const DIRECTORY: &str = "/data/paxos";
+pub(super) const DIRECTORY: &str = "/data/paxos";
 
 /// The longest time between two looks at a running node.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -36,6 +37,7 @@ pub(super) struct Shared {
     /// The voters that the operators want, until a call has succeeded.
     pub(super) goal: Option<QuorumSet>,
     pub(super) history: History,
+    pub(super) accidents: Accidents,
     /// The nodes whose directory must exist, because a start has succeeded.
     pub(super) opened: BTreeSet<NodeId>,
     /// The beat of the clients in which a write is stranded, its node, and the node that writes next.
@@ -105,8 +107,13 @@ impl Member {
         // Nobody has waited for the end of the last node, so it may still have the directory.
         let mut may_be_locked = false;
         loop {
-            match self.open(&network) {
-                Ok(node) => may_be_locked = !self.watch(node).await,
+            let accident = if may_be_locked {
+                None
+            } else {
+                accidents::prepare(&self)
+            };
+            match self.open(&network, accident.as_deref()) {
+                Ok(node) => may_be_locked = !self.watch(node, accident.is_some()).await,
                 Err(error) if may_be_locked && error.to_string().ends_with("has it open") => {
                     computer.count("a node that ends still has its directory");
                 }
@@ -128,7 +135,12 @@ impl Member {
         }
     }
 
-    fn open(self: &Arc<Self>, network: &Network<Message>) -> Result<Node, OpenError> {
+    /// `accident` replaces the real directory.
+    fn open(
+        self: &Arc<Self>,
+        network: &Network<Message>,
+        accident: Option<&Path>,
+    ) -> Result<Node, OpenError> {
         let (computer, id) = (&self.computer, self.computer.id());
         let shared = lock(&self.shared);
         let mut config = if shared.founders.contains(&id) {
@@ -136,7 +148,7 @@ impl Member {
         } else {
             Config::joining(id)
         };
-        let must_exist = shared.opened.contains(&id) && computer.below(4) > 0;
+        let must_exist = accident.is_none() && shared.opened.contains(&id) && computer.below(4) > 0;
         drop(shared);
         if computer.below(8) == 0 {
             config.max_operations = 2;
@@ -145,26 +157,32 @@ impl Member {
         let transport = Picky {
             socket: network.open(),
             member: Arc::clone(self),
+            is_accident: accident.is_some(),
         };
-        // Random faults seldom hit these few operations. Only the creation of the file has a rename.
+        // Random faults seldom hit these few operations.
         let fate = [Fate::Dies, Fate::Fails][computer.below(2) as usize];
         match computer.below(16) {
             0 => computer.doom(Operation::Create, fate),
             1 => computer.doom(Operation::SyncDirectory, fate),
             2 | 3 => computer.doom(Operation::Sync, fate),
-            4..=9 => computer.doom(Operation::Rename, Fate::Dies),
+            4 | 5 => computer.doom(Operation::Rename, Fate::Dies),
             _ => {}
         }
-        let (env, directory) = (computer.env(), Path::new(DIRECTORY));
+        let (env, directory) = (
+            computer.env(),
+            accident.unwrap_or_else(|| Path::new(DIRECTORY)),
+        );
         let node = Node::open_in(env, File::open, directory, config, transport, must_exist)?;
-        if !computer.is_dead() {
-            lock(&self.shared).opened.insert(id);
+        if !computer.is_dead() && accident.is_none() {
+            let mut shared = lock(&self.shared);
+            shared.opened.insert(id);
+            shared.accidents.note_start(id);
         }
         Ok(node)
     }
 
     /// Lends the node to the users until it ends. Returns whether its directory must be free.
-    async fn watch(&self, node: Node) -> bool {
+    async fn watch(&self, node: Node, is_accident: bool) -> bool {
         let computer = &self.computer;
         *lock(&self.node) = Some(node.clone());
         // The looks also start the tasks that the script of the run has spawned.
@@ -178,6 +196,9 @@ impl Member {
             };
             if let Some(fault) = computer.timeout(LOOK_EVERY, look).await {
                 break fault;
+            }
+            if is_accident && (computer.is_calm() || computer.below(8) == 0) {
+                break None;
             }
         };
         *lock(&self.node) = None;
@@ -204,6 +225,12 @@ impl Member {
             None => computer.count("a node shuts down"),
             Some(Fault::Disk(error)) if self.explains(&error) => {
                 computer.count("a disk ends a node")
+            }
+            Some(Fault::LostDisk { .. }) if is_accident => {
+                computer.count("a node ends on a lost disk")
+            }
+            Some(Fault::Restored { .. }) if is_accident => {
+                computer.count("a node ends on a restored database")
             }
             Some(fault) => computer.fail(format!("fault: {}: {fault}", computer.id())),
         }

@@ -2,6 +2,7 @@
 //!
 //! `QUORATE_SEEDS=100..200` chooses other seeds. A failure prints the smallest plan that fails alike, and its last events.
 
+mod accidents;
 mod clients;
 mod devices;
 mod history;
@@ -29,7 +30,13 @@ const PATHS: &[&str] = &[
     "a disk is full",
     "a file operation fails",
     "a future is dropped",
+    "a node ends on a lost disk",
+    "a node ends on a restored database",
     "a node shuts down",
+    "a node starts on a database alone",
+    "a node starts on an empty directory",
+    "a node starts on an older database",
+    "a node starts on an older directory",
     "a node that ends still has its directory",
     "a settled read ends a write",
     "a shutdown is not awaited",

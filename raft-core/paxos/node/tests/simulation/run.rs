@@ -9,6 +9,7 @@ use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{self, Lab, Report, lock};
 use quorate_sim::{Failure, Fault};
 
+use super::accidents::Accidents;
 use super::clients::{CELLS, Client, KEYS};
 use super::history::Write;
 use super::member::{Cluster, Member, Shared};
@@ -22,7 +23,7 @@ const ONE_SWEEP: Duration = Duration::from_millis(CELLS.len() as u64 * 1_100);
 pub(super) const UNDECIDED: &str = "the checker does not decide the history";
 
 pub(super) fn plan(seed: u64) -> Plan {
-    let founders = [3, 3, 3, 3, 3, 2, 1][(seed % 7) as usize];
+    let founders = [3, 3, 3, 5, 3, 2, 1][(seed % 7) as usize];
     Plan {
         safety: 6 * SECOND,
         ..real::plan(seed, founders)
@@ -34,6 +35,7 @@ pub(super) fn lab(seed: u64, plan: &Plan) -> Lab<Cluster> {
         founders: (1..=plan.nodes).map(NodeId).collect(),
         changes_members: plan.operated && seed % 5 < 2,
         contest: (seed % 11, NodeId(seed % 2 + 1), NodeId(plan.nodes)),
+        accidents: Accidents::of((seed % 3 > 0).then_some(NodeId(seed / 3 % plan.nodes + 1))),
         ..Shared::default()
     };
     let cluster = Cluster {
@@ -48,9 +50,11 @@ pub(super) fn run(lab: &mut Lab<Cluster>, plan: &Plan) -> Result<Report, Failure
         lab.pass(plan.safety)?;
         lab.calm();
         all_futures_end(lab)?;
-        let voters = finish_change(lab)?;
-        // The first node knows the voters, and its write tells them.
-        for id in [NodeId(1)].iter().chain(&voters) {
+        let mut voters = finish_change(lab)?;
+        if plan.nodes == 3 && lock(&lab.program().shared).changes_members {
+            voters = miss_a_change(lab)?;
+        }
+        for id in &voters {
             write(lab, *id)?;
         }
         cluster_falls_silent(lab)?;
@@ -123,6 +127,26 @@ fn finish_change(lab: &mut Lab<Cluster>) -> Result<Vec<NodeId>, Failure> {
             }
         },
     )
+}
+
+/// Node 3 is down while node 4 replaces node 2. Then it finds none of the members that it knows. Returns the voters.
+fn miss_a_change(lab: &mut Lab<Cluster>) -> Result<Vec<NodeId>, Failure> {
+    let [one, two, three, four] = [1, 2, 3, 4].map(NodeId);
+    // Without a goal, this returns to the founders.
+    finish_change(lab)?;
+    lab.switch_off(three);
+    let first = Arc::clone(&lab.program().members[&one]);
+    first.computer.add(four);
+    lock(&first.shared).goal = QuorumSet::majority([one, three, four]).ok();
+    let voters = finish_change(lab)?;
+    write(lab, four)?;
+    lab.switch_off(one);
+    lab.switch_off(two);
+    lab.switch_on(three);
+    write(lab, three)?;
+    lab.switch_on(one);
+    lab.switch_on(two);
+    Ok(voters)
 }
 
 fn write(lab: &mut Lab<Cluster>, id: NodeId) -> Result<(), Failure> {

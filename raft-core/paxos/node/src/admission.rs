@@ -1,0 +1,237 @@
+//! Who may take part: a voter whose disk was lost or restored has forgotten its promises, and must not vote again.
+//!
+//! 1. Each disk has a random id. After each start, a voter introduces its disk and its last lives to its peers. It takes no question
+//!    and no vote from a peer until that peer *vouches* for it: the peer remembers this disk and this life.
+//! 2. A node remembers the first disk that it hears of for each voter, durably before it says so. It remembers a newer life only if
+//!    the disk still has the life that the node knows. Introductions pass on all known disks, so joiners learn them, too.
+//! 3. A voter on a new disk takes nothing from anybody until a quorum vouches for it, itself included. Then the disk is *admitted*.
+//!    One peer that knows another disk ends the node before that, and no peer ends it afterwards.
+//! 4. A voter abstains for the rest of its life if a peer remembers a life of this very disk that the disk has lost.
+//! 5. A disk is known for the epoch in which its voter joined. So a node that was removed can be added again with another disk.
+//!
+//! A peer without introductions vouches for everybody. It runs an older version, or another driver.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_clocks::NodeId;
+use quorate_paxos::{Introduction, KnownDisk, Members};
+
+use crate::Fault;
+use crate::identity::{Identity, has_lost};
+
+/// The part of the admission that is in the database.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Disks {
+    /// This node's disk is not admitted.
+    pub(crate) is_new: bool,
+    /// One entry for each node that was ever a voter. This node has one only if a peer knows it on another disk.
+    pub(crate) known: BTreeMap<NodeId, KnownDisk>,
+}
+
+pub(crate) struct Admission {
+    id: NodeId,
+    identity: Identity,
+    disks: Disks,
+    /// Counts the changes of `disks`.
+    changes: u64,
+    /// The epoch in which this node joined, if it is a voter. The following fields start over when it changes.
+    joined: Option<u64>,
+    vouchers: BTreeSet<NodeId>,
+    /// The peers that know this node on another disk.
+    doubters: BTreeSet<NodeId>,
+    /// The peer that remembers a lost life.
+    witness: Option<NodeId>,
+}
+
+impl Admission {
+    pub(crate) const fn new(id: NodeId, identity: Identity, disks: Disks) -> Self {
+        Self {
+            id,
+            identity,
+            disks,
+            changes: 0,
+            joined: None,
+            vouchers: BTreeSet::new(),
+            doubters: BTreeSet::new(),
+            witness: None,
+        }
+    }
+
+    pub(crate) const fn disks(&self) -> &Disks {
+        &self.disks
+    }
+
+    pub(crate) const fn changes(&self) -> u64 {
+        self.changes
+    }
+
+    /// Whether this node is a voter whose disk is not admitted.
+    pub(crate) const fn is_waiting(&self) -> bool {
+        self.joined.is_some() && self.disks.is_new
+    }
+
+    /// Whether this node is a voter for which `peer` has not vouched.
+    pub(crate) fn needs(&self, peer: NodeId) -> bool {
+        self.joined.is_some() && !self.vouchers.contains(&peer)
+    }
+
+    /// Whether the machine may get questions and votes from `peer`.
+    pub(crate) fn listens_to(&self, peer: NodeId) -> bool {
+        !self.needs(peer) && !self.is_waiting() && self.witness.is_none()
+    }
+
+    /// Call this after each change of the members, before the next message.
+    pub(crate) fn follow(&mut self, members: &Members) {
+        let joined = joined(members, self.id);
+        if joined != self.joined {
+            self.joined = joined;
+            self.vouchers.clear();
+            self.doubters.clear();
+            self.witness = None;
+        }
+    }
+
+    /// Admits a new disk if a quorum vouches for it. With `needs_all`, every voter must.
+    ///
+    /// # Errors
+    ///
+    /// If the disk is new, and this node has had another one.
+    pub(crate) fn decide(&mut self, members: &Members, needs_all: bool) -> Result<(), Fault> {
+        if !self.is_waiting() {
+            return Ok(());
+        }
+        let earlier = self.disks.known.get(&self.id);
+        if earlier.is_some_and(|earlier| Some(earlier.joined) == self.joined) {
+            return Err(Fault::LostDisk { id: self.id });
+        }
+        let vouches = |id| id == self.id || self.vouchers.contains(&id);
+        let is_quorum = members.voters().is_quorum(vouches)
+            && members.next().is_none_or(|next| next.is_quorum(vouches));
+        if is_quorum && (!needs_all || members.all().iter().copied().all(vouches)) {
+            self.disks.is_new = false;
+            self.changes += 1;
+        }
+        Ok(())
+    }
+
+    /// Send the result only when all changes are durable.
+    pub(crate) fn introduction(&self, members: &Members, wants_answer: bool) -> Introduction {
+        let known = self
+            .disks
+            .known
+            .values()
+            .filter(|known| is_current(known, members));
+        let mut introduction = Introduction::default();
+        introduction.joined = self.joined.unwrap_or(0);
+        introduction.disk = self.identity.disk;
+        introduction.lives.clone_from(&self.identity.lives);
+        // The limit keeps the message within `Config::max_message_bytes`.
+        introduction.known = known.take(2 * Members::MAX).copied().collect();
+        introduction.wants_answer = wants_answer;
+        introduction
+    }
+
+    /// Handles a peer that has no introductions.
+    pub(crate) fn trust(&mut self, peer: NodeId) {
+        self.vouchers.insert(peer);
+    }
+
+    pub(crate) fn hear(&mut self, from: NodeId, introduction: &Introduction, members: &Members) {
+        // The word of a peer that has lost its own state does not count.
+        if !self.recognise(from, introduction, members) {
+            return;
+        }
+        for known in &introduction.known {
+            if known.node == self.id {
+                self.hear_of_itself(from, known);
+            } else if self.is_news(known) {
+                self.remember(*known);
+            }
+        }
+    }
+
+    /// Remembers the sender's disk and life. Returns false if they contradict what this node knows.
+    fn recognise(&mut self, from: NodeId, introduction: &Introduction, members: &Members) -> bool {
+        let Some(life) = introduction.lives.last() else {
+            return false;
+        };
+        let claimed = KnownDisk::new(from, introduction.joined, introduction.disk, *life);
+        if self.is_news(&claimed) {
+            self.remember(claimed);
+        } else if let Some(&known) = self.disks.known.get(&from)
+            && is_current(&known, members)
+        {
+            if known.disk != claimed.disk || has_lost(&introduction.lives, known.life) {
+                return false;
+            }
+            if known.life < claimed.life {
+                self.remember(KnownDisk::new(from, known.joined, known.disk, claimed.life));
+            }
+        }
+        true
+    }
+
+    fn hear_of_itself(&mut self, from: NodeId, known: &KnownDisk) {
+        let applies = Some(known.joined) == self.joined;
+        if known.disk != self.identity.disk {
+            // The entry is durable, so a restart does not give a new disk a second chance.
+            if self.disks.is_new && self.is_news(known) {
+                self.remember(*known);
+            }
+            if applies && self.doubters.insert(from) {
+                tracing::warn!(peer = %from, "a peer knows this node on another disk, and does not work with it");
+            }
+        } else if applies && known.life == self.identity.life() {
+            self.vouchers.insert(from);
+        } else if applies
+            && has_lost(&self.identity.lives, known.life)
+            && self.witness.replace(from).is_none()
+        {
+            tracing::error!("the node {}", abstains(from));
+        }
+    }
+
+    /// Whether this node knows no disk of the voter since it last joined.
+    fn is_news(&self, heard: &KnownDisk) -> bool {
+        let known = self.disks.known.get(&heard.node);
+        heard.joined > known.map_or(0, |known| known.joined)
+    }
+
+    fn remember(&mut self, known: KnownDisk) {
+        self.disks.known.insert(known.node, known);
+        self.changes += 1;
+    }
+
+    /// Says why this node takes no part, in words that follow "the node".
+    pub(crate) fn explain(&self) -> Option<String> {
+        if let Some(witness) = self.witness {
+            return Some(abstains(witness));
+        }
+        if let Some(doubter) = self.doubters.first() {
+            return Some(format!(
+                "is known to {doubter} on another disk. Check the directory of this node and the address of {doubter}. \
+                 If the disk was lost, replace this node by a new one with another id"
+            ));
+        }
+        let waits = "has a new disk, and votes once a quorum remembers that disk";
+        self.is_waiting().then(|| waits.into())
+    }
+}
+
+fn abstains(witness: NodeId) -> String {
+    format!(
+        "does not vote, because its directory is an older copy: {witness} remembers a later start. \
+         Replace this node by a new one with another id"
+    )
+}
+
+/// False if the voter has left since.
+fn is_current(known: &KnownDisk, members: &Members) -> bool {
+    known.joined > members.epoch() || joined(members, known.node) == Some(known.joined)
+}
+
+/// The epoch in which a node joined, if it is a voter.
+fn joined(members: &Members, id: NodeId) -> Option<u64> {
+    let at = members.all().binary_search(&id).ok()?;
+    members.joined().get(at).copied()
+}

@@ -1,0 +1,137 @@
+//! Two small files beside the database, which show whether the database has gone back.
+//!
+//! | file | numbers of 8 bytes, little-endian | written |
+//! |---|---|---|
+//! | `disk` | the id of the disk, the last lives from the oldest on, a checksum | at each start, durably |
+//! | `commits` | the id of the disk, the number of commits of the database, a checksum | after each commit, without a sync |
+//!
+//! Both are written after the commit that they describe, so they are never ahead of an intact database.
+
+use std::io;
+use std::path::Path;
+
+use quorate_clocks::{Incarnation, SplitMix64};
+use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
+
+pub(crate) const DISK: &str = "disk";
+const COMMITS: &str = "commits";
+
+/// A peer that has missed more starts than this cannot tell whether the directory was restored.
+const MAX_LIVES: usize = 64;
+
+/// The content of the file `disk`.
+#[derive(Clone, Debug)]
+pub(crate) struct Identity {
+    /// Random.
+    pub(crate) disk: u64,
+    /// Oldest first.
+    pub(crate) lives: Vec<Incarnation>,
+}
+
+impl Identity {
+    pub(crate) fn new(files: &dyn FileSystem) -> Self {
+        Self {
+            disk: files.random(),
+            lives: Vec::new(),
+        }
+    }
+
+    /// `None` if the file does not exist.
+    pub(crate) fn read(files: &dyn FileSystem, directory: &Path) -> io::Result<Option<Self>> {
+        let Some(bytes) = read(files, &directory.join(DISK))? else {
+            return Ok(None);
+        };
+        match decode(&bytes).as_deref() {
+            Some([disk, lives @ ..]) => Ok(Some(Self {
+                disk: *disk,
+                lives: lives.iter().copied().map(Incarnation).collect(),
+            })),
+            _ => Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the file is damaged. Replace this node by a new one with another id",
+            )),
+        }
+    }
+
+    /// The newest life.
+    pub(crate) fn life(&self) -> Incarnation {
+        self.lives.last().copied().unwrap_or_default()
+    }
+
+    /// Adds a life, and replaces the file durably.
+    pub(crate) fn begin_life(
+        &mut self,
+        life: Incarnation,
+        files: &dyn FileSystem,
+        directory: &Path,
+    ) -> io::Result<()> {
+        self.lives.push(life);
+        self.lives
+            .drain(..self.lives.len().saturating_sub(MAX_LIVES));
+        let mut numbers = vec![self.disk];
+        numbers.extend(self.lives.iter().map(|life| life.0));
+        let unfinished = directory.join("unfinished");
+        let file = files.open(&unfinished, Mode::Create)?;
+        file.write_all_at(&encode(&numbers), 0)?;
+        file.sync()?;
+        drop(file);
+        files.rename(&unfinished, &directory.join(DISK))?;
+        files.sync_directory(directory)
+    }
+}
+
+/// Whether a disk with these last lives has lost one that a peer remembers.
+pub(crate) fn has_lost(lives: &[Incarnation], life: Incarnation) -> bool {
+    !lives.contains(&life) && lives.first().is_none_or(|oldest| *oldest < life)
+}
+
+/// The file `commits`. It reveals a copy of the database that was taken in the node's last life.
+pub(crate) struct Commits {
+    file: Box<dyn OpenFile>,
+    disk: u64,
+}
+
+impl Commits {
+    /// The database of `disk` has had at least this many commits. `0` if a power failure has torn the file.
+    pub(crate) fn read(files: &dyn FileSystem, directory: &Path, disk: u64) -> io::Result<u64> {
+        let bytes = read(files, &directory.join(COMMITS))?;
+        match bytes.and_then(|bytes| decode(&bytes)).as_deref() {
+            Some(&[owner, count]) if owner == disk => Ok(count),
+            _ => Ok(0),
+        }
+    }
+
+    pub(crate) fn create(files: &dyn FileSystem, directory: &Path, disk: u64) -> io::Result<Self> {
+        let file = files.open(&directory.join(COMMITS), Mode::Create)?;
+        Ok(Self { file, disk })
+    }
+
+    pub(crate) fn write(&self, count: u64) -> io::Result<()> {
+        self.file.write_all_at(&encode(&[self.disk, count]), 0)
+    }
+}
+
+fn read(files: &dyn FileSystem, path: &Path) -> io::Result<Option<Vec<u8>>> {
+    if files.kind(path)?.is_none() {
+        return Ok(None);
+    }
+    let file = files.open(path, Mode::Read)?;
+    // A longer file is damaged, and fails its checksum.
+    let mut bytes = vec![0; file.size()?.min(8 * (MAX_LIVES as u64 + 2)) as usize];
+    file.read_exact_at(&mut bytes, 0)?;
+    Ok(Some(bytes))
+}
+
+fn encode(numbers: &[u64]) -> Vec<u8> {
+    let mix = |sum: u64, number: &u64| SplitMix64::new(sum ^ number).next_u64();
+    let checksum = numbers.iter().fold(0, mix);
+    let all = numbers.iter().chain([&checksum]);
+    all.flat_map(|number| number.to_le_bytes()).collect()
+}
+
+/// `None` if the checksum is wrong.
+fn decode(bytes: &[u8]) -> Option<Vec<u64>> {
+    let (_checksum, numbers) = bytes.as_chunks().0.split_last()?;
+    let numbers: Vec<_> = numbers.iter().copied().map(u64::from_le_bytes).collect();
+    (encode(&numbers) == bytes).then_some(numbers)
+}

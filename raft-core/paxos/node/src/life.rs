@@ -1,0 +1,127 @@
+//! The start of a life: checks the database against the files beside it, and counts the life in both.
+
+use std::io;
+use std::path::Path;
+
+use quorate_clocks::{Incarnation, NodeId};
+use quorate_raft_node::env::Env;
+use redb::{Database, Error, ReadableTable, WriteTransaction};
+
+use crate::OpenError;
+use crate::directory::FILE;
+use crate::identity::{Commits, DISK, Identity};
+use crate::store::{ABOUT, DISKS, RECORDS};
+
+const FORMAT: u64 = 1;
+
+/// The table `about`.
+struct About {
+    format: u64,
+    node: NodeId,
+    /// `0` in a new database.
+    life: Incarnation,
+    /// The id in the file `disk`, once that file exists.
+    disk: Option<u64>,
+    commits: u64,
+}
+
+/// Begins a life of node `id`. Returns `None` and changes nothing if the database has gone back.
+///
+/// The database gets the life before the file `disk`, and names that file only after it exists. So a crash between any two steps
+/// looks neither like a restore nor like a lost file.
+pub(crate) fn begin(
+    env: &dyn Env,
+    database: &Database,
+    directory: &Path,
+    id: NodeId,
+) -> Result<Option<(Identity, Commits)>, OpenError> {
+    let (files, path) = (&**env.files(), directory.join(FILE));
+    let failed = |source| OpenError::File {
+        path: path.clone(),
+        source,
+    };
+    let failed_beside = |error: io::Error| OpenError::File {
+        path: directory.join(DISK),
+        source: error.into(),
+    };
+    let transaction = database
+        .begin_write()
+        .map_err(|error| failed(error.into()))?;
+    let Some(about) = read_about(&transaction, id).map_err(failed)? else {
+        return Err(OpenError::Foreign { path });
+    };
+    if about.format != FORMAT {
+        let format = about.format;
+        return Err(OpenError::Format { path, format });
+    }
+    if about.node != id {
+        let owner = about.node;
+        return Err(OpenError::OtherNode { path, owner, id });
+    }
+    let found = Identity::read(files, directory).map_err(failed_beside)?;
+    if let Some(found) = &found {
+        let commits = Commits::read(files, directory, found.disk).map_err(failed_beside)?;
+        let is_older = about.life < found.life() || about.commits < commits;
+        if is_older || about.disk.is_some_and(|disk| disk != found.disk) {
+            return Ok(None);
+        }
+    }
+    // A database that has a life and names no file is from a version without that file. Its disk counts as admitted.
+    let is_new = found.is_none() && (about.life.0 == 0 || about.disk.is_some());
+    // The calendar keeps the life above those that a lost or restored directory has forgotten. So no ballot is used twice.
+    let life = Incarnation(about.life.0.max(env.wall().as_millis()).saturating_add(1));
+    count_life(transaction, id, life, is_new).map_err(failed)?;
+    let mut identity = found.unwrap_or_else(|| Identity::new(files));
+    identity
+        .begin_life(life, files, directory)
+        .map_err(failed_beside)?;
+    if about.disk != Some(identity.disk) {
+        name_disk(database, identity.disk).map_err(failed)?;
+    }
+    let commits = Commits::create(files, directory, identity.disk).map_err(failed_beside)?;
+    Ok(Some((identity, commits)))
+}
+
+/// Returns `None` for the database of another program. A new database belongs to `id`.
+fn read_about(transaction: &WriteTransaction, id: NodeId) -> Result<Option<About>, Error> {
+    let is_empty = transaction.list_tables()?.next().is_none()
+        && transaction.list_multimap_tables()?.next().is_none();
+    let table = transaction.open_table(ABOUT)?;
+    let get = |name| Ok::<_, Error>(table.get(name)?.map(|number| number.value()));
+    let Some(format) = get("format")?.or(is_empty.then_some(FORMAT)) else {
+        return Ok(None);
+    };
+    Ok(Some(About {
+        format,
+        node: get("node")?.map_or(id, NodeId),
+        life: Incarnation(get("life")?.unwrap_or(0)),
+        disk: get("disk")?,
+        commits: get("commits")?.unwrap_or(0),
+    }))
+}
+
+fn count_life(
+    transaction: WriteTransaction,
+    id: NodeId,
+    life: Incarnation,
+    is_new: bool,
+) -> Result<(), Error> {
+    let mut table = transaction.open_table(ABOUT)?;
+    table.insert("format", FORMAT)?;
+    table.insert("node", id.0)?;
+    table.insert("life", life.0)?;
+    if is_new {
+        table.insert("new", 1)?;
+        table.remove("disk")?;
+    }
+    drop(table);
+    transaction.open_table(RECORDS)?;
+    transaction.open_table(DISKS)?;
+    Ok(transaction.commit()?)
+}
+
+fn name_disk(database: &Database, disk: u64) -> Result<(), Error> {
+    let transaction = database.begin_write()?;
+    transaction.open_table(ABOUT)?.insert("disk", disk)?;
+    Ok(transaction.commit()?)
+}

@@ -1,0 +1,236 @@
+//! What a node asks its peers besides Paxos, and the messages that wait for their answers.
+//!
+//! A node asks each voter two things, and retries until it has the answers. Then an idle cluster is silent.
+//!
+//! 1. An introduction asks the peer to vouch for this node: see `admission`.
+//! 2. A *probe* is a query in this node's epoch. The machines answer it like any question: whichever is behind gets the newer members.
+//!    An answer in the same epoch says that the peer has these members on its disk.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_clocks::{Incarnation, Instant, NodeId};
+use quorate_paxos::{Ballot, Body, Members, Message, Paxos};
+use quorate_transport::{Lane, Machine as _, Transmit};
+
+use crate::Fault;
+use crate::admission::{Admission, Disks};
+
+/// For this many retries, a new disk waits for all voters. A slow one may know an earlier disk.
+const PATIENCE: u32 = 2;
+
+/// Marks the ballots of introductions and probes. No node has this life.
+const NO_LIFE: Incarnation = Incarnation(0);
+
+/// The epoch of introductions never begins. So a machine whose driver passes one on answers with [`Body::Behind`].
+const NO_EPOCH: u64 = u64::MAX;
+
+pub(crate) struct Peers {
+    id: NodeId,
+    admission: Admission,
+    /// The last change of the admission that the disk worker has got, and the last one that is durable.
+    polled: u64,
+    saved: u64,
+    epoch: u64,
+    /// The voters that have answered a probe in `epoch`.
+    informed: BTreeSet<NodeId>,
+    /// The peers that were asked since the last retry.
+    asked: BTreeSet<NodeId>,
+    /// The introductions to send, and whether each wants an answer.
+    introductions: BTreeMap<NodeId, bool>,
+    probes: BTreeSet<NodeId>,
+    /// Messages that the machine may not get yet. They are dropped at the limit and at the next retry, like lost messages.
+    held: VecDeque<(NodeId, Message)>,
+    max_held: usize,
+    retry_interval: Duration,
+    retry_at: Option<Instant>,
+    patience: u32,
+    /// Something has happened that `advance` must look at.
+    has_news: bool,
+}
+
+impl Peers {
+    pub(crate) const fn new(
+        id: NodeId,
+        admission: Admission,
+        retry_interval: Duration,
+        max_held: usize,
+    ) -> Self {
+        Self {
+            id,
+            admission,
+            polled: 0,
+            saved: 0,
+            epoch: 0,
+            informed: BTreeSet::new(),
+            asked: BTreeSet::new(),
+            introductions: BTreeMap::new(),
+            probes: BTreeSet::new(),
+            held: VecDeque::new(),
+            max_held,
+            retry_interval,
+            retry_at: None,
+            patience: PATIENCE,
+            has_news: true,
+        }
+    }
+
+    /// Passes a message on to the machine, if the admission allows it.
+    pub(crate) fn receive(
+        &mut self,
+        from: NodeId,
+        message: Message,
+        paxos: &mut Paxos,
+        now: Instant,
+    ) {
+        self.follow(paxos.members());
+        let Ballot { epoch, life, .. } = message.ballot;
+        match &message.body {
+            Body::Introduction(introduction) => {
+                let (changes, needed) = (self.admission.changes(), self.admission.needs(from));
+                self.admission.hear(from, introduction, paxos.members());
+                // The peer also waits to hear that its answer is remembered.
+                if introduction.wants_answer || self.admission.changes() > changes {
+                    self.introductions.entry(from).or_insert(false);
+                }
+                if needed && !self.admission.needs(from) {
+                    self.asked.remove(&from);
+                }
+                self.has_news = true;
+            }
+            Body::Behind if life == NO_LIFE && epoch == NO_EPOCH => self.trust(from),
+            Body::Answer(_) if life == NO_LIFE => {
+                if epoch == self.epoch {
+                    self.informed.insert(from);
+                }
+            }
+            // These only spread the members, which are chosen.
+            Body::Query if life == NO_LIFE => paxos.handle_message(from, message, now),
+            Body::Members(_) | Body::Behind => paxos.handle_message(from, message, now),
+            _ if self.admission.listens_to(from) => paxos.handle_message(from, message, now),
+            _ => {
+                if self.held.len() < self.max_held {
+                    self.held.push_back((from, message));
+                }
+                self.has_news = true;
+            }
+        }
+    }
+
+    /// Handles a peer that has no introductions.
+    pub(crate) fn trust(&mut self, peer: NodeId) {
+        self.admission.trust(peer);
+        self.asked.remove(&peer);
+        self.has_news = true;
+    }
+
+    fn follow(&mut self, members: &Members) {
+        if members.epoch() != self.epoch {
+            self.epoch = members.epoch();
+            self.admission.follow(members);
+            self.informed.clear();
+            self.asked.clear();
+            self.has_news = true;
+        }
+    }
+
+    /// Does all that is due.
+    ///
+    /// # Errors
+    ///
+    /// If this node must end, because it has lost its disk.
+    pub(crate) fn advance(&mut self, paxos: &mut Paxos, now: Instant) -> Result<(), Fault> {
+        self.follow(paxos.members());
+        let retries = self.retry_at.take_if(|due| *due <= now).is_some();
+        if retries {
+            self.asked.clear();
+            if self.admission.is_waiting() {
+                self.patience = self.patience.saturating_sub(1);
+            }
+        } else if !self.has_news {
+            return Ok(());
+        }
+        self.admission.decide(paxos.members(), self.patience > 0)?;
+        for (from, message) in mem::take(&mut self.held) {
+            self.receive(from, message, paxos, now);
+        }
+        if retries {
+            self.held.clear();
+        }
+        self.follow(paxos.members());
+        self.ask(paxos.members(), now);
+        self.has_news = false;
+        Ok(())
+    }
+
+    /// Asks the voters, and the senders of held messages, for what is missing.
+    fn ask(&mut self, members: &Members, now: Instant) {
+        let senders = self.held.iter().map(|(from, _)| from);
+        for &peer in members.all().iter().chain(senders) {
+            let needs_word = self.admission.needs(peer);
+            let needs_probe = members.all().contains(&peer) && !self.informed.contains(&peer);
+            if peer == self.id || !(needs_word || needs_probe) || !self.asked.insert(peer) {
+                continue;
+            }
+            if needs_word {
+                self.introductions.insert(peer, true);
+            }
+            if needs_probe {
+                self.probes.insert(peer);
+            }
+        }
+        if !self.asked.is_empty() || !self.held.is_empty() || self.admission.is_waiting() {
+            self.retry_at
+                .get_or_insert(now.saturating_add(self.retry_interval));
+        }
+    }
+
+    pub(crate) const fn poll_timeout(&self) -> Option<Instant> {
+        if self.has_news {
+            Some(Instant::ORIGIN)
+        } else {
+            self.retry_at
+        }
+    }
+
+    /// What to make durable, and the number to pass to [`handle_saved`](Self::handle_saved) then.
+    pub(crate) fn poll_save(&mut self) -> Option<(u64, Disks)> {
+        let changes = self.admission.changes();
+        (mem::replace(&mut self.polled, changes) < changes)
+            .then(|| (changes, self.admission.disks().clone()))
+    }
+
+    pub(crate) const fn handle_saved(&mut self, changes: u64) {
+        self.saved = changes;
+    }
+
+    pub(crate) fn poll_transmit(&mut self, members: &Members) -> Option<Transmit<Message>> {
+        let is_durable = self.saved == self.admission.changes();
+        let (to, epoch, body) =
+            if is_durable && let Some((to, wants_answer)) = self.introductions.pop_first() {
+                let introduction = self.admission.introduction(members, wants_answer);
+                (to, NO_EPOCH, Body::Introduction(Box::new(introduction)))
+            } else {
+                (self.probes.pop_first()?, self.epoch, Body::Query)
+            };
+        let ballot = Ballot {
+            epoch,
+            round: 0,
+            node: self.id,
+            life: NO_LIFE,
+        };
+        let key = Bytes::new();
+        Some(Transmit {
+            to,
+            lane: Lane::Urgent,
+            message: Message { key, ballot, body },
+        })
+    }
+
+    /// See [`Admission::explain`].
+    pub(crate) fn explain(&self) -> Option<String> {
+        self.admission.explain()
+    }
+}
