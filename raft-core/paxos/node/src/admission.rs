@@ -141,7 +141,11 @@ impl Admission {
         if !self.recognise(from, introduction, members) {
             return;
         }
-        for known in &introduction.known {
+        for known in introduction
+            .known
+            .iter()
+            .filter(|known| is_current(known, members))
+        {
             if known.node == self.id {
                 self.hear_of_itself(from, known);
             } else if self.is_news(known) {
@@ -156,7 +160,7 @@ impl Admission {
             return false;
         };
         let claimed = KnownDisk::new(from, introduction.joined, introduction.disk, *life);
-        if self.is_news(&claimed) {
+        if is_current(&claimed, members) && self.is_news(&claimed) {
             self.remember(claimed);
         } else if let Some(&known) = self.disks.known.get(&from)
             && is_current(&known, members)
@@ -225,7 +229,7 @@ fn abstains(witness: NodeId) -> String {
     )
 }
 
-/// False if the voter has left since.
+/// Whether an entry fits these members, or is from a later epoch.
 fn is_current(known: &KnownDisk, members: &Members) -> bool {
     known.joined > members.epoch() || joined(members, known.node) == Some(known.joined)
 }

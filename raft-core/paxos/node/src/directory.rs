@@ -61,7 +61,7 @@ pub(crate) fn open(
         drop(Builder::new().create_with_backend(backend(files, &unfinished)?)?);
         files.rename(&unfinished, &path)?;
     }
-    // Also if the file exists: an earlier process may have died before this sync.
+    // Also if the file exists: an earlier process may have died before this sync. The file `disk` must never exist without this one.
     files.sync_directory(directory)?;
     open_checked(files, backend, &path).map_err(|error| match error {
         Error::Corrupted(what) => Error::Corrupted(format!(

@@ -12,6 +12,7 @@ use quorate_paxos::{Body, Message};
 use quorate_paxos_node::NodeId;
 use quorate_raft_log::files::Mode;
 use quorate_raft_sim::real::{Computer, lock};
+use quorate_transport::Transmit;
 
 use super::member::{DIRECTORY, Member};
 
@@ -80,6 +81,16 @@ pub(super) fn watch(member: &Member, message: &Message, is_accident: bool) {
     }
 }
 
+/// Among five founders, the victim's first introductions reach only one peer. So its disk is known, but not to a majority.
+pub(super) fn loses(member: &Member, transmit: &Transmit<Message>) -> bool {
+    let (computer, id) = (&member.computer, member.computer.id());
+    let shared = lock(&member.shared);
+    let is_victim = shared.founders.len() == 5 && shared.accidents.victim == Some(id);
+    let is_early = computer.true_now().as_nanos() < 3_000_000_000;
+    let is_introduction = matches!(transmit.message.body, Body::Introduction(_));
+    is_victim && is_early && is_introduction && transmit.to.0 != id.0 % 5 + 1
+}
+
 /// Whether a message is a part of a decision. Probes have no life.
 const fn is_vote(message: &Message) -> bool {
     let is_answer = matches!(
@@ -123,17 +134,17 @@ pub(super) fn prepare(member: &Member) -> Option<PathBuf> {
     let is_known = !changes_members && peers > 0 && lives().count() == peers;
     let calendar = computer.env().wall().as_millis();
     let is_newer = |life: &Incarnation| backup.life() < *life && life.0 <= calendar;
-    let (path, files) = match computer.below(5) {
+    let (path, files) = match computer.below(7) {
         0 if is_known => ("a node starts on an empty directory", Vec::new()),
         1 if is_known => (
             "a node starts on a database alone",
             vec![backup.files[0].clone()],
         ),
-        2 if backup.starts < starts => {
+        2..=4 if backup.starts < starts => {
             let files = vec![backup.files[0].clone(), read("disk"), read("commits")];
             ("a node starts on an older database", files)
         }
-        3 | 4 if is_known && lives().all(is_newer) => {
+        5 | 6 if is_known && lives().all(is_newer) => {
             ("a node starts on an older directory", backup.files.to_vec())
         }
         _ => return None,

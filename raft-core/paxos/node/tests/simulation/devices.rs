@@ -67,6 +67,9 @@ impl Transport for Picky {
         let computer = &self.member.computer;
         lock(&self.member.shared).last_message = computer.true_now();
         accidents::watch(&self.member, &transmit.message, self.is_accident);
+        if accidents::loses(&self.member, &transmit) {
+            return Ok(());
+        }
         let is_accept = matches!(transmit.message.body, Body::Accept { .. });
         if lock(&self.member.rival).is_some_and(|rival| is_accept || transmit.to == rival) {
             return Ok(());
