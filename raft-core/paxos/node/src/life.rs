@@ -88,7 +88,7 @@ fn read_about(transaction: &WriteTransaction, id: NodeId) -> Result<Option<About
         && transaction.list_multimap_tables()?.next().is_none();
     let table = transaction.open_table(ABOUT)?;
     let get = |name| Ok::<_, Error>(table.get(name)?.map(|number| number.value()));
-    let Some(format) = get("format")?.or(is_empty.then_some(FORMAT)) else {
+    let Some(format) = get("format")?.or_else(|| is_empty.then_some(FORMAT)) else {
         return Ok(None);
     };
     Ok(Some(About {

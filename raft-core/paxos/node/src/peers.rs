@@ -183,7 +183,7 @@ impl Peers {
         }
         if !self.asked.is_empty() || !self.held.is_empty() || self.admission.is_waiting() {
             self.retry_at
-                .get_or_insert(now.saturating_add(self.retry_interval));
+                .get_or_insert_with(|| now.saturating_add(self.retry_interval));
         }
     }
 

@@ -35,7 +35,9 @@ pub(super) fn lab(seed: u64, plan: &Plan) -> Lab<Cluster> {
         founders: (1..=plan.nodes).map(NodeId).collect(),
         changes_members: plan.operated && seed % 5 < 2,
         contest: (seed % 11, NodeId(seed % 2 + 1), NodeId(plan.nodes)),
-        accidents: Accidents::of((seed % 3 > 0).then_some(NodeId(seed / 3 % plan.nodes + 1))),
+        accidents: Accidents::of(
+            (!seed.is_multiple_of(3)).then_some(NodeId(seed / 3 % plan.nodes + 1)),
+        ),
         ..Shared::default()
     };
     let cluster = Cluster {
@@ -132,13 +134,13 @@ fn finish_change(lab: &mut Lab<Cluster>) -> Result<Vec<NodeId>, Failure> {
 /// Node 3 is down while node 4 replaces node 2. Then it finds none of the members that it knows. Returns the voters.
 fn miss_a_change(lab: &mut Lab<Cluster>) -> Result<Vec<NodeId>, Failure> {
     let [one, two, three, four] = [1, 2, 3, 4].map(NodeId);
-    // Without a goal, this returns to the founders.
-    finish_change(lab)?;
+    // A complete change with all nodes ends every earlier one, which could need node 3.
+    change_to(lab, &[one, two])?;
+    change_to(lab, &[one, two, three])?;
     lab.switch_off(three);
-    let first = Arc::clone(&lab.program().members[&one]);
-    first.computer.add(four);
-    lock(&first.shared).goal = QuorumSet::majority([one, three, four]).ok();
-    let voters = finish_change(lab)?;
+    lab.program().members[&one].computer.add(four);
+    let voters = vec![one, three, four];
+    change_to(lab, &voters)?;
     write(lab, four)?;
     lab.switch_off(one);
     lab.switch_off(two);
@@ -147,6 +149,16 @@ fn miss_a_change(lab: &mut Lab<Cluster>) -> Result<Vec<NodeId>, Failure> {
     lab.switch_on(one);
     lab.switch_on(two);
     Ok(voters)
+}
+
+/// Completes other changes first, if they are under way.
+fn change_to(lab: &mut Lab<Cluster>, voters: &[NodeId]) -> Result<(), Failure> {
+    loop {
+        lock(&lab.program().shared).goal = QuorumSet::majority(voters.iter().copied()).ok();
+        if finish_change(lab)? == voters {
+            return Ok(());
+        }
+    }
 }
 
 fn write(lab: &mut Lab<Cluster>, id: NodeId) -> Result<(), Failure> {
