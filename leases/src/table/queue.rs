@@ -17,6 +17,44 @@ impl LeaseTable {
         main.map_or(0, |main| self.queue_len(main))
     }
 
+    /// The name, the owner and the place of each request that waits. The order of the names differs between replicas.
+    ///
+    /// ```
+    /// use core::time::Duration;
+    /// use quorate_leases::{Acquire, Instant, LeaseTable, Limits};
+    ///
+    /// let mut table = LeaseTable::new(Limits::default());
+    /// let ttl = Duration::from_secs(10);
+    /// for owner in ["ann", "bob", "eve"] {
+    ///     table.acquire_with(Instant::ORIGIN, &Acquire::new("disk", owner, ttl).wait(ttl))?;
+    /// }
+    /// let queue = table.waiters().map(|(_, owner, place)| (owner, place.ahead));
+    /// assert!(queue.eq([("bob", 0), ("eve", 1)]));
+    /// # Ok::<(), quorate_leases::AcquireError>(())
+    /// ```
+    pub fn waiters(&self) -> impl Iterator<Item = (&str, &str, Place)> {
+        let records = &self.records;
+        records
+            .contention
+            .iter()
+            .flat_map(move |(main, contention)| {
+                (0..)
+                    .zip(contention.queue.values())
+                    .map(move |(ahead, waiter)| {
+                        let place = Place {
+                            request: waiter.request,
+                            ahead,
+                            until: waiter.until,
+                        };
+                        (
+                            records.name(*main),
+                            records.owners.name(waiter.owner),
+                            place,
+                        )
+                    })
+            })
+    }
+
     /// Withdraws a request: one that waits leaves the queue, and one that was granted releases its lease. Cancelling
     /// again does nothing.
     ///
