@@ -7,7 +7,8 @@
 /// `storage-full` a retry runs again, so it succeeds once the lease is free or there is room.
 ///
 /// The key has up to 255 bytes. It needs quotes only if it has spaces. The service keeps an answer for 600 s. It keeps up to 1,000,000
-/// answers, or `--max-idempotency-keys`; beyond that, writes with new keys get 503, and `Retry-After` says when there is room again. A different
+/// answers, or `--max-idempotency-keys`; beyond that, writes with new keys get 503, and `Retry-After` says when there is room again. Requests
+/// for leases are exempt, and deletions have 100,000 more keys. A different
 /// request with the same key gets 422. A retry gets 409 while the first request is still running.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// In an answer: `true` if this is the stored answer to an earlier request.

@@ -170,6 +170,18 @@ impl Client {
         self.write_json(Method::POST, &path, asked, options).await
     }
 
+    /// Like [`acquire`](Self::acquire), but joins the queue of a lease that is held. Repeat the call with the same idempotency key
+    /// within [`PLACE_TTL`](crate::service::PLACE_TTL) until it succeeds. `acquire` with this key leaves the queue.
+    pub async fn queue(
+        &mut self,
+        name: &str,
+        asked: &AcquireLease,
+        options: &WriteOptions,
+    ) -> Outcome<LeaseGranted> {
+        let path = format!("/v1/leases/{}?queue=true", percent_encoded(name));
+        self.write_json(Method::POST, &path, asked, options).await
+    }
+
     /// Extends a lease.
     pub async fn renew(
         &mut self,

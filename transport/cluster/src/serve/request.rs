@@ -25,6 +25,8 @@ use crate::service::{Condition, Guard};
 
 /// Maximum size of a JSON body.
 const MAX_JSON_BYTES: usize = 16 << 10;
+/// A JSON body of this size needs no room, so that uploads of other clients cannot block the renewal of a lease.
+const SMALL_JSON_BYTES: usize = 256;
 /// How long a body may take to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -157,7 +159,7 @@ impl Head {
         }
     }
 
-    fn query<T: DeserializeOwned>(&self, allowed: &str) -> Result<T, Failure> {
+    pub(super) fn query<T: DeserializeOwned>(&self, allowed: &str) -> Result<T, Failure> {
         match Query::try_from_uri(&self.uri) {
             Ok(Query(query)) => Ok(query),
             Err(_) => Err(Failure::malformed(format!(
@@ -347,7 +349,8 @@ async fn read_all(app: &App, mut body: Body, max: usize) -> Result<Option<Bytes>
         if bytes.len() + data.len() > max {
             return Ok(None);
         }
-        if !room.take(data.len()) {
+        let is_small_json = max == MAX_JSON_BYTES && bytes.len() + data.len() <= SMALL_JSON_BYTES;
+        if !is_small_json && !room.take(data.len()) {
             return Err(app.too_many_bodies());
         }
         bytes.extend_from_slice(&data);

@@ -34,7 +34,7 @@ fn routes() -> Vec<Route> {
         route(Method::POST,   "/v1/counters/{*name}", Data,    Refused, write::add),
         route(Method::GET,    "/v1/leases",           Data,    Parsed,  list::list_leases),
         route(Method::GET,    "/v1/leases/{*name}",   Data,    Parsed,  read::get_lease),
-        route(Method::POST,   "/v1/leases/{*name}",   Data,    Refused, write::acquire),
+        route(Method::POST,   "/v1/leases/{*name}",   Data,    Parsed,  write::acquire),
         route(Method::PUT,    "/v1/leases/{*name}",   Data,    Refused, write::renew),
         route(Method::DELETE, "/v1/leases/{*name}",   Data,    Parsed,  write::release),
         route(Method::GET,    "/v1/status",           Data,    Refused, admin::status),

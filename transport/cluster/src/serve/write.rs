@@ -8,8 +8,11 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::IntoResponse;
+use bytes::Bytes;
+use quorate_clocks::NodeId;
 use quorate_raft_core::Role;
-use quorate_raft_node::ProposeFailed;
+use quorate_raft_node::{NodeStatus, ProposeFailed, ReadFailed, ReadLevel};
+use serde::Deserialize;
 
 use super::Failure;
 use super::answer::{Answered, to_outcome};
@@ -72,6 +75,13 @@ pub(super) async fn add(
     write(&app, head, operation).await
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AcquireQuery {
+    #[serde(default)]
+    queue: bool,
+}
+
 pub(super) async fn acquire(
     State(app): State<Arc<App>>,
     Name(name): Name,
@@ -79,6 +89,7 @@ pub(super) async fn acquire(
     body: Body,
 ) -> Answered {
     head.no_preconditions()?;
+    let AcquireQuery { queue } = head.query("queue=true")?;
     let AcquireLease { owner, ttl_ms } = request::json(&app, body).await?;
     if owner.is_empty() || owner.len() > MAX_OWNER_BYTES {
         return Err(Failure::malformed(format!(
@@ -86,10 +97,24 @@ pub(super) async fn acquire(
             owner.len()
         )));
     }
-    let operation = Operation::Acquire {
-        name,
-        owner,
-        ttl_ms: checked_ttl(ttl_ms)?,
+    let ttl_ms = checked_ttl(ttl_ms)?;
+    if queue && head.idempotency_key()?.is_none() {
+        return Err(Failure::malformed(
+            "queue=true needs an Idempotency-Key, which identifies the waiter. Send the same key with each retry",
+        ));
+    }
+    let operation = if queue && has_queues(&app, &head).await? {
+        Operation::Queue {
+            name,
+            owner,
+            ttl_ms,
+        }
+    } else {
+        Operation::Acquire {
+            name,
+            owner,
+            ttl_ms,
+        }
     };
     write(&app, head, operation).await
 }
@@ -147,9 +172,12 @@ fn checked_ttl(ttl_ms: u64) -> Result<u64, Failure> {
 
 /// Proposes an operation, waits until this node has applied it, and answers with its outcome.
 async fn write(app: &App, head: Head, operation: Operation) -> Answered {
-    let _permit = app.admit()?;
+    // The requests of other clients must not end a lease. The limit of connections bounds the renewals.
+    let is_renewal = matches!(operation, Operation::Renew { .. });
+    let _permit = (!is_renewal).then(|| app.admit()).transpose()?;
     let idempotency_key = head.idempotency_key()?;
-    let raft = app.node.status().raft;
+    let node = app.node.status();
+    let raft = &node.raft;
     if raft.role != Role::Leader {
         return Err(app.redirect(raft.leader, &head.uri));
     }
@@ -162,13 +190,13 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
             )
         })?),
     };
-    let is_lease = matches!(operation, Operation::Acquire { .. });
-    let encode = if all_read_v2(&raft.membership) {
-        Command::encode_v2
-    } else {
-        Command::encode
-    };
-    let proposal = app.propose(raft.term, operation, idempotency_key.clone(), encode);
+    let is_lease = operation.is_of_lease();
+    let proposal = app.propose(
+        raft.term,
+        operation,
+        idempotency_key.clone(),
+        encoding(&node),
+    );
     let applied = match app.env.timeout(app.request_timeout, proposal).await {
         Ok(Ok(applied)) => applied,
         Ok(Err(failed)) => return Err(not_applied(app, &head, failed)),
@@ -208,6 +236,52 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         );
     }
     Ok(response)
+}
+
+/// The newest version of commands that all members read.
+fn encoding(leader: &NodeStatus) -> fn(&Command) -> Bytes {
+    if all_read_v4(leader) {
+        Command::encode_v4
+    } else if all_read_v2(&leader.raft.membership) {
+        Command::encode_v2
+    } else {
+        Command::encode
+    }
+}
+
+/// Whether all members have told this leader that they read version 4 of commands.
+pub(super) fn all_read_v4(leader: &NodeStatus) -> bool {
+    let told = &leader.state_versions;
+    let reads = |id: &NodeId| {
+        *id == leader.raft.id
+            || told
+                .iter()
+                .any(|(member, version)| member == id && *version >= 4)
+    };
+    leader.raft.membership.members().iter().all(reads)
+}
+
+async fn has_seen_v4(app: &App, level: ReadLevel) -> Result<bool, ReadFailed> {
+    let read = app
+        .node
+        .read(level, |replica, _| replica.service().has_seen_v4());
+    read.await
+}
+
+/// Whether this node may propose an [`Operation::Queue`]. After an election, the leader may not know the versions of all members, but the
+/// state remembers that they were new enough.
+async fn has_queues(app: &App, head: &Head) -> Result<bool, Failure> {
+    if all_read_v4(&app.node.status())
+        || matches!(has_seen_v4(app, ReadLevel::Local).await, Ok(true))
+    {
+        return Ok(true);
+    }
+    // The state of a node that has just started may be old. A wrong `false` would remove the waiter from its queue.
+    let confirmed = has_seen_v4(app, ReadLevel::Linearizable);
+    match app.env.timeout(app.request_timeout, confirmed).await {
+        Ok(Ok(has_queues)) => Ok(has_queues),
+        _ => Err(app.redirect(app.node.status().raft.leader, &head.uri)),
+    }
 }
 
 fn not_applied(app: &App, head: &Head, failed: ProposeFailed) -> Failure {
@@ -253,10 +327,15 @@ pub(super) async fn tick(app: &App) {
         }
         app.set_limits(&node).await;
         let term = node.raft.term;
-        if app.log_clock.tick_by(term.0, || app.env.now()).is_some() {
+        // The rules of version 4 must be switched on while all members answer. A later leader may never hear from one of them.
+        let has_peers = node.raft.membership.members().len() > 1;
+        let switches = has_peers
+            && all_read_v4(&node)
+            && matches!(has_seen_v4(app, ReadLevel::Local).await, Ok(false));
+        if switches || app.log_clock.tick_by(term.0, || app.env.now()).is_some() {
             // If this tick is lost, the next one replaces it.
             let _ = app
-                .propose(term, Operation::Tick, None, Command::encode)
+                .propose(term, Operation::Tick, None, encoding(&node))
                 .await;
         }
     }

@@ -1,15 +1,12 @@
 //! What each command does to the state.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use quorate_idempotency::{Claim, ClaimError, Class, Fingerprint, Key, Request};
-use quorate_leases::{AcquireError, FencingToken};
+use quorate_leases::FencingToken;
 
 use super::command::Decoded;
-use super::digest::Hash;
 use super::fencing::Space;
-use super::state::{Counter, Service, Value, entry_bytes, millis_up};
+use super::state::{Counter, Rules, Service, Value, entry_bytes};
 use super::{Answer, CodecError, Command, Condition, Guard, Operation, Outcome};
 use crate::api::KeyChange;
 
@@ -17,6 +14,10 @@ use crate::api::KeyChange;
 /// steps to remove, so this keeps up. A million keys that expire together do not delay the log. No answer depends on
 /// it: an expired key counts as absent.
 const EXPIRY_STEPS: u64 = 64;
+
+/// Idempotency keys beyond the limit that only deletions may use. Requests for leases may use half of them.
+// Unit tests use a small reserve, so that random commands use it up.
+const RESERVED_KEYS: u64 = if cfg!(test) { 4 } else { 100_000 };
 
 impl Service {
     /// Applies the command at `index` of the log. Indexes must ascend.
@@ -34,18 +35,18 @@ impl Service {
             command,
             payload,
             replays_held,
+            rules,
         } = match Command::decode_all(command) {
             Ok(decoded) => decoded,
             Err(error) => return (Answer::Malformed(error), None),
         };
         // The stamp of an old leader may come after one of its successor. Time does not go back.
         self.now = self.now.max(command.stamp);
-        for lease in self.leases.expire(self.now) {
-            let held = Hash::of_lease(&lease.name, &lease.owner, lease.token, lease.expired_at);
-            self.sum.replace(Some(held), None);
-            self.held_leases.remove(&lease.name);
-            self.ended_leases.insert(lease.name, lease.token);
+        if rules > self.rules {
+            self.rules = rules;
+            self.set_limits(self.limits);
         }
+        self.expire_leases();
         self.keys.expire_some(self.now, EXPIRY_STEPS);
         let key = command.operation.key().map(str::to_owned);
         let answer = match command.idempotency_key {
@@ -53,7 +54,7 @@ impl Service {
                 Ok(key) => self.run_once(index, &key, &payload, command.operation, replays_held),
                 Err(error) => Answer::Malformed(CodecError::invalid(error.to_string())),
             },
-            None => Answer::Ran(self.run(index, command.operation)),
+            None => Answer::Ran(self.run(index, command.operation, None)),
         };
         let change = key
             .filter(|_| answer.has_changed_key())
@@ -75,8 +76,17 @@ impl Service {
         operation: Operation,
         replays_held: bool,
     ) -> Answer {
-        let fingerprint = Fingerprint::of([("operation", &payload[..])]);
-        let token = match self.keys.claim(self.now, Request::new(key, fingerprint)) {
+        let request = Request::new(key, Fingerprint::of([("operation", &payload[..])]));
+        let is_fair = self.rules == Rules::Fair;
+        let is_of_lease = is_fair && operation.is_of_lease();
+        let claim = if is_of_lease {
+            self.claim_with_reserve(request, RESERVED_KEYS / 2)
+        } else if is_fair && operation.is_delete() {
+            self.claim_with_reserve(request, RESERVED_KEYS)
+        } else {
+            self.keys.claim(self.now, request)
+        };
+        let token = match claim {
             Ok(Claim::Run(attempt)) => attempt.token,
             Ok(Claim::Replay(stored)) => {
                 return match Outcome::decode(&stored) {
@@ -85,6 +95,11 @@ impl Service {
                 };
             }
             Ok(Claim::Mismatch { .. }) => return Answer::KeyReused,
+            // A retry is safe without a stored outcome. The lease table recognizes a repeated acquisition, and a token renews or
+            // releases only its own grant.
+            Err(ClaimError::Full { .. }) if is_of_lease => {
+                return Answer::Ran(self.run(index, operation, Some(key)));
+            }
             Err(ClaimError::Full { .. }) => {
                 let first_expiry = self.keys.next_expiry();
                 return Answer::KeysFull {
@@ -100,7 +115,7 @@ impl Service {
             )
             | Err(_) => return Answer::KeysFull { retry_after: None },
         };
-        let outcome = self.run(index, operation);
+        let outcome = self.run(index, operation, Some(key));
         // Neither can fail, because the attempt has just begun.
         if outcome.is_replayed(replays_held) {
             let stored = outcome.encode();
@@ -113,7 +128,18 @@ impl Service {
         Answer::Ran(outcome)
     }
 
-    fn run(&mut self, index: u64, operation: Operation) -> Outcome {
+    fn claim_with_reserve(
+        &mut self,
+        request: Request<'_>,
+        reserve: u64,
+    ) -> Result<Claim, ClaimError> {
+        self.keys.set_limits(self.limits.of_keys_with(reserve));
+        let claim = self.keys.claim(self.now, request);
+        self.keys.set_limits(self.limits.of_keys());
+        claim
+    }
+
+    fn run(&mut self, index: u64, operation: Operation, key: Option<&Key>) -> Outcome {
         let result = match operation {
             Operation::Put {
                 key,
@@ -138,7 +164,12 @@ impl Service {
                 name,
                 owner,
                 ttl_ms,
-            } => self.acquire(index, name, owner, ttl_ms),
+            } => self.acquire(index, name, owner, ttl_ms, key, false),
+            Operation::Queue {
+                name,
+                owner,
+                ttl_ms,
+            } => self.acquire(index, name, owner, ttl_ms, key, true),
             Operation::Renew {
                 name,
                 token,
@@ -148,6 +179,10 @@ impl Service {
             Operation::Tick => Ok(Outcome::Ticked),
             Operation::SetLimits(limits) => {
                 self.set_limits(limits);
+                Ok(Outcome::Written { revision: index })
+            }
+            Operation::RaiseTokens { next } => {
+                self.leases.skip_tokens_to(FencingToken(next));
                 Ok(Outcome::Written { revision: index })
             }
         };
@@ -163,7 +198,7 @@ impl Service {
             // No key is at revision 0, so the write is refused.
             *condition = Condition::Revision(if is_listed { found } else { 0 });
         }
-        self.run(index, write)
+        self.run(index, write, None)
     }
 
     fn put(
@@ -230,74 +265,6 @@ impl Service {
         self.set_counter(name, counter);
         Ok(Outcome::Added {
             value: sum,
-            revision: index,
-        })
-    }
-
-    fn acquire(
-        &mut self,
-        index: u64,
-        name: String,
-        owner: String,
-        ttl_ms: u64,
-    ) -> Result<Outcome, Outcome> {
-        let ttl = Duration::from_millis(ttl_ms);
-        match self.change_lease(&name, |leases, now| leases.acquire(now, &name, &owner, ttl)) {
-            Ok(grant) => {
-                self.ended_leases.remove(&name);
-                self.held_leases.insert(name.clone());
-                Ok(Outcome::Granted {
-                    name,
-                    owner,
-                    token: grant.token.0,
-                    ttl_ms,
-                    revision: index,
-                })
-            }
-            Err(AcquireError::Held { holder, .. }) => Err(Outcome::Held {
-                holder: holder.owner,
-                remaining_ms: millis_up(holder.remaining),
-            }),
-            // The table is full. `Command::decode` has checked the other limits.
-            Err(_) => Err(Outcome::Full),
-        }
-    }
-
-    fn renew(
-        &mut self,
-        index: u64,
-        name: String,
-        token: u64,
-        ttl_ms: u64,
-    ) -> Result<Outcome, Outcome> {
-        let ttl = Duration::from_millis(ttl_ms);
-        let grant = self
-            .change_lease(&name, |leases, now| {
-                leases.renew(now, &name, FencingToken(token), ttl)
-            })
-            .map_err(|_| Outcome::Lost)?;
-        let lease = self.leases.get(self.now, &name);
-        let owner = lease.map_or_else(String::new, |lease| lease.owner.to_owned());
-        Ok(Outcome::Granted {
-            name,
-            owner,
-            token,
-            // More than `ttl_ms` if the lease would have lasted longer anyway.
-            ttl_ms: u64::try_from(grant.remaining.as_millis()).unwrap_or(ttl_ms),
-            revision: index,
-        })
-    }
-
-    fn release(&mut self, index: u64, name: String, token: u64) -> Result<Outcome, Outcome> {
-        self.change_lease(&name, |leases, now| {
-            leases.release(now, &name, FencingToken(token))
-        })
-        .map_err(|_| Outcome::Lost)?;
-        self.held_leases.remove(&name);
-        self.ended_leases.insert(name.clone(), FencingToken(token));
-        Ok(Outcome::Released {
-            name,
-            token,
             revision: index,
         })
     }

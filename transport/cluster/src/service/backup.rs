@@ -51,7 +51,8 @@ impl Service {
     /// It needs no fences, because it refuses every earlier token: none belongs to a lease.
     pub(crate) fn continue_with(mut self, limits: Limits, last_token: u64) -> Self {
         self.set_limits(limits);
-        self.leases = LeaseTable::with_tokens_after(limits.of_leases(), FencingToken(last_token));
+        self.leases =
+            LeaseTable::with_tokens_after(limits.of_leases(self.rules), FencingToken(last_token));
         self
     }
 

@@ -9,6 +9,7 @@ use super::codec::{
     CodecError, finish, put_bytes, put_text, read_bytes, read_flag, read_name, read_text,
     read_version,
 };
+use super::state::Rules;
 use crate::api::{
     MAX_IDEMPOTENCY_KEY_BYTES, MAX_LEASE_TTL_MS, MAX_NAME_BYTES, MAX_OWNER_BYTES, MAX_VALUE_BYTES,
     MIN_LEASE_TTL_MS,
@@ -22,8 +23,15 @@ const V1: u8 = 1;
 const V2: u8 = 2;
 /// The command is an [`Operation::SetLimits`]. No other command has this version.
 const V3: u8 = 3;
+/// Like [`V2`], with [`Operation::Queue`] and [`Operation::RaiseTokens`]. The first such command switches the state to
+/// [`Rules::Fair`].
+const V4: u8 = 4;
 /// The newest version that this program reads. The members tell it to the leader.
-pub(crate) const COMMAND_VERSION: u8 = V3;
+pub(crate) const COMMAND_VERSION: u8 = V4;
+
+// The kinds of two operations with the same fields.
+const ACQUIRE: u8 = 3;
+const QUEUE: u8 = 9;
 
 /// Maximum size of an encoded command in bytes: a value of maximum size, and room for the other fields.
 pub const MAX_COMMAND_BYTES: usize = MAX_VALUE_BYTES + 4_096;
@@ -106,6 +114,16 @@ pub enum Operation {
     Tick,
     /// Changes the limits of the service.
     SetLimits(Limits),
+    /// Like [`Acquire`](Self::Acquire), but joins the queue of a lease that is held. A retry with the same idempotency key keeps the
+    /// place for another [`PLACE_TTL`](super::PLACE_TTL), and gets the lease when its turn has come. An `Acquire` with this key leaves
+    /// the queue. Without a key, the command does not join the queue.
+    Queue {
+        name: String,
+        owner: String,
+        ttl_ms: u64,
+    },
+    /// Makes the next fencing token of all leases at least `next`. Leases that are held keep their tokens.
+    RaiseTokens { next: u64 },
 }
 
 /// The revision that a key must have for a write to happen.
@@ -138,10 +156,13 @@ pub(super) struct Decoded {
     pub(super) payload: Bytes,
     /// Whether retries get [`Outcome::Held`](super::Outcome::Held) again.
     pub(super) replays_held: bool,
+    /// The state has at least these rules from this command on.
+    pub(super) rules: Rules,
 }
 
 impl Command {
-    /// The command as bytes, in version 1, which every node can read. Only an [`Operation::SetLimits`] has version 3.
+    /// The command as bytes, in version 1, which every node can read. An [`Operation::SetLimits`] always has version 3.
+    /// [`Operation::Queue`] and [`Operation::RaiseTokens`] always have version 4.
     ///
     /// Retries with the same idempotency key get every outcome again, except [`Outcome::Full`](super::Outcome::Full).
     pub fn encode(&self) -> Bytes {
@@ -155,9 +176,13 @@ impl Command {
         self.encode_as(V2)
     }
 
+    /// The command as bytes, in version 4. A node that cannot read it stops.
+    pub(crate) fn encode_v4(&self) -> Bytes {
+        self.encode_as(V4)
+    }
+
     fn encode_as(&self, version: u8) -> Bytes {
-        let sets_limits = matches!(self.operation, Operation::SetLimits(_));
-        let version = if sets_limits { V3 } else { version };
+        let version = self.operation.fixed_version().unwrap_or(version);
         let mut out = BytesMut::with_capacity(64 + self.operation.payload_len());
         out.put_u8(version);
         out.put_u64_le(self.stamp.as_nanos());
@@ -181,13 +206,18 @@ impl Command {
             "the idempotency key",
             MAX_IDEMPOTENCY_KEY_BYTES,
         )?;
-        let payload = bytes.slice(reader.position()..);
+        let mut payload = bytes.slice(reader.position()..);
         let operation = Operation::decode(&mut reader, bytes)?;
         finish(&reader)?;
-        if (version == V3) != matches!(operation, Operation::SetLimits(_)) {
+        let fixed = operation.fixed_version();
+        if !fixed.map_or(version != V3, |fixed| fixed == version) {
             return Err(CodecError::invalid(format!(
                 "this operation cannot be in a command of version {version}"
             )));
+        }
+        if matches!(operation, Operation::Queue { .. }) {
+            // The retry of a request may be an `Acquire`: it leaves the queue, or its leader does not know queues.
+            payload = [&[ACQUIRE], &payload[1..]].concat().into();
         }
         let command = Self {
             stamp,
@@ -198,6 +228,11 @@ impl Command {
             command,
             payload,
             replays_held: version == V1,
+            rules: if version == V4 {
+                Rules::Fair
+            } else {
+                Rules::Plain
+            },
         })
     }
 }
@@ -208,6 +243,29 @@ impl Operation {
         match self {
             Self::Put { key, .. } | Self::Delete { key, .. } => Some(key),
             Self::AtAny { write, .. } => write.key(),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_delete(&self) -> bool {
+        match self {
+            Self::AtAny { write, .. } => write.is_delete(),
+            _ => matches!(self, Self::Delete { .. }),
+        }
+    }
+
+    pub(crate) fn is_of_lease(&self) -> bool {
+        matches!(
+            self,
+            Self::Acquire { .. } | Self::Queue { .. } | Self::Renew { .. } | Self::Release { .. }
+        )
+    }
+
+    /// `None` if the operation can be in commands of versions 1, 2 and 4.
+    fn fixed_version(&self) -> Option<u8> {
+        match self {
+            Self::SetLimits(_) => Some(V3),
+            Self::Queue { .. } | Self::RaiseTokens { .. } => Some(V4),
             _ => None,
         }
     }
@@ -258,8 +316,14 @@ impl Operation {
                 name,
                 owner,
                 ttl_ms,
+            }
+            | Self::Queue {
+                name,
+                owner,
+                ttl_ms,
             } => {
-                out.put_u8(3);
+                let queues = matches!(self, Self::Queue { .. });
+                out.put_u8(if queues { QUEUE } else { ACQUIRE });
                 put_text(out, name);
                 put_text(out, owner);
                 out.put_u64_le(*ttl_ms);
@@ -291,6 +355,10 @@ impl Operation {
             Self::SetLimits(limits) => {
                 out.put_u8(8);
                 limits.encode(out);
+            }
+            Self::RaiseTokens { next } => {
+                out.put_u8(10);
+                out.put_u64_le(*next);
             }
         }
     }
@@ -343,7 +411,7 @@ impl Operation {
                 amount: reader.u64()?.cast_signed(),
                 guard: read_guard(reader)?,
             },
-            3 => Self::Acquire {
+            ACQUIRE => Self::Acquire {
                 name: read_name(reader)?,
                 owner: read_text(reader, "the owner", MAX_OWNER_BYTES)?,
                 ttl_ms: read_ttl_ms(reader)?,
@@ -359,6 +427,14 @@ impl Operation {
             },
             7 => Self::Tick,
             8 => Self::SetLimits(Limits::decode(reader)?),
+            QUEUE => Self::Queue {
+                name: read_name(reader)?,
+                owner: read_text(reader, "the owner", MAX_OWNER_BYTES)?,
+                ttl_ms: read_ttl_ms(reader)?,
+            },
+            10 => Self::RaiseTokens {
+                next: reader.u64()?,
+            },
             _ => {
                 return Err(CodecError::invalid(format!(
                     "unknown operation: kind {kind}"

@@ -4,9 +4,9 @@
 //! [`state_version`](quorate_raft_node::NodeOptions::state_version).
 
 use quorate_clocks::Instant;
-use quorate_leases::FencingToken;
+use quorate_leases::{FencingToken, Place};
 
-use super::state::{Counter, Service, Value};
+use super::state::{Counter, Rules, Service, Value};
 
 /// The hash of one entry of the state. Every platform and every process computes the same.
 ///
@@ -45,6 +45,16 @@ impl Hash {
         Self(5).text(name).number(newest.0)
     }
 
+    fn of_waiter((name, owner, place): (&str, &str, Place)) -> Self {
+        let waiter = Self(7)
+            .text(name)
+            .text(owner)
+            .text(place.request.to_le_bytes());
+        waiter
+            .number(place.ahead.into())
+            .number(place.until.as_nanos())
+    }
+
     /// Mixes with the finalizer of SplitMix64, so each bit of `number` changes about half of the bits.
     fn number(self, number: u64) -> Self {
         let mut bits = self.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ number;
@@ -79,7 +89,7 @@ impl FromIterator<Hash> for Sum {
 }
 
 impl Service {
-    /// Takes constant time. The docs of the module [`service`](super) say what it covers.
+    /// Reads no data but the queues of the leases. The docs of the module [`service`](super) say what it covers.
     pub(crate) fn digest(&self) -> u64 {
         let numbers = [
             self.sum.0,
@@ -93,7 +103,14 @@ impl Service {
             self.limits.leases.into(),
             self.limits.idempotency_keys.into(),
         ];
-        numbers.into_iter().fold(Hash(6), Hash::number).0
+        let plain = numbers.into_iter().fold(Hash(6), Hash::number);
+        match self.rules {
+            Rules::Plain => plain.0,
+            Rules::Fair => {
+                let waiters: Sum = self.leases.waiters().map(Hash::of_waiter).collect();
+                plain.number(waiters.0).0
+            }
+        }
     }
 
     /// Computes [`Service::sum`] from all entries.

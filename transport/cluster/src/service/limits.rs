@@ -9,8 +9,15 @@ use quorate_leases::Limits as LeaseLimits;
 use serde::{Deserialize, Serialize};
 
 use super::codec::CodecError;
+use super::state::Rules;
 use super::{MAX_HELD_BYTES, MAX_IDEMPOTENCY_KEYS};
-use crate::api::{MAX_LEASE_TTL_MS, MAX_NAME_BYTES, MAX_OWNER_BYTES, MIN_LEASE_TTL_MS};
+use crate::api::{
+    MAX_IDEMPOTENCY_KEY_BYTES, MAX_LEASE_TTL_MS, MAX_NAME_BYTES, MAX_OWNER_BYTES, MIN_LEASE_TTL_MS,
+};
+
+const MAX_WAITERS: u32 = 10_000;
+const MAX_WAITERS_PER_LEASE: u32 = 1_000;
+const KEY_RESPONSE_BYTES: u64 = 2_048;
 
 /// How much the service may hold. An [`Operation::SetLimits`](super::Operation::SetLimits) changes it.
 ///
@@ -68,9 +75,16 @@ impl Limits {
         }
     }
 
-    pub(super) fn of_leases(self) -> LeaseLimits {
+    pub(super) fn of_leases(self, rules: Rules) -> LeaseLimits {
+        // The table counts waiters as leases. They must not take the room of leases.
+        let waiters = match rules {
+            Rules::Plain => 0,
+            Rules::Fair => MAX_WAITERS,
+        };
         LeaseLimits {
-            max_leases: self.leases,
+            max_leases: self.leases + waiters,
+            max_waiting: MAX_WAITERS,
+            max_waiting_per_name: MAX_WAITERS_PER_LEASE,
             max_name_bytes: MAX_NAME_BYTES as u16,
             max_owner_bytes: MAX_OWNER_BYTES as u16,
             min_ttl: Duration::from_millis(MIN_LEASE_TTL_MS),
@@ -78,6 +92,18 @@ impl Limits {
             // Nothing polls them.
             max_events: 0,
             ..LeaseLimits::default()
+        }
+    }
+
+    /// Like [`of_keys`](Self::of_keys), with room for `reserve` more keys of any size.
+    pub(super) fn of_keys_with(self, reserve: u64) -> KeyLimits {
+        let usual = self.of_keys();
+        KeyLimits {
+            keys: usual.keys + reserve,
+            keys_per_scope: usual.keys + reserve,
+            key_bytes: usual.key_bytes + reserve * MAX_IDEMPOTENCY_KEY_BYTES as u64,
+            all_response_bytes: usual.all_response_bytes + reserve * KEY_RESPONSE_BYTES,
+            ..usual
         }
     }
 
@@ -90,7 +116,7 @@ impl Limits {
             keys,
             keys_per_scope: keys,
             key_bytes: default.key_bytes * millions,
-            response_bytes: 2_048,
+            response_bytes: KEY_RESPONSE_BYTES,
             all_response_bytes: default.all_response_bytes * millions,
             // All clients share one scope.
             response_bytes_per_scope: u64::MAX,

@@ -40,6 +40,7 @@
 //! |---|---|
 //! | keys and counters | names, values, revisions and fences |
 //! | leases that are held | names, owners, tokens and expiries |
+//! | waiters for leases | names, owners, requests, places and expiries |
 //! | leases that have ended | names and tokens |
 //! | fences of deleted keys | their number, and the newest token of the forgotten ones |
 //! | the log's time, the newest token, the limits | all |
@@ -48,13 +49,19 @@
 //! The digest finds commands that had different results. It does not read old values again, so it finds a flipped bit in memory only
 //! when the value is overwritten or the node restarts from a snapshot.
 //!
+//! # Versions
+//!
+//! The first command of version 4 switches on the queues of leases, and the exceptions from the limit of idempotency keys. A leader
+//! writes that command when all members have told it that they read it. From then on, a node that cannot read version 4 stops.
+//!
 //! # Limits
 //!
 //! | limit | beyond it |
 //! |---|---|
 //! | [`Limits::bytes`]: names and values | writes that need more room are refused |
 //! | [`Limits::leases`]: leases that are held | new leases are refused |
-//! | [`Limits::idempotency_keys`]: answers kept for [`RETENTION`] | writes with new keys are refused until old keys expire |
+//! | [`Limits::idempotency_keys`]: answers kept for [`RETENTION`] | writes with new keys are refused until old keys expire. Deletions have 100,000 more keys, and requests for leases always run |
+//! | waiters: 1,000 for a lease, and 10,000 for all | further waiters get no place in the queue until there is room |
 //! | [`MAX_GONE_FENCES`]: fences of deleted keys | writes with old fencing tokens to keys without a fence are refused |
 
 mod apply;
@@ -65,6 +72,7 @@ mod command;
 mod digest;
 mod ended_leases;
 mod fencing;
+mod leases;
 mod limits;
 mod list;
 mod outcome;
@@ -78,6 +86,7 @@ pub use clock::LogClock;
 pub use codec::CodecError;
 pub(crate) use command::COMMAND_VERSION;
 pub use command::{Command, Condition, Guard, MAX_COMMAND_BYTES, MAX_REVISIONS, Operation};
+pub use leases::PLACE_TTL;
 pub use limits::Limits;
 pub use outcome::{Answer, Outcome};
 pub use snapshot::FrozenService;

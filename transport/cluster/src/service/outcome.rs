@@ -101,7 +101,8 @@ pub enum Outcome {
         holder: String,
         remaining_ms: u64,
     },
-    /// The lease with this token has ended, so it cannot be renewed or released.
+    /// The lease with this token has ended, so it cannot be renewed or released. Or a request was granted the lease, and the grant has
+    /// ended before this retry.
     Lost,
     /// The sum does not fit 64 bits.
     Overflow,

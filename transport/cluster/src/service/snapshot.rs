@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! version u8 = 2 | now u64 (ns)
-//! only in version 3, for other limits than the default: bytes u64, leases u32, idempotency keys u32
+//! only in versions 3 and 4: bytes u64, leases u32, idempotency keys u32
 //! values u32, each: key | revision u64 | length u32, bytes
 //! counters u32, each: name | revision u64 | sum i64
 //! fences of names that exist u32, each: space u8 (0 value, 1 counter) | name | newest token u64
@@ -12,6 +12,8 @@
 //! length u32, snapshot of the lease table
 //! length u32, snapshot of the key store
 //! ```
+//!
+//! A state has version 4 after a command of version 4. Otherwise it has version 3 if its limits are not the default.
 //!
 //! Numbers are little-endian. Names have their length in front as a `u16`. Each list is sorted and has no duplicates.
 //! Equal states have equal bytes, and only such bytes can be restored.
@@ -31,11 +33,12 @@ use super::codec::{CodecError, finish, put_bytes, put_text, read_bytes, read_nam
 use super::digest::Sum;
 use super::ended_leases::{EndedLeases, MAX_ENDED_LEASES};
 use super::fencing::{Space, fence_name};
-use super::state::{Counter, Service, Value, entry_bytes, fence_limits, key_policy};
+use super::state::{Counter, Rules, Service, Value, entry_bytes, fence_limits, key_policy};
 use crate::api::MAX_VALUE_BYTES;
 
 const VERSION: u8 = 2;
 const WITH_LIMITS: u8 = 3;
+const WITH_FAIR_RULES: u8 = 4;
 
 /// Bytes that are collected before they are written.
 const PIECE_BYTES: usize = 256 << 10;
@@ -43,6 +46,7 @@ const PIECE_BYTES: usize = 256 << 10;
 /// The state at one moment, from [`Service::freeze`].
 #[derive(Clone, Debug)]
 pub struct FrozenService {
+    rules: Rules,
     limits: Limits,
     now: Instant,
     values: OrdMap<String, Value>,
@@ -61,10 +65,14 @@ impl FrozenService {
     /// Those of `out`.
     pub fn write_to(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut piece = BytesMut::with_capacity(2 * PIECE_BYTES);
-        let has_limits = self.limits != Limits::default();
-        piece.put_u8(if has_limits { WITH_LIMITS } else { VERSION });
+        let version = match self.rules {
+            Rules::Fair => WITH_FAIR_RULES,
+            Rules::Plain if self.limits == Limits::default() => VERSION,
+            Rules::Plain => WITH_LIMITS,
+        };
+        piece.put_u8(version);
         piece.put_u64_le(self.now.as_nanos());
-        if has_limits {
+        if version >= WITH_LIMITS {
             self.limits.encode(&mut piece);
         }
         put_count(&mut piece, self.values.len());
@@ -117,6 +125,7 @@ impl Service {
     /// all answers are shared, not copied.
     pub fn freeze(&self) -> FrozenService {
         FrozenService {
+            rules: self.rules,
             limits: self.limits,
             now: self.now,
             values: self.values.clone(),
@@ -135,12 +144,17 @@ impl Service {
     /// [`CodecError`] if the bytes are not the snapshot of a state.
     pub fn restore(bytes: &Bytes) -> Result<Self, CodecError> {
         let mut reader = Reader::new(bytes);
-        let version = read_version(&mut reader, VERSION..=WITH_LIMITS)?;
+        let version = read_version(&mut reader, VERSION..=WITH_FAIR_RULES)?;
+        let rules = if version == WITH_FAIR_RULES {
+            Rules::Fair
+        } else {
+            Rules::Plain
+        };
         let now = Instant::from_nanos(reader.u64()?);
         let mut limits = Limits::default();
-        if version == WITH_LIMITS {
+        if version >= WITH_LIMITS {
             limits = Limits::decode(&mut reader)?;
-            if limits == Limits::default() {
+            if version == WITH_LIMITS && limits == Limits::default() {
                 return Err(CodecError::invalid("the default limits need no version 3"));
             }
         }
@@ -181,9 +195,10 @@ impl Service {
         if ended_leases.len() > MAX_ENDED_LEASES {
             return Err(CodecError::invalid("there are too many ended leases"));
         }
-        let leases = LeaseTable::restore(limits.of_leases(), leases)
+        let leases = LeaseTable::restore(limits.of_leases(rules), leases)
             .map_err(|error| CodecError::invalid(format!("the lease table: {error}")))?;
         let mut service = Self {
+            rules,
             limits,
             now,
             values: values.into(),

@@ -37,9 +37,19 @@ pub const MAX_GONE_FENCES: usize = if cfg!(test) { 4 } else { 65_536 };
 /// How long an attempt to run a command may take. It begins and ends within one command, so any value works.
 const ATTEMPT: Duration = Duration::from_secs(1);
 
+/// The rules by which commands are applied. They are part of the state, so all replicas switch at the same place in the log.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) enum Rules {
+    /// Until the first command of version 4.
+    Plain,
+    /// Leases have queues. Deletions and requests for leases run although the limit of idempotency keys is reached.
+    Fair,
+}
+
 /// The replicated state: a deterministic state machine.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Service {
+    pub(super) rules: Rules,
     pub(super) limits: Limits,
     /// The newest stamp that was applied.
     pub(super) now: Instant,
@@ -103,12 +113,13 @@ impl Service {
         // Cannot fail: the policy is a constant that every test uses.
         let _ = keys.set_policy(key_policy());
         Self {
+            rules: Rules::Plain,
             limits,
             now: Instant::ORIGIN,
             values: OrdMap::new(),
             counters: OrdMap::new(),
             fences: FenceSet::new(fence_limits()),
-            leases: LeaseTable::new(limits.of_leases()),
+            leases: LeaseTable::new(limits.of_leases(Rules::Plain)),
             held_leases: BTreeSet::new(),
             ended_leases: EndedLeases::default(),
             keys,
@@ -125,10 +136,17 @@ impl Service {
     pub(super) fn set_limits(&mut self, limits: Limits) {
         self.keys.set_limits(limits.of_keys());
         // Cannot fail: a table is restored completely, also with smaller limits.
-        if let Ok(leases) = LeaseTable::restore(limits.of_leases(), &self.leases.snapshot()) {
+        if let Ok(leases) =
+            LeaseTable::restore(limits.of_leases(self.rules), &self.leases.snapshot())
+        {
             self.leases = leases;
         }
         self.limits = limits;
+    }
+
+    /// Whether a command of version 4 was applied. Then every member must read that version.
+    pub(crate) fn has_seen_v4(&self) -> bool {
+        self.rules == Rules::Fair
     }
 
     pub(super) fn set_value(&mut self, key: String, value: Value) {
@@ -204,6 +222,11 @@ impl Service {
     pub fn lease(&self, name: &str) -> Option<(String, u64, Instant)> {
         let lease = self.leases.get(self.now, name)?;
         Some((lease.owner.to_owned(), lease.token.0, lease.expires_at))
+    }
+
+    /// The number of clients in the queue of a lease.
+    pub fn waiters(&self, lease: &str) -> usize {
+        self.leases.waiting(lease)
     }
 
     /// How much the state holds.

@@ -130,6 +130,10 @@ async fn unfinished_bodies_take_only_room_for_what_has_arrived() {
     assert_eq!(refused.header("retry-after"), "1");
     http.get("/v1/kv/a").await.ok();
     http.send(Method::DELETE, "/v1/kv/a", &[], "").await.ok();
+    let renewal = format!("{:100}", "{\"token\":1,\"ttl_ms\":1000}");
+    http.put("/v1/leases/a", renewal)
+        .await
+        .problem(ProblemKind::LeaseLost);
 
     drop((slow, large));
     eventually("room for a body", async || {

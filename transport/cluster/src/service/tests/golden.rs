@@ -113,6 +113,44 @@ fn commands() {
 }
 
 #[test]
+fn version_4_of_commands_and_snapshots() {
+    let queue = Operation::Queue {
+        name: "l".into(),
+        owner: "ann".into(),
+        ttl_ms: 1_000,
+    };
+    let mut service = Service::new();
+    for (operation, expected) in [
+        (Operation::Tick, "07"),
+        (Operation::RaiseTokens { next: 9 }, "0a 0900000000000000"),
+        (queue, "09 01006c 0300616e6e e803000000000000"),
+    ] {
+        let command = Command {
+            stamp: Instant::from_nanos(1),
+            idempotency_key: None,
+            operation,
+        };
+        let expected = format!("04 0100000000000000 0000 {expected}").replace(' ', "");
+        assert_eq!(hex(&command.encode_v4()), expected);
+        service.apply(1, &command.encode_v4());
+        assert_eq!(Command::decode(&command.encode_v4()), Ok(command));
+    }
+    let waiter = Command {
+        stamp: Instant::from_nanos(1),
+        idempotency_key: Some("k".into()),
+        operation: Operation::Queue {
+            name: "l".into(),
+            owner: "bob".into(),
+            ttl_ms: 1_000,
+        },
+    };
+    service.apply(2, &waiter.encode_v4());
+    let written = bytes::Bytes::from_static(include_bytes!("snapshot-4"));
+    assert_eq!(hex(&service.snapshot()), hex(&written));
+    assert_eq!(Service::restore(&written).unwrap().waiters("l"), 1);
+}
+
+#[test]
 fn limits_in_commands_and_snapshots() {
     let limits = Limits {
         bytes: 1 << 30,

@@ -76,6 +76,12 @@ fn operation() -> impl Strategy<Value = Operation> {
         }),
         (name(), 0..6_u64).prop_map(|(name, token)| Operation::Release { name, token }),
         Just(Operation::Tick),
+        ("[ab]", "[xy]", 10..400_u64).prop_map(|(name, owner, ttl_ms)| Operation::Queue {
+            name,
+            owner,
+            ttl_ms,
+        }),
+        (0..6_u64).prop_map(|next| Operation::RaiseTokens { next }),
         (1..2_000_u64, 1..4_u32, 1..6_u32).prop_map(|(bytes, leases, idempotency_keys)| {
             Operation::SetLimits(Limits {
                 bytes,
@@ -88,7 +94,7 @@ fn operation() -> impl Strategy<Value = Operation> {
 
 /// Stamps go back and forth, and sometimes past the retention of idempotency keys.
 fn command() -> impl Strategy<Value = Command> {
-    let stamp = prop_oneof![9 => 0..3_000_u64, 1 => 600_000..603_000_u64];
+    let stamp = prop_oneof![16 => 0..3_000_u64, 3 => 3_000..12_000_u64, 1 => 600_000..603_000_u64];
     (stamp, prop::option::of("[kl][0-3]"), operation()).prop_map(|(millis, key, operation)| {
         Command {
             stamp: Instant::from_millis(millis),
@@ -330,12 +336,12 @@ proptest! {
         versioned in any::<bool>(),
     ) {
         if let (Some(first), true) = (bytes.first_mut(), versioned) {
-            // Commands have versions 1 to 3, outcomes have version 1, and snapshots 2 and 3.
-            *first = 1 + *first % 3;
+            // Commands have versions 1 to 4, outcomes have version 1, and snapshots 2 to 4.
+            *first = 1 + *first % 4;
         }
         let bytes = Bytes::from(bytes);
         if let Ok(command) = Command::decode(&bytes) {
-            prop_assert!([command.encode(), command.encode_v2()].contains(&bytes));
+            prop_assert!([command.encode(), command.encode_v2(), command.encode_v4()].contains(&bytes));
         }
         if let Ok(outcome) = Outcome::decode(&bytes) {
             prop_assert_eq!(outcome.encode(), bytes.clone());

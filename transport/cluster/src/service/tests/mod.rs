@@ -6,6 +6,7 @@ mod golden;
 mod laws;
 mod once;
 mod operations;
+mod queues;
 
 use bytes::Bytes;
 use quorate_clocks::Instant;

@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::Index;
 use quorate_raft_node::NodeStatus;
 
 use crate::demo::{Action, Addition, Change, GuardedWrite, Op, first_violation};
+use crate::service::PLACE_TTL;
 
 /// The digest of a state, and the checksum of its snapshot.
 type State = (Option<u64>, u32);
@@ -38,6 +40,9 @@ pub(super) struct Book {
     /// The values after all faults.
     pub(super) counters: BTreeMap<Arc<str>, i64>,
     pub(super) holds: Vec<Hold>,
+    pub(super) waits: Vec<Wait>,
+    /// Whether a node has applied a command of version 4.
+    pub(super) has_queues: bool,
     pub(super) watches: Vec<Watch>,
     pub(super) listings: Vec<Listing>,
     /// Every change that a client knows of, by revision: the key, and the value or `None` for a deletion.
@@ -51,12 +56,24 @@ pub(super) struct Hold {
     pub(super) name: &'static str,
     pub(super) token: u64,
     pub(super) revision: u64,
+    /// When the client first asked for the lease.
+    pub(super) asked: u64,
     /// When the grant arrived.
     pub(super) from: u64,
     /// The client may rely on the lease until this time.
     pub(super) until: u64,
     /// The revisions of the writes under the lease.
     pub(super) writes: Vec<u64>,
+}
+
+/// A client that was granted a lease after it had a place in the queue. The times are true nanoseconds.
+pub(super) struct Wait {
+    pub(super) name: &'static str,
+    pub(super) token: u64,
+    pub(super) began: u64,
+    /// The client had its place by this time.
+    pub(super) placed: u64,
+    pub(super) served: u64,
 }
 
 /// The changes that one connection has sent for the revisions after `since`, up to `until`.
@@ -141,6 +158,11 @@ impl Book {
         self.listings
             .iter()
             .try_for_each(|listing| self.check_listing(listing))?;
+        if has_steady_clocks {
+            self.waits
+                .iter()
+                .try_for_each(|wait| self.check_order(wait))?;
+        }
         self.check_holds(has_steady_clocks)
     }
 
@@ -221,10 +243,31 @@ impl Book {
         ))
     }
 
+    /// Nobody who asked after the waiter had its place got the lease before the waiter.
+    fn check_order(&self, wait: &Wait) -> Result<(), String> {
+        // A longer wait may have lost its place between two retries.
+        if Duration::from_nanos(wait.served - wait.began) > PLACE_TTL * 9 / 10 {
+            return Ok(());
+        }
+        let mut later = self
+            .holds
+            .iter()
+            .filter(|hold| hold.name == wait.name && hold.asked > wait.placed);
+        match later.find(|hold| hold.token < wait.token) {
+            None => Ok(()),
+            Some(hold) => Err(format!(
+                "leases: {} was granted with token {} to a client that asked later than the waiter who got token {}",
+                wait.name, hold.token, wait.token
+            )),
+        }
+    }
+
     fn check_holds(&self, has_steady_clocks: bool) -> Result<(), String> {
         for old in &self.holds {
             for new in self.holds.iter().filter(|new| new.revision > old.revision) {
-                let broken = if new.token <= old.token {
+                // A waiter's token is drawn when its turn comes, which may be before the revision of its answer.
+                let is_ordered = new.name == old.name || new.asked > old.from;
+                let broken = if is_ordered && new.token <= old.token {
                     "the later token is not larger".to_owned()
                 } else if new.name != old.name {
                     continue;

@@ -38,7 +38,7 @@ pub(super) const CHECKS: [&str; 6] = [
 ];
 
 /// Many seeds must take each of these.
-pub(super) const RARE_PATHS: [&str; 31] = [
+pub(super) const RARE_PATHS: [&str; 32] = [
     "dies in a write",
     "dies in a sync",
     "dies in a rename",
@@ -66,6 +66,7 @@ pub(super) const RARE_PATHS: [&str; 31] = [
     "lease-lost",
     "stale-token",
     "a lease is renewed",
+    "a waiter gets its turn",
     "a watcher resumes",
     "a watcher is sent revision-gone",
     "revision-gone",

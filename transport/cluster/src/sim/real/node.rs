@@ -145,9 +145,10 @@ async fn examine(
         (
             at.applied,
             (replica.digest(), crc32fast::hash(&replica.snapshot())),
+            replica.service().has_seen_v4(),
         )
     });
-    let Ok((applied, state)) = state.await else {
+    let Ok((applied, state, has_queues)) = state.await else {
         return;
     };
     let (id, mut status) = (computer.id(), node.status());
@@ -164,6 +165,7 @@ async fn examine(
     }
     *before = status.counters;
     let mut book = cluster.book();
+    book.has_queues |= has_queues;
     let (other, first) = *book.states.entry(applied).or_insert((id, state));
     if first != state {
         computer.fail(format!(
