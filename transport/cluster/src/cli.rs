@@ -31,6 +31,8 @@ pub use self::members::{MembersArgs, MembersCommand};
 pub use self::replay::ReplayArgs;
 pub use self::serve::{LogFormat, MemberArgs, Peer, ServeArgs};
 pub use self::status::StatusArgs;
+#[doc(hidden)]
+pub use crate::job::enter_watchdog;
 pub use crate::sim::args::{SimArgs, SimOptions};
 
 /// A replicated key-value and lock service, with tools that attack, simulate and check it.
@@ -78,7 +80,7 @@ pub enum Command {
     /// `GET /v1/kv?prefix=TEXT` lists keys; `/v1/counters` and `/v1/leases` work alike. `GET /v1/watch/kv?prefix=TEXT` sends the
     /// changes of keys as they happen. A follower redirects requests that need the leader with status 307. The response to a
     /// write with an `Idempotency-Key` is stored for 600 s, for at most --max-idempotency-keys. While that many are stored,
-    /// writes with new keys get status 503.
+    /// writes with new keys get status 503, except for deletions and requests for leases.
     #[command(after_help = "EXAMPLE: the first of three nodes\n  \
         quorate serve --id 1 --data ./n1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101 \\\n    \
           --peer 2=127.0.0.1:7102,127.0.0.1:8102 --peer 3=127.0.0.1:7103,127.0.0.1:8103\n\n\

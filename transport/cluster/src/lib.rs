@@ -67,6 +67,7 @@ pub mod sim;
 
 mod html;
 mod interrupts;
+mod job;
 mod numbers;
 mod sync;
 mod terminal;

@@ -6,13 +6,16 @@ use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
-use quorate::cli::{Invocation, LogFormat};
+use quorate::cli::{Invocation, LogFormat, enter_watchdog};
 use tracing_subscriber::EnvFilter;
 
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
+    if let Some(code) = enter_watchdog() {
+        return code;
+    }
     let invocation = Invocation::parse();
     show_log(&invocation);
     invocation.run()

@@ -74,6 +74,24 @@ pub(crate) fn visible_json(json: &str) -> Cow<'_, str> {
     })
 }
 
+/// Like [`visible`] for a name that a script passes to another command. [`unescaped_name`] reads it.
+pub(crate) fn visible_name(name: &str) -> Cow<'_, str> {
+    escaped(name, is_obeyed, |char| char.escape_unicode().to_string())
+}
+
+pub(crate) fn unescaped_name(text: &str) -> String {
+    let mut parts = text.split("\\u{");
+    let mut name = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let unescaped = part.split_once('}').and_then(|(digits, rest)| {
+            let char = char::from_u32(u32::from_str_radix(digits, 16).ok()?)?;
+            is_obeyed(char).then(|| format!("{char}{rest}"))
+        });
+        name += &unescaped.unwrap_or_else(|| format!("\\u{{{part}"));
+    }
+    name
+}
+
 fn is_obeyed(char: char) -> bool {
     char.is_control()
         || matches!(char, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

@@ -6,6 +6,7 @@ use quorate_consistency::Level;
 
 use super::ConnectArgs;
 use crate::service::Guard;
+use crate::terminal::unescaped_name;
 
 /// Read, write and watch keys.
 #[derive(Clone, Debug, Parser)]
@@ -146,7 +147,7 @@ pub(super) fn lease(text: &str) -> Result<Guard, String> {
     let (lease, token) = text.rsplit_once(':').unwrap_or_default();
     match token.parse() {
         Ok(token) if !lease.is_empty() => Ok(Guard {
-            lease: lease.to_owned(),
+            lease: unescaped_name(lease),
             token,
         }),
         _ => Err("it must be NAME:TOKEN, such as disk:7".to_owned()),

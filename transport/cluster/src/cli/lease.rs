@@ -60,6 +60,7 @@ pub enum LeaseCommand {
         export QUORATE_LEASE=$(quorate lease acquire backup --ttl 60)\n  \
         quorate kv put last-backup monday\n  \
         quorate lease release $QUORATE_LEASE")]
+    #[command(mut_arg("hold", |hold| hold.hide(true)))]
     Acquire(AcquireArgs),
     /// Extend a lease.
     #[command(after_help = "EXAMPLE:\n  quorate lease renew backup:7 --ttl 60")]
@@ -80,13 +81,24 @@ pub enum LeaseCommand {
     },
     /// Run a command while the lease is held.
     ///
-    /// The lease is renewed until the command ends, and then released. If it cannot be renewed in time, the command gets SIGTERM, and
-    /// SIGKILL before the lease expires. The same happens to everything that the command has started, but on a terminal only to the
-    /// command itself. The command finds the lease in QUORATE_LEASE, so its `quorate kv put` fails after somebody else got the lease.
-    #[command(after_help = "EXAMPLE: for a cron job on several machines\n  \
-        quorate lease run backup -- ./backup.sh\n\n\
-        EXIT CODES: that of the command, or 128 and the number of its signal; 124 somebody else holds the\n\
-        lease, or it was lost; 125 the cluster did not answer; 126 the command cannot be started.")]
+    /// The lease is renewed until the command and all that it has started have ended, and then released. The command finds the lease in
+    /// QUORATE_LEASE, so its `quorate kv put` fails after somebody else got the lease. Signals are passed on to all its processes.
+    ///
+    /// A second process, lease-watchdog, ends these processes before the lease expires: if it cannot be renewed, or if `quorate` is killed or
+    /// stopped. They get SIGTERM, and SIGKILL a fifth of --ttl later. The lease is not renewed while the command is stopped, as after
+    /// Ctrl-Z.
+    ///
+    /// The command can outlive its lease if `quorate` and lease-watchdog are both killed or stopped, if the machine is paused or sleeps,
+    /// or if the kernel cannot end a process. Processes of other users (sudo), and work that a server does for the command (ssh,
+    /// docker), cannot be ended. Only Linux finds processes that leave the command's process group. Only the fencing
+    /// token protects data in all these cases.
+    #[command(
+        after_help = "EXAMPLE: a cron job on several machines, which runs once if they start it within 5 minutes\n  \
+        quorate lease run --hold 300 backup -- ./backup.sh\n\n\
+        EXIT CODES: that of the command, or 128 and the number of its signal; 2 invalid option or token;\n\
+        124 somebody else holds the lease, or it was lost while the command ran; 125 another failure, such as\n\
+        a cluster that does not answer; 126 the command cannot be started; 127 the command does not exist."
+    )]
     Run {
         #[allow(missing_docs)]
         #[command(flatten)]
@@ -115,7 +127,11 @@ pub struct AcquireArgs {
     /// Who holds the lease, for others to see. Default: the user and the machine.
     #[arg(long, value_name = "TEXT")]
     pub owner: Option<String>,
-    /// How long to wait while somebody else holds the lease, in seconds.
+    /// How long to wait while somebody else holds the lease or the cluster does not answer, in seconds. Waiters are served in order.
     #[arg(long, value_name = "S", default_value_t = 0)]
     pub wait: u64,
+    /// Keep the lease for at least this long after its grant, in seconds, even if the command ends earlier. The lease then expires, at
+    /// most --ttl later. Without this option, a short command may run once on each machine.
+    #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=600))]
+    pub hold: Option<u64>,
 }

@@ -60,6 +60,7 @@ pub struct Client {
     session: Option<HeaderValue>,
     token: Option<Token>,
     has_reached_a_node: bool,
+    was_replayed: bool,
 }
 
 /// Why a [`Client`] cannot use a token or a certificate. Never quotes the token.
@@ -86,6 +87,7 @@ impl Client {
             session: None,
             token: None,
             has_reached_a_node: false,
+            was_replayed: false,
         }
     }
 
@@ -124,6 +126,11 @@ impl Client {
     /// The session token for the next request.
     pub fn session_token(&self) -> Option<&str> {
         self.session.as_ref()?.to_str().ok()
+    }
+
+    /// Whether the last answer was the stored one of an earlier request.
+    pub(crate) fn was_replayed(&self) -> bool {
+        self.was_replayed
     }
 
     pub(crate) fn set_timeout(&mut self, timeout: Duration) {
@@ -251,6 +258,7 @@ impl Client {
             self.has_reached_a_node |= headers.contains_key(names::NODE)
                 && (status != StatusCode::NOT_FOUND
                     || headers.contains_key(names::CONSISTENCY_SERVED));
+            self.was_replayed = headers.contains_key(names::IDEMPOTENT_REPLAYED);
             if let Some(session) = headers.get(names::SESSION_TOKEN) {
                 self.session = Some(session.clone());
             }

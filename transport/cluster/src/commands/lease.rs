@@ -3,26 +3,21 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use quorate_clocks::Instant;
-use tokio::time::sleep;
-
+use super::acquire::{NotAcquired, acquire};
 use super::pages::print_pages;
 use super::session::once;
 use super::{CommandError, Session, line, run};
-use crate::api::{
-    AcquireLease, LeaseGranted, LeaseReleased, LeaseState, ProblemKind, ReleaseLease, RenewLease,
-};
-use crate::cli::{AcquireArgs, LeaseArgs, LeaseCommand};
-use crate::client::{Client, Outcome, Page, Route};
-use crate::service::Guard;
-use crate::terminal::{Table, print};
+use crate::api::{LeaseState, ReleaseLease, RenewLease};
+use crate::cli::{LeaseArgs, LeaseCommand};
+use crate::client::{Client, Page, Route, WriteOptions};
+use crate::interrupts::Interrupts;
+use crate::terminal::{Table, print, visible_name};
 
 const HEAD: [&str; 4] = ["LEASE", "TOKEN", "EXPIRES IN", "OWNER"];
-/// The longest time between two requests for a lease that somebody else holds.
-const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
     let json = args.connect.json;
+    let patience = Duration::from_secs(args.connect.timeout);
     let mut session = Session::new(&args.connect)?;
     match args.command {
         LeaseCommand::List { prefix, level } => {
@@ -49,11 +44,18 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
             })?;
         }
         LeaseCommand::Acquire(args) => {
-            let (granted, _) = acquire(&mut session, &args).await?;
+            let mut interrupts = Interrupts::new()
+                .map_err(|error| CommandError::Input(format!("cannot catch signals: {error}")))?;
+            let granted = match acquire(&mut session, patience, &args, &mut interrupts).await {
+                Ok(granted) => granted,
+                Err(NotAcquired::Held(why)) => return Err(CommandError::Refused(why)),
+                Err(NotAcquired::Interrupted(code)) => return Ok(ExitCode::from(code)),
+                Err(NotAcquired::Failed(error)) => return Err(error),
+            };
             print(if json {
                 line(&granted)
             } else {
-                format!("{}:{}\n", granted.name, granted.token)
+                format!("{}:{}\n", visible_name(&granted.name), granted.token)
             })?;
         }
         LeaseCommand::Renew { lease, ttl } => {
@@ -61,7 +63,8 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
                 token: lease.token,
                 ttl_ms: ttl * 1_000,
             };
-            let options = once();
+            // A repeated renewal is harmless, so it needs no idempotency key.
+            let options = WriteOptions::default();
             let renewed = session
                 .write(async |client| client.renew(&lease.lease, &asked, &options).await)
                 .await?;
@@ -72,7 +75,10 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
             })?;
         }
         LeaseCommand::Release { lease } => {
-            let released = release(&mut session, &lease).await?;
+            let (asked, options) = (ReleaseLease { token: lease.token }, once());
+            let released = session
+                .write(async |client| client.release(&lease.lease, &asked, &options).await)
+                .await?;
             print(if json {
                 line(&released)
             } else {
@@ -80,70 +86,10 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
             })?;
         }
         LeaseCommand::Run { lease, command } => {
-            return Ok(run::run(&args.connect, &lease, &command).await);
+            return Ok(run::run(session, patience, &lease, &command).await);
         }
     }
     Ok(ExitCode::SUCCESS)
-}
-
-/// Waits for the lease as long as the options allow. Returns also when the successful request was sent, on the clock of the session.
-pub(super) async fn acquire(
-    session: &mut Session,
-    args: &AcquireArgs,
-) -> Result<(LeaseGranted, Instant), CommandError> {
-    let clock = session.clock;
-    let start = clock.now();
-    let asked = AcquireLease {
-        owner: args.owner.clone().unwrap_or_else(owner),
-        ttl_ms: args.ttl * 1_000,
-    };
-    loop {
-        let sent_at = clock.now();
-        let options = once();
-        let mut holder_leaves_in = None;
-        let granted = session.write(async |client| {
-            let mut outcome = client.acquire(&args.name, &asked, &options).await;
-            if let Outcome::Refused(problem) = &mut outcome
-                && problem.kind() == Some(ProblemKind::LeaseHeld)
-                && let (Some(holder), Some(millis)) = (&problem.holder, problem.remaining_ms)
-            {
-                holder_leaves_in = Some(Duration::from_millis(millis));
-                problem.detail = format!(
-                    "{holder:?} holds the lease {:?} for another {}. Retry later, or wait longer with --wait",
-                    args.name,
-                    seconds(millis)
-                );
-            }
-            outcome
-        });
-        let refused = match granted.await {
-            Ok(granted) => return Ok((granted, sent_at)),
-            Err(error) => error,
-        };
-        let waited = clock.now().since(start);
-        let left = Duration::from_secs(args.wait).saturating_sub(waited);
-        match holder_leaves_in {
-            Some(pause) if !left.is_zero() => sleep(pause.min(left).min(MAX_PAUSE)).await,
-            _ => return Err(refused),
-        }
-    }
-}
-
-pub(super) async fn release(
-    session: &mut Session,
-    lease: &Guard,
-) -> Result<LeaseReleased, CommandError> {
-    let asked = ReleaseLease { token: lease.token };
-    let options = once();
-    session
-        .write(async |client| client.release(&lease.lease, &asked, &options).await)
-        .await
-}
-
-fn owner() -> String {
-    let user = std::env::var("USER").unwrap_or_else(|_| "somebody".to_owned());
-    let machine = rustix::system::uname();
-    format!("{user}@{}", machine.nodename().to_string_lossy())
 }
 
 fn row(lease: &LeaseState) -> [String; 4] {
@@ -155,6 +101,6 @@ fn row(lease: &LeaseState) -> [String; 4] {
     ]
 }
 
-fn seconds(millis: u64) -> String {
+pub(super) fn seconds(millis: u64) -> String {
     format!("{} s", millis.div_ceil(1_000))
 }

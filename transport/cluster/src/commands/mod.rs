@@ -2,10 +2,12 @@
 //!
 //! Each request is repeated until it is answered. Writes have an idempotency key, so they are done at most once.
 
+mod acquire;
 mod kv;
 mod lease;
 mod limits;
 mod pages;
+mod renewal;
 mod run;
 mod session;
 mod status;

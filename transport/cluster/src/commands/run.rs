@@ -1,212 +1,185 @@
 //! `quorate lease run`: a command that runs only while its lease is held.
 
 use std::ffi::OsString;
-use std::fmt::Display;
-use std::io::{self, IsTerminal};
-use std::os::unix::process::ExitStatusExt;
 use std::pin::pin;
-use std::process::{ExitCode, ExitStatus};
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use quorate_leases::{Drift, SafeUntil};
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-use tokio::process::{Child, Command};
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{sleep, timeout};
+use tokio::sync::{oneshot, watch};
+use tokio::time::timeout;
 
-use super::lease::{acquire, release};
-use super::session::once;
+use super::acquire::{NotAcquired, acquire, exit_code};
+use super::renewal::Renewal;
 use super::{CommandError, Session, say};
-use crate::api::RenewLease;
-use crate::cli::{AcquireArgs, ConnectArgs};
-use crate::client::Outcome;
-use crate::service::Guard;
+use crate::api::{ProblemKind, ReleaseLease};
+use crate::cli::AcquireArgs;
+use crate::client::WriteOptions;
+use crate::interrupts::Interrupts;
+use crate::job::{End, Job, now};
 
-/// Time between two looks at the clock. It is short, because the timers of tokio stand still while the machine sleeps.
-const TICK: Duration = Duration::from_millis(100);
-/// Somebody else holds the lease, or it was lost.
+/// Somebody else holds the lease, or it was lost while the command ran.
 const NOT_HELD: u8 = 124;
-const NO_ANSWER: u8 = 125;
-const NOT_STARTED: u8 = 126;
+const FAILED: u8 = 125;
+/// How long a message may wait for the reader of stderr.
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(
-    connect: &ConnectArgs,
+    session: Session,
+    patience: Duration,
     args: &AcquireArgs,
     command: &[OsString],
 ) -> ExitCode {
-    let ttl = Duration::from_secs(args.ttl);
-    // Several renewals must fail before the lease is lost.
-    let mut session = match Session::new(connect) {
-        Ok(session) => session.with_attempts(ttl / 6),
-        Err(error) => return failed(error.exit_code(), error),
+    let exit = hold(session, patience, args, command).await;
+    // Messages come last, when the job has ended and the lease is released, because stderr may block.
+    if let Some(message) = exit.message {
+        let (done, is_done) = oneshot::channel();
+        let _ = std::thread::Builder::new().spawn(move || {
+            say("lease", message);
+            done.send(())
+        });
+        let _ = timeout(MESSAGE_TIMEOUT, is_done).await;
+    }
+    ExitCode::from(exit.code)
+}
+
+struct Exit {
+    code: u8,
+    message: Option<String>,
+}
+
+impl Exit {
+    fn silent(code: u8) -> Self {
+        Self {
+            code,
+            message: None,
+        }
+    }
+
+    fn saying(code: u8, message: impl ToString) -> Self {
+        let message = Some(message.to_string());
+        Self { code, message }
+    }
+}
+
+/// Acquires the lease, runs the job, and releases the lease.
+async fn hold(
+    mut session: Session,
+    patience: Duration,
+    args: &AcquireArgs,
+    command: &[OsString],
+) -> Exit {
+    let mut interrupts = match Interrupts::new() {
+        Ok(interrupts) => interrupts,
+        Err(error) => return Exit::saying(FAILED, format!("cannot catch signals: {error}")),
     };
-    let (granted, sent_at) = match acquire(&mut session, args).await {
+    let granted = match acquire(&mut session, patience, args, &mut interrupts).await {
         Ok(granted) => granted,
-        Err(error) => {
-            let code = match &error {
-                CommandError::Refused(_) => NOT_HELD,
-                _ => NO_ANSWER,
-            };
-            return failed(code, error);
+        Err(NotAcquired::Held(why)) => return Exit::saying(NOT_HELD, why),
+        Err(NotAcquired::Interrupted(code)) => return Exit::silent(code),
+        Err(NotAcquired::Failed(error @ CommandError::Input(_))) => {
+            return Exit::saying(error.exit_code(), error);
         }
+        Err(NotAcquired::Failed(error)) => return Exit::saying(FAILED, error),
     };
-    let lease = Guard {
-        lease: granted.name,
-        token: granted.token,
-    };
-    let mut held = Held {
-        ttl,
-        lease,
-        sent_at,
-        session,
-    };
-    if !held.safe_until().is_safe(held.session.clock.now()) {
-        let late =
-            "the lease was granted, but the answer came too late to use it. Retry, or raise --ttl";
-        return failed(NOT_HELD, late);
-    }
-    let name = format!("{}:{}", held.lease.lease, held.lease.token);
-    let mut process = Command::new(&command[0]);
-    process.args(&command[1..]).env("QUORATE_LEASE", name);
-    // A signal then reaches everything that the command has started. On a terminal, it could not read any more.
-    let has_group = !io::stdin().is_terminal();
-    if has_group {
-        process.process_group(0);
-    }
-    let ended = match process.spawn() {
-        Ok(child) => {
-            let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-            let mut job = Job {
-                child,
-                pid,
-                has_group,
-            };
-            held.supervise(&mut job).await
+    let ttl = Duration::from_secs(args.ttl);
+    let kept_until = now() + Duration::from_secs(args.hold.unwrap_or(0));
+    let mut renewal = Renewal::new(session.client.clone(), &granted, ttl);
+    let lease = format!("{}:{}", granted.name, granted.token);
+    let mut exit = match supervise(&mut renewal, patience, command, lease, &mut interrupts).await {
+        Ok(End::Exited(code)) if now() < kept_until => return Exit::silent(code),
+        Ok(End::Exited(code)) => Exit::silent(code),
+        Ok(End::NotStarted { code, why }) => Exit::saying(code, why),
+        Ok(End::Overdue) => {
+            return Exit::saying(
+                NOT_HELD,
+                format!("ended the command, because {}", renewal.why_lost()),
+            );
         }
-        Err(error) => {
-            let error = format!("cannot start {}: {error}", command[0].display());
-            Ok((failed(NOT_STARTED, error), true))
+        // The lease is left to expire, because nobody has seen the end of the job.
+        Ok(End::Unwatched) => {
+            return Exit::saying(
+                FAILED,
+                "killed the command, because its watchdog process has ended",
+            );
         }
+        Err(Unstarted::Interrupted(code)) => Exit::silent(code),
+        Err(Unstarted::Failed(why)) => Exit::saying(FAILED, why),
+        Err(Unstarted::NotRenewed) => Exit::saying(
+            FAILED,
+            format!("did not start the command, because {}", renewal.why_lost()),
+        ),
     };
-    // After an error, the command may still run.
-    let (code, is_held) = ended.unwrap_or_else(|error| (failed(NO_ANSWER, error), false));
-    if is_held && let Err(error) = release(&mut held.session, &held.lease).await {
-        let ttl = args.ttl;
-        say(
-            "lease",
-            format!("cannot release the lease, so it expires in {ttl} s: {error}"),
-        );
+    session.set_patience(patience.min(ttl));
+    // A repeated release is harmless, so it needs no idempotency key.
+    let (asked, options) = (
+        ReleaseLease {
+            token: granted.token,
+        },
+        WriteOptions::default(),
+    );
+    let mut has_ended = false;
+    let release = session.write(async |client| {
+        let outcome = client.release(&granted.name, &asked, &options).await;
+        has_ended = outcome.refusal() == Some(ProblemKind::LeaseLost);
+        outcome
+    });
+    let failure = tokio::select! {
+        released = release => released.err(),
+        _ = interrupts.next() => None,
+    };
+    if let Some(error) = failure.filter(|_| !has_ended) {
+        exit.message.get_or_insert_with(|| {
+            format!("cannot release the lease, so it stays held until it expires: {error}")
+        });
     }
-    code
+    exit
 }
 
-fn failed(code: u8, error: impl Display) -> ExitCode {
-    say("lease", error);
-    ExitCode::from(code)
+/// Why there was no job.
+enum Unstarted {
+    /// With the exit code.
+    Interrupted(u8),
+    NotRenewed,
+    Failed(String),
 }
 
-struct Held {
-    session: Session,
-    lease: Guard,
-    ttl: Duration,
-    /// When the last successful request for the lease was sent, on the clock of the session.
-    sent_at: Instant,
-}
-
-impl Held {
-    /// Waits for the command, and renews the lease meanwhile. Returns also whether the lease is still held.
-    async fn supervise(&mut self, job: &mut Job) -> io::Result<(ExitCode, bool)> {
-        let mut terminate = signal(SignalKind::terminate())?;
-        // A terminal sends these to the command, too. This process must live longer than the command, to release the lease.
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let mut hangup = signal(SignalKind::hangup())?;
-        let margin = self.margin();
-        let mut lost = pin!(self.keep());
-        let why = loop {
-            tokio::select! {
-                ended = job.child.wait() => return Ok((exit_code(ended?), true)),
-                _ = terminate.recv() => job.send(Signal::TERM),
-                _ = interrupt.recv(), if job.has_group => job.send(Signal::INT),
-                _ = hangup.recv(), if job.has_group => job.send(Signal::HUP),
-                why = &mut lost => break why,
-            }
-        };
-        say("lease", format!("{why}. Ending the command"));
-        job.send(Signal::TERM);
-        let ended = timeout(margin, job.child.wait()).await;
-        // What the command has started may outlive it.
-        if ended.is_err() || job.has_group {
-            job.send(Signal::KILL);
-        }
-        job.child.wait().await?;
-        Ok((ExitCode::from(NOT_HELD), false))
+/// Starts the job after the first renewal, and renews the lease until the whole job has ended.
+async fn supervise(
+    renewal: &mut Renewal,
+    patience: Duration,
+    command: &[OsString],
+    lease: String,
+    interrupts: &mut Interrupts,
+) -> Result<End, Unstarted> {
+    let grace = renewal.grace();
+    let (publisher, mut deadline) = watch::channel(Instant::ORIGIN);
+    let is_stopped = AtomicBool::new(false);
+    let mut lost = pin!(renewal.keep(&publisher, &is_stopped));
+    tokio::select! {
+        first = timeout(patience, deadline.changed()) => drop(first.map_err(|_| Unstarted::NotRenewed)?),
+        () = &mut lost => return Err(Unstarted::NotRenewed),
+        signal = interrupts.next() => return Err(Unstarted::Interrupted(exit_code(signal))),
     }
-
-    /// The time that the command gets to end before the lease expires.
-    fn margin(&self) -> Duration {
-        self.ttl / 5
-    }
-
-    fn safe_until(&self) -> SafeUntil {
-        SafeUntil::new(self.sent_at, self.ttl, Drift::SLEWED, self.margin())
-    }
-
-    /// Renews the lease after each third of its time. Returns why the lease is lost, in time to end the command.
-    async fn keep(&mut self) -> String {
-        let asked = RenewLease {
-            token: self.lease.token,
-            ttl_ms: self.ttl.as_millis() as u64,
-        };
-        loop {
-            let safe = self.safe_until();
-            sleep(TICK).await;
-            let now = self.session.clock.now();
-            if !safe.is_safe(now) {
-                return "the lease was not renewed in time".to_owned();
-            }
-            if now.since(self.sent_at) < self.ttl / 3 {
-                continue;
-            }
-            let options = once();
-            let renewal = self
-                .session
-                .client
-                .renew(&self.lease.lease, &asked, &options);
-            match timeout(safe.remaining(now), renewal).await {
-                Ok(Outcome::Ok(_)) => self.sent_at = now,
-                Ok(Outcome::Refused(problem)) => return problem.detail,
-                _ => {}
+    let job = Job::start(command, lease, *deadline.borrow(), grace);
+    let mut job = job.map_err(|error| {
+        Unstarted::Failed(format!("cannot start the watchdog of the command: {error}"))
+    })?;
+    let mut is_lost = false;
+    loop {
+        // A job that stands still must not keep the lease for ever.
+        is_stopped.store(job.is_stopped(), Ordering::Relaxed);
+        tokio::select! {
+            end = job.step() => if let Some(end) = end {
+                return Ok(end);
+            },
+            signal = interrupts.next() => job.signal(signal),
+            _ = deadline.changed(), if !is_lost => job.set_deadline(*deadline.borrow()),
+            () = &mut lost, if !is_lost => {
+                is_lost = true;
+                job.set_deadline(now());
             }
         }
     }
-}
-
-/// The command, and what it has started.
-struct Job {
-    child: Child,
-    pid: Option<Pid>,
-    /// The command leads a process group of its own.
-    has_group: bool,
-}
-
-impl Job {
-    fn send(&self, signal: Signal) {
-        let Some(pid) = self.pid else { return };
-        // Both fail if everything has ended.
-        let _ = if self.has_group {
-            kill_process_group(pid, signal)
-        } else {
-            kill_process(pid, signal)
-        };
-    }
-}
-
-/// That of the command, or 128 and the number of the signal that ended it, as shells do.
-fn exit_code(status: ExitStatus) -> ExitCode {
-    let code = status.code().or_else(|| Some(128 + status.signal()?));
-    ExitCode::from(
-        code.and_then(|code| code.try_into().ok())
-            .unwrap_or(u8::MAX),
-    )
 }

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_cells::WriteId;
-use quorate_clocks::SystemClock;
 use tokio::time::{Instant, sleep};
 
 use super::CommandError;
@@ -26,8 +25,6 @@ const LAST_ATTEMPT: Duration = Duration::from_secs(1);
 /// Repeats requests, at one node after the other, until they are answered or the time is over.
 pub(crate) struct Session {
     pub(crate) client: Client,
-    /// For leases. Instants of different clocks cannot be compared.
-    pub(crate) clock: SystemClock,
     /// How long each request is retried.
     patience: Duration,
     is_patience_default: bool,
@@ -67,7 +64,6 @@ impl Session {
     pub(crate) fn of(client: Client, patience: Duration) -> Self {
         let session = Self {
             client,
-            clock: SystemClock::new(),
             patience,
             is_patience_default: false,
             attempt: patience,
@@ -78,9 +74,13 @@ impl Session {
 
     /// `attempt` is the time that a node has to answer before another one is asked.
     pub(crate) fn with_attempts(mut self, attempt: Duration) -> Self {
+        self.set_attempts(attempt);
+        self
+    }
+
+    pub(super) fn set_attempts(&mut self, attempt: Duration) {
         self.attempt = attempt;
         self.client.set_timeout(attempt);
-        self
     }
 
     /// Retries each of the next requests for this long instead of `--timeout`, also at addresses that have never answered.

@@ -179,7 +179,7 @@ async fn a_command_runs_while_its_lease_is_held() {
     let ended = run(&node, &["lease", "run", "job", "--", "sh", "-c", script]).await;
     assert_eq!(ended.status.code(), Some(7), "{ended:?}");
     fails(&node, &["lease", "show", "job"], 1).await;
-    fails(&node, &["lease", "run", "job", "/does/not/exist"], 126).await;
+    fails(&node, &["lease", "run", "job", "/does/not/exist"], 127).await;
 
     // Somebody takes the lease away. Neither the command nor what it has started may go on: the output ends when both have.
     // Each request gets a sixth of the TTL, and the renewal after a third notices the loss.

@@ -1,5 +1,11 @@
 //! Leases and fencing tokens.
 
+mod queue;
+#[cfg(target_os = "linux")]
+mod run;
+#[cfg(target_os = "linux")]
+mod terminal;
+
 use axum::http::Method;
 use quorate::api::{LeaseGranted, LeaseReleased, LeaseState, ProblemKind, Written};
 use quorate_test_kit::eventually;

@@ -1,0 +1,142 @@
+//! Finds, signals and reaps the processes of a job.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use rustix::io::Errno;
+use rustix::process::{
+    Pid, Signal, WaitId, WaitIdOptions, WaitIdStatus, WaitOptions, WaitStatus, getpid,
+    kill_process, kill_process_group, test_kill_process_group, wait, waitid, waitpgid, waitpid,
+};
+
+/// The processes that count as the job.
+#[derive(Clone, Copy)]
+pub(super) enum Family {
+    /// All descendants of this process, after [`adopt_orphans`]. `group` is the process group of the command.
+    Descendants {
+        group: Option<Pid>,
+    },
+    Group(Pid),
+    /// A child that shares the process group of this process.
+    Process(Pid),
+}
+
+impl Family {
+    /// Processes that have ended or belong to another user are skipped.
+    pub(super) fn signal(self, signal: Signal) {
+        match self {
+            Self::Descendants { group } => {
+                let (inside, outside): (Vec<_>, Vec<_>) = descendants()
+                    .into_iter()
+                    .partition(|process| process.group == group);
+                // One call reaches a shell and its child together. The id of an empty group may belong to somebody else.
+                if let Some(group) = group.filter(|_| !inside.is_empty()) {
+                    let _ = kill_process_group(group, signal);
+                }
+                for process in outside {
+                    let _ = kill_process(process.id, signal);
+                }
+            }
+            Self::Group(group) => drop(kill_process_group(group, signal)),
+            Self::Process(id) => drop(kill_process(id, signal)),
+        }
+    }
+
+    /// Like [`next_change`](Self::next_change), but leaves the child as it is. Fails if there is no child.
+    pub(super) fn peek(self) -> Result<Option<WaitIdStatus>, Errno> {
+        let children = match self {
+            Self::Descendants { .. } => WaitId::All,
+            Self::Group(group) => WaitId::Pgid(Some(group)),
+            Self::Process(id) => WaitId::Pid(id),
+        };
+        let changes = WaitIdOptions::EXITED | WaitIdOptions::STOPPED | WaitIdOptions::CONTINUED;
+        waitid(
+            children,
+            changes | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT,
+        )
+    }
+
+    /// The status of the next child that has ended, stopped or continued.
+    pub(super) fn next_change(self) -> Option<WaitStatus> {
+        let options = WaitOptions::NOHANG | WaitOptions::UNTRACED | WaitOptions::CONTINUED;
+        let change = match self {
+            Self::Descendants { .. } => wait(options),
+            Self::Group(group) => waitpgid(group, options),
+            Self::Process(id) => waitpid(Some(id), options),
+        };
+        change.ok()?.map(|(_, status)| status)
+    }
+
+    /// Reaps the orphans that have ended.
+    pub(super) fn reap_except(self, command: Pid) {
+        if let Self::Descendants { .. } = self {
+            for process in descendants().iter().filter(|process| process.id != command) {
+                Self::Process(process.id).next_change();
+            }
+        }
+    }
+
+    /// Whether all processes have ended and were reaped.
+    pub(super) fn is_gone(self) -> bool {
+        let has_no_child = matches!(self.peek(), Err(Errno::CHILD));
+        match self {
+            Self::Group(group) => {
+                has_no_child && test_kill_process_group(group) == Err(Errno::SRCH)
+            }
+            _ => has_no_child,
+        }
+    }
+}
+
+/// Makes this process the parent of all its descendants whose parents end. Returns `false` if the system cannot do that or cannot list
+/// the descendants, or if this process has children already, which are no part of the job.
+pub(super) fn adopt_orphans() -> bool {
+    let own = getpid();
+    // `/proc` may be that of another namespace.
+    let is_listed = fs::read_link("/proc/self")
+        .is_ok_and(|id| id.as_os_str() == own.as_raw_pid().to_string().as_str());
+    #[cfg(target_os = "linux")]
+    let adopt = || rustix::process::set_child_subreaper(Some(own)).is_ok();
+    #[cfg(not(target_os = "linux"))]
+    let adopt = || false;
+    is_listed && Family::Descendants { group: None }.is_gone() && adopt()
+}
+
+struct Process {
+    id: Pid,
+    group: Option<Pid>,
+}
+
+/// Parents come before their children.
+fn descendants() -> Vec<Process> {
+    let mut children: BTreeMap<i32, Vec<Process>> = BTreeMap::new();
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    for (parent, process) in
+        entries.filter_map(|entry| read_process(entry.file_name().to_str()?.parse().ok()?))
+    {
+        children.entry(parent).or_default().push(process);
+    }
+    let mut found = children.remove(&getpid().as_raw_pid()).unwrap_or_default();
+    let mut next = 0;
+    while let Some(process) = found.get(next) {
+        found.extend(
+            children
+                .remove(&process.id.as_raw_pid())
+                .unwrap_or_default(),
+        );
+        next += 1;
+    }
+    found
+}
+
+/// Returns also the id of the parent.
+fn read_process(id: i32) -> Option<(i32, Process)> {
+    let stat = fs::read(format!("/proc/{id}/stat")).ok()?;
+    // "id (name) state parent group ...", where the name may have any bytes.
+    let stat = String::from_utf8_lossy(&stat);
+    let mut fields = stat.rsplit_once(") ")?.1.split(' ').skip(1);
+    let parent = fields.next()?.parse().ok()?;
+    let group = Pid::from_raw(fields.next()?.parse::<i32>().ok()?.max(0));
+    let id = Pid::from_raw(id)?;
+    Some((parent, Process { id, group }))
+}

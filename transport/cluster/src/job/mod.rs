@@ -1,0 +1,217 @@
+//! A command that ends before a deadline, whatever happens to the process that started it.
+//!
+//! ```text
+//! wrapper (`quorate lease run`)    sends each new deadline
+//! └─ watchdog                      in a process group of its own; ends the job at the deadline, or when the wrapper has ended
+//!    └─ command                    in a third process group
+//!       └─ its children
+//! ```
+//!
+//! The job is the command with all its descendants. The watchdog starts the command, so the job never runs without it. If the watchdog
+//! dies, the wrapper kills the job.
+//!
+//! The watchdog is this program with another name. A program that only links this library cannot be started like that. There the
+//! watchdog is a task, which ends with its process.
+
+mod family;
+mod foreground;
+mod link;
+mod watchdog;
+
+use std::ffi::OsString;
+use std::io;
+use std::os::unix::net::UnixStream;
+use std::process::{Child, Stdio};
+use std::time::Duration;
+
+use quorate_clocks::Instant;
+use rustix::process::{Pid, Signal, getpgrp, getpid, getsid, kill_process};
+use rustix::time::{ClockId, clock_gettime};
+use tokio::signal::unix::{self, SignalKind};
+use tokio::time::sleep;
+
+use self::family::Family;
+use self::foreground::Terminal;
+pub(crate) use self::link::End;
+use self::link::{Link, Order, Report};
+pub use self::watchdog::enter_watchdog;
+
+/// The longest time between two looks at the clock. The timers of tokio stand still while the machine sleeps.
+pub(crate) const TICK: Duration = Duration::from_millis(50);
+
+/// The clock of the deadlines. All processes share it, and it runs while the machine sleeps.
+pub(crate) fn now() -> Instant {
+    #[cfg(target_os = "linux")]
+    let time = clock_gettime(ClockId::Boottime);
+    #[cfg(not(target_os = "linux"))]
+    let time = clock_gettime(ClockId::Monotonic);
+    Instant::ORIGIN + Duration::try_from(time).unwrap_or_default()
+}
+
+/// The wrapper's view of a job. Dropping it ends the job.
+pub(crate) struct Job {
+    link: Link,
+    /// `None` if the watchdog is a task.
+    watchdog: Option<Watchdog>,
+    /// Leads the process group of the job.
+    command: Option<Pid>,
+    grace: Duration,
+    is_stopped: bool,
+    /// Whether the wrapper has passed on a SIGTSTP, and stops when the job has stopped.
+    is_suspending: bool,
+}
+
+/// The process of the watchdog, and what the wrapper needs only with one.
+struct Watchdog {
+    process: Child,
+    /// Whether the job's processes become children of the wrapper if the watchdog dies.
+    is_adopting: bool,
+    terminal: Option<Terminal>,
+    suspensions: unix::Signal,
+}
+
+impl Job {
+    /// Starts `command` with `lease` in its environment. The job gets SIGTERM at `deadline`, and SIGKILL `grace` later.
+    pub(crate) fn start(
+        command: &[OsString],
+        lease: String,
+        deadline: Instant,
+        grace: Duration,
+    ) -> io::Result<Self> {
+        let (here, there) = UnixStream::pair()?;
+        let watchdog = if watchdog::has_entry() {
+            link::send_stdin(&here)?;
+            Some(Watchdog {
+                is_adopting: family::adopt_orphans(),
+                terminal: Terminal::open(),
+                suspensions: unix::signal(SignalKind::from_raw(Signal::TSTP.as_raw()))?,
+                process: watchdog::spawn(there, command)?,
+            })
+        } else {
+            let (link, command) = (Link::new(there)?, command.to_vec());
+            tokio::spawn(watchdog::watch(link, command, Stdio::inherit(), false));
+            None
+        };
+        let mut link = Link::new(here)?;
+        let deadline = deadline.as_nanos();
+        link.send(&Order::Start {
+            lease,
+            deadline,
+            grace,
+        });
+        Ok(Self {
+            link,
+            watchdog,
+            command: None,
+            grace,
+            is_stopped: false,
+            is_suspending: false,
+        })
+    }
+
+    /// Has no effect after a deadline has passed.
+    pub(crate) fn set_deadline(&mut self, deadline: Instant) {
+        self.link.send(&Order::Deadline(deadline.as_nanos()));
+    }
+
+    /// Sends the signal with this number to all processes of the job.
+    pub(crate) fn signal(&mut self, number: i32) {
+        self.link.send(&Order::Signal(number));
+    }
+
+    /// Whether the command stands still because of a signal.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.is_stopped
+    }
+
+    /// Returns the end of the job, or `None` after at most a [`TICK`]. It may be cancelled.
+    pub(crate) async fn step(&mut self) -> Option<End> {
+        let suspension = async {
+            let watchdog = self.watchdog.as_mut()?;
+            // Somebody may have stopped the watchdog.
+            let _ = kill_process(Pid::from_child(&watchdog.process), Signal::CONT);
+            watchdog.suspensions.recv().await
+        };
+        tokio::select! {
+            report = self.link.receive() => match report {
+                Some(Report::Started(command)) => {
+                    self.command = Pid::from_raw(command);
+                    self.offer_terminal();
+                }
+                Some(Report::Stopped(signal)) => self.handle_stop(signal),
+                Some(Report::Continued) => self.is_stopped = false,
+                Some(Report::Ended(end)) => {
+                    // The first process of a container may never reap it.
+                    let _ = self.watchdog.as_mut().map(|watchdog| watchdog.process.wait());
+                    return Some(end);
+                }
+                None => {
+                    self.kill();
+                    return Some(End::Unwatched);
+                }
+            },
+            Some(()) = suspension => {
+                self.is_suspending = true;
+                self.signal(Signal::TSTP.as_raw());
+            }
+            () = sleep(TICK) => {}
+        }
+        None
+    }
+
+    fn terminal(&self) -> Option<(&Terminal, Pid)> {
+        Some((self.watchdog.as_ref()?.terminal.as_ref()?, self.command?))
+    }
+
+    /// A script or a pipeline around the wrapper keeps the terminal until the job needs it.
+    fn offer_terminal(&self) {
+        if let Some((terminal, job)) = self.terminal()
+            && foreground::is_alone()
+        {
+            terminal.give_to(job);
+        }
+    }
+
+    fn handle_stop(&mut self, signal: i32) {
+        let is = |named: Signal| named.as_raw() == signal;
+        let needs_terminal = is(Signal::TTIN) || is(Signal::TTOU);
+        let is_suspended = std::mem::take(&mut self.is_suspending) || is(Signal::TSTP);
+        if needs_terminal
+            && self
+                .terminal()
+                .is_some_and(|(terminal, job)| terminal.give_to(job))
+        {
+            return self.signal(Signal::CONT.as_raw());
+        }
+        // No shell controls the process group that leads the session. Nobody would continue it.
+        let has_shell = getsid(None).is_ok_and(|session| session != getpgrp());
+        let is_by_terminal = is_suspended || needs_terminal;
+        if is_by_terminal && has_shell && self.watchdog.is_some() {
+            // The shell sees only the wrapper. This call returns after `fg` or `bg`.
+            let _ = kill_process(getpid(), Signal::STOP);
+        } else if !is_suspended {
+            self.is_stopped = true;
+            return;
+        }
+        self.offer_terminal();
+        self.signal(Signal::CONT.as_raw());
+    }
+
+    /// Kills the job in place of the watchdog. Blocks, so that nothing can cancel it.
+    fn kill(&self) {
+        let family = match (&self.watchdog, self.command) {
+            (Some(watchdog), group) if watchdog.is_adopting => Family::Descendants { group },
+            (_, Some(group)) => Family::Group(group),
+            (_, None) => return,
+        };
+        let given_up = now() + self.grace;
+        while now() < given_up {
+            family.signal(Signal::KILL);
+            while family.next_change().is_some() {}
+            if family.is_gone() {
+                break;
+            }
+            std::thread::sleep(TICK);
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! `quorate lease run` ties the lease to the life of its job. The tests signal only processes that they have started.
+
+use std::io::{PipeWriter, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode, Stdio};
+use std::thread;
+
+use clap::Parser;
+use quorate::api::LeaseState;
+use quorate::cli::LeaseArgs;
+use quorate_test_kit::{Process, Signal, block_until, this_test};
+use rustix::process::{Pid, kill_process, kill_process_group};
+
+use crate::serve::processes::{Node, quorate, start};
+use crate::serve::support::directory;
+
+/// Prints the id of a worker that has left the process group and whose parent has ended.
+const DAEMON: &str = "(setsid sh -c 'echo $$; exec sleep 100' &); sleep 100";
+
+fn lease(node: &Node, arguments: &[&str]) -> Command {
+    let mut command = quorate(&["lease", "--timeout", "60", "--server", node.http.address()]);
+    command
+        .args(arguments)
+        .stdin(Stdio::null())
+        .process_group(0);
+    command
+}
+
+fn job(node: &Node, name: &str, ttl: &str, script: &str) -> Command {
+    lease(node, &["run", name, "--ttl", ttl, "--", "sh", "-c", script])
+}
+
+fn code(mut command: Command) -> Option<i32> {
+    Process::start(&mut command).wait().code()
+}
+
+/// Starts a job that prints a process id first.
+fn started(command: &mut Command) -> (Process, Pid) {
+    let wrapper = Process::start(command);
+    let id = wrapper
+        .line()
+        .expect("the job has started")
+        .parse()
+        .unwrap();
+    (wrapper, Pid::from_raw(id).unwrap())
+}
+
+/// The state as `ps` shows it. `None` if the process has ended.
+pub(super) fn state(id: Pid) -> Option<char> {
+    let stat = std::fs::read_to_string(format!("/proc/{}/stat", id.as_raw_pid())).ok()?;
+    stat.rsplit_once(") ")?
+        .1
+        .chars()
+        .next()
+        .filter(|state| *state != 'Z')
+}
+
+/// Acquires the lease as the next holder.
+#[track_caller]
+fn assert_ends_before_next_holder(node: &Node, name: &str, worker: Pid) {
+    assert_eq!(
+        code(lease(node, &["acquire", name, "--wait", "60"])),
+        Some(0),
+        "{name}"
+    );
+    assert_eq!(state(worker), None, "{name}");
+}
+
+#[test]
+fn the_job_ends_before_the_next_holder_whatever_signal_the_wrapper_gets() {
+    let dir = directory();
+    let node = &start(dir.path(), &[]);
+    let signals = [
+        Signal::KILL,
+        Signal::STOP,
+        Signal::TSTP,
+        Signal::TERM,
+        Signal::QUIT,
+        Signal::USR1,
+    ];
+    thread::scope(|scope| {
+        for signal in signals {
+            scope.spawn(move || {
+                let name = signal.as_raw().to_string();
+                // A shell starts background commands with SIGQUIT ignored.
+                let script = if signal == Signal::QUIT {
+                    "ulimit -c 0; echo $$; exec sleep 100"
+                } else {
+                    DAEMON
+                };
+                let (mut wrapper, worker) = started(&mut job(node, &name, "3", script));
+                kill_process_group(Pid::from_child(wrapper.child()), signal).unwrap();
+                assert_ends_before_next_holder(node, &name, worker);
+            });
+        }
+        scope.spawn(|| {
+            let (mut wrapper, worker) = started(&mut job(
+                node,
+                "deaf",
+                "3",
+                &format!("trap '' TERM; {DAEMON}"),
+            ));
+            wrapper.kill();
+            assert_ends_before_next_holder(node, "deaf", worker);
+        });
+        scope.spawn(|| {
+            let (mut wrapper, worker) =
+                started(&mut job(node, "stopped", "3", "echo $$; kill -STOP $$"));
+            assert_ends_before_next_holder(node, "stopped", worker);
+            assert_eq!(wrapper.wait().code(), Some(124));
+        });
+    });
+}
+
+#[test]
+fn the_wrapper_kills_the_job_when_the_watchdog_dies() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let (mut wrapper, watchdog) = started(&mut job(
+        &node,
+        "job",
+        "60",
+        &format!("echo $PPID; {DAEMON}"),
+    ));
+    let worker = Pid::from_raw(wrapper.line().unwrap().parse().unwrap()).unwrap();
+    kill_process(watchdog, Signal::KILL).unwrap();
+    assert_eq!(wrapper.wait().code(), Some(125));
+    assert_eq!(state(worker), None);
+}
+
+#[test]
+fn the_lease_is_held_until_the_last_child_has_ended() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    // The worker reads the standard input of the wrapper.
+    let worker = "sh -c 'trap \"\" TERM; echo $PPID; read line; echo $line' <&3";
+    for (script, exit) in [
+        (format!("exec 3<&0; {worker}; true"), 143),
+        ("exec 3<&0; echo $$; head -n 1 <&3 & exit 7".to_owned(), 7),
+    ] {
+        let (mut wrapper, shell) = started(job(&node, "job", "60", &script).stdin(Stdio::piped()));
+        if exit == 143 {
+            wrapper.signal(Signal::TERM);
+        }
+        block_until("the end of the shell", || state(shell).is_none());
+        assert_eq!(code(job(&node, "job", "60", "true")), Some(124));
+        writeln!(wrapper.child().stdin.as_ref().unwrap(), "done").unwrap();
+        assert_eq!(wrapper.line().unwrap(), "done");
+        assert_eq!(wrapper.wait().code(), Some(exit));
+    }
+    assert_eq!(code(job(&node, "job", "60", "true")), Some(0));
+}
+
+#[test]
+fn a_signal_reaches_a_stopped_job() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let (mut wrapper, shell) = started(&mut job(
+        &node,
+        "job",
+        "600",
+        "trap 'exit 9' INT; echo $$; kill -STOP $$; sleep 100",
+    ));
+    block_until("the stop", || state(shell) == Some('T'));
+    wrapper.signal(Signal::INT);
+    assert_eq!(wrapper.wait().code(), Some(9));
+}
+
+fn fill(pipe: &mut PipeWriter) {
+    rustix::io::ioctl_fionbio(&*pipe, true).unwrap();
+    while pipe.write(&[0; 4_096]).is_ok() {}
+    rustix::io::ioctl_fionbio(&*pipe, false).unwrap();
+}
+
+#[test]
+fn a_job_ends_with_its_lease_although_stderr_is_closed_or_full() {
+    let dir = directory();
+    let mut node = start(dir.path(), &[]);
+    let (_, closed) = std::io::pipe().unwrap();
+    let (_unread, mut full) = std::io::pipe().unwrap();
+    fill(&mut full);
+    let jobs = [("closed", closed), ("full", full)]
+        .map(|(name, stderr)| started(job(&node, name, "3", DAEMON).stderr(stderr)));
+    node.process.signal(Signal::STOP);
+    for (mut wrapper, worker) in jobs {
+        assert_eq!(wrapper.wait().code(), Some(124));
+        assert_eq!(state(worker), None);
+    }
+}
+
+#[test]
+fn only_a_held_lease_exits_with_124() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let run =
+        |name: &str, program: &str| code(lease(&node, &["run", name, "--hold", "600", program]));
+    // A command that has not started does not keep the lease.
+    assert_eq!(run("job", "/does/not/exist"), Some(127));
+    assert_eq!(run("job", "/"), Some(126));
+    assert_eq!(run(&"too long".repeat(1_000), "true"), Some(125));
+    assert_eq!(run("job", "true"), Some(0));
+    assert_eq!(run("job", "true"), Some(124));
+    let shown = lease(&node, &["show", "job", "--json"]).output().unwrap();
+    let shown: LeaseState = serde_json::from_slice(&shown.stdout).unwrap();
+    assert!(shown.remaining_ms > 30_000, "{shown:?}");
+}
+
+#[test]
+fn another_program_runs_a_job_without_a_watchdog_process() {
+    const SERVER: &str = "QUORATE_TEST_SERVER";
+    if let Ok(server) = std::env::var(SERVER) {
+        let script = "(sleep 0.1; touch ended) & exit 7";
+        let args = LeaseArgs::parse_from([
+            "lease",
+            "--timeout",
+            "60",
+            "--server",
+            &server,
+            "run",
+            "job",
+            "sh",
+            "-c",
+            script,
+        ]);
+        let code = tokio::runtime::Runtime::new()
+            .unwrap()
+            .block_on(quorate::commands::lease(args));
+        assert_eq!(code, ExitCode::from(7));
+        return;
+    }
+    let dir = directory();
+    let node = start(&dir.path().join("data"), &[]);
+    let mut program =
+        this_test("serve::leases::run::another_program_runs_a_job_without_a_watchdog_process");
+    program
+        .env(SERVER, node.http.address())
+        .current_dir(dir.path());
+    let output = program.output().unwrap();
+    assert!(
+        output.status.success() && dir.path().join("ended").exists(),
+        "{output:?}"
+    );
+}

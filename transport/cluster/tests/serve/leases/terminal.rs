@@ -1,0 +1,89 @@
+//! `quorate lease run` on a terminal, which the program `script` provides.
+
+use std::io::Write;
+use std::process::{Command, Stdio};
+
+use quorate_test_kit::{Process, block_until};
+use rustix::process::Pid;
+
+use super::run::state;
+use crate::serve::processes::{Node, start};
+use crate::serve::support::directory;
+
+/// An interactive shell, in which `$RUN` is the wrapper.
+struct Shell(Process);
+
+impl Shell {
+    fn start(node: &Node) -> Self {
+        let run = format!(
+            "{} lease run job --ttl 600 --timeout 60 --",
+            env!("CARGO_BIN_EXE_quorate")
+        );
+        let mut script = Command::new("script");
+        script.args(["-qc", "bash --norc --noediting +o history -i", "/dev/null"]);
+        script
+            .env("RUN", run)
+            .env("QUORATE_SERVER", node.http.address())
+            .env("SHELL", "/bin/sh");
+        Self(Process::start(
+            script.stdin(Stdio::piped()).stdout(Stdio::piped()),
+        ))
+    }
+
+    fn types(&mut self, text: &str) {
+        self.0
+            .child()
+            .stdin
+            .as_ref()
+            .unwrap()
+            .write_all(text.as_bytes())
+            .unwrap();
+    }
+
+    /// Waits for a line with `name=` and a value without variables. The terminal also shows what was typed.
+    fn shows(&self, name: &str) -> String {
+        loop {
+            let line = self.0.line().expect("the shell runs");
+            if let Some((_, value)) = line
+                .split_once(&format!("{name}="))
+                .filter(|_| !line.contains("echo"))
+            {
+                return value.trim().to_owned();
+            }
+        }
+    }
+}
+
+#[test]
+fn prompts_work_in_a_pipeline_of_a_script_that_reads_the_terminal_afterwards() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let mut shell = Shell::start(&node);
+    shell.types("export ASK='echo asks=1; read word </dev/tty; echo word=$word'\n");
+    shell.types("sh -c 'true | $RUN sh -c \"$ASK\"; eval \"$ASK\"'\n");
+    for word in ["blue", "red"] {
+        shell.shows("asks");
+        shell.types(&format!("{word}\n"));
+        assert_eq!(shell.shows("word"), word);
+    }
+}
+
+#[test]
+fn ctrl_z_stops_the_job_and_ctrl_c_ends_it() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let mut shell = Shell::start(&node);
+    for rest in ["", "| cat"] {
+        shell.types(&format!("$RUN sh -c 'echo id=$$; exec sleep 100' {rest}\n"));
+        let job = Pid::from_raw(shell.shows("id").parse().unwrap()).unwrap();
+        shell.types("\x1a");
+        block_until("the stop", || state(job) == Some('T'));
+        shell.types("echo prompt=1; fg\n");
+        shell.shows("prompt");
+        block_until("the job to continue", || state(job) == Some('S'));
+        shell.types("\x03");
+        block_until("the end of the job", || state(job).is_none());
+        shell.types("$RUN true; echo code=$?\n");
+        assert_eq!(shell.shows("code"), "0");
+    }
+}
