@@ -110,6 +110,10 @@ impl<T: Transport> Transport for Counted<T> {
         self.inner.accept_strangers();
     }
 
+    fn report_new_connections(&mut self) {
+        self.inner.report_new_connections();
+    }
+
     fn send(&mut self, transmit: Transmit<T::Message>) -> Result<(), Refused<T::Message>> {
         let bytes = (self.measure)(&transmit.message);
         let (to, lane) = (transmit.to, transmit.lane);

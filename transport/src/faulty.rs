@@ -167,6 +167,10 @@ impl<T: Transport<Message: Clone>> Transport for Faulty<T> {
         self.inner.accept_strangers();
     }
 
+    fn report_new_connections(&mut self) {
+        self.inner.report_new_connections();
+    }
+
     fn send(&mut self, transmit: Transmit<T::Message>) -> Result<(), Refused<T::Message>> {
         self.inner.send(transmit)
     }

@@ -87,6 +87,10 @@ impl<T: Transport<Message: fmt::Debug>> Transport for Recorded<T> {
         self.inner.accept_strangers();
     }
 
+    fn report_new_connections(&mut self) {
+        self.inner.report_new_connections();
+    }
+
     fn send(&mut self, transmit: Transmit<T::Message>) -> Result<(), Refused<T::Message>> {
         let (to, lane) = (transmit.to, transmit.lane);
         // `send` consumes the message.

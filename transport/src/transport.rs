@@ -52,6 +52,11 @@ pub trait Transport {
     /// Nothing can be sent to them until [`connect`](Self::connect) adds them. Does nothing by default.
     fn accept_strangers(&mut self) {}
 
+    /// From now on, refuses at least one message as [`Refused::Unreachable`] before it sends anything over a new connection, except in
+    /// [`Lane::Bulk`]. So a protocol can check who answers at the peer's address. Does nothing by default, and on the ports of a `Mux`,
+    /// which share their connections.
+    fn report_new_connections(&mut self) {}
+
     /// Sends what it still can, then frees its resources, such as a port. Becomes ready within a bounded time.
     /// After the first call, nothing more is accepted or received.
     ///

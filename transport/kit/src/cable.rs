@@ -74,6 +74,10 @@ impl<T: Transport> Transport for Cable<T> {
         self.inner.accept_strangers();
     }
 
+    fn report_new_connections(&mut self) {
+        self.inner.report_new_connections();
+    }
+
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.inner.poll_close(cx)
     }

@@ -100,7 +100,7 @@ impl<M: Wire + Send + 'static> Acceptor<M> {
                 count(&self.inbound.setup.counters.connections_refused, 1);
                 warn!(
                     %address,
-                    "refused a connection: too many others are in their handshake; if they are your nodes, raise TcpOptions::max_handshakes"
+                    "refused a connection: too many others are in their handshake; they connect again, so check who else connects to this port"
                 );
                 continue;
             };

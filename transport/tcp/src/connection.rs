@@ -43,7 +43,9 @@ pub(crate) enum End {
     #[error("the peer restarted")]
     Restarted,
     /// The peer accepts no data. If it accepts data but does not acknowledge it, the kernel ends the connection.
-    #[error("the peer accepted no data for {0:?} (TcpOptions::write_timeout)")]
+    #[error(
+        "the peer accepted no data for {0:?}; check the network, and whether the peer is overloaded"
+    )]
     Stuck(Duration),
     #[error("the network connection broke: {0}")]
     Broken(io::Error),

@@ -38,6 +38,7 @@ mod stream;
 #[cfg(feature = "tls")]
 mod tls;
 mod transport;
+mod twin;
 
 pub use options::{BindError, TcpOptions};
 pub use peers::{PeerError, TcpPeers};

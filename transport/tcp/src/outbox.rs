@@ -27,6 +27,8 @@ pub(crate) struct Outbox {
 struct Queues {
     /// The message version to use. `None` without a connection.
     version: Option<u8>,
+    /// Whether a message was refused as unreachable since the last connection ended.
+    has_refused: bool,
     urgent: Queue,
     /// For the log lane or the bulk lane, depending on the group.
     steady: Queue,
@@ -61,6 +63,7 @@ impl Outbox {
             counters,
             queues: Mutex::new(Queues {
                 version: None,
+                has_refused: false,
                 urgent: Queue::default(),
                 steady: Queue::default(),
                 idle: None,
@@ -68,15 +71,22 @@ impl Outbox {
         }
     }
 
-    pub(crate) fn push<M: Wire>(&self, transmit: Transmit<M>) -> Result<(), Refused<M>> {
+    /// With `reports_new`, a connection takes messages only after one was refused.
+    pub(crate) fn push<M: Wire>(
+        &self,
+        transmit: Transmit<M>,
+        reports_new: bool,
+    ) -> Result<(), Refused<M>> {
         let mut queues = self.lock();
-        let Some(version) = queues.version else {
-            drop(queues);
-            return Err(if transmit.message.encoded_len() > self.max_frame_bytes {
-                Refused::TooLarge(transmit)
-            } else {
-                Refused::Unreachable(transmit)
-            });
+        let Some(version) = queues
+            .version
+            .filter(|_| queues.has_refused || !reports_new)
+        else {
+            if transmit.message.encoded_len() > self.max_frame_bytes {
+                return Err(Refused::TooLarge(transmit));
+            }
+            queues.has_refused |= reports_new;
+            return Err(Refused::Unreachable(transmit));
         };
         if transmit.message.since() > version {
             return Err(Refused::Unsupported(transmit));
@@ -136,7 +146,7 @@ impl Outbox {
     /// Refuses messages, and drops the queued ones: they would be out of date on the next connection.
     pub(crate) fn shut(&self) {
         let mut queues = self.lock();
-        queues.version = None;
+        (queues.version, queues.has_refused) = (None, false);
         let urgent = mem::take(&mut queues.urgent);
         let steady = mem::take(&mut queues.steady);
         drop(queues);
@@ -208,11 +218,14 @@ mod tests {
     }
 
     fn push(outbox: &Outbox, lane: Lane, number: u8) -> Result<(), Refused<Half>> {
-        outbox.push(Transmit {
-            to: PEER,
-            lane,
-            message: Half(number),
-        })
+        outbox.push(
+            Transmit {
+                to: PEER,
+                lane,
+                message: Half(number),
+            },
+            false,
+        )
     }
 
     /// The numbers that the peer reads from the next batches.

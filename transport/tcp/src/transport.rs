@@ -57,6 +57,7 @@ pub struct TcpTransport<M> {
     prompt: Inbox<M>,
     bulk: Inbox<M>,
     prompt_run: u32,
+    reports_new_connections: bool,
     close_timeout: Duration,
     /// The deadline of a close that has begun.
     close_by: Option<Pin<Box<Sleep>>>,
@@ -167,6 +168,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             prompt,
             bulk,
             prompt_run: 0,
+            reports_new_connections: false,
             close_timeout,
             close_by: None,
             closing,
@@ -263,8 +265,9 @@ impl<M: Wire + Send + 'static> Transport for TcpTransport<M> {
         let result = match self.known.get(&transmit.to) {
             None => Err(Refused::UnknownPeer(transmit)),
             Some(peer) => {
-                let outbox = peer.outbox(LaneGroup::of(transmit.lane));
-                outbox.push(transmit)
+                let group = LaneGroup::of(transmit.lane);
+                let reports_new = self.reports_new_connections && group == LaneGroup::Prompt;
+                peer.outbox(group).push(transmit, reports_new)
             }
         };
         if result.is_err() {
@@ -300,6 +303,10 @@ impl<M: Wire + Send + 'static> Transport for TcpTransport<M> {
     /// When a stranger becomes a peer, its connections end, and it connects again.
     fn accept_strangers(&mut self) {
         self.setup.strangers.accept();
+    }
+
+    fn report_new_connections(&mut self) {
+        self.reports_new_connections = true;
     }
 
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<M>> {

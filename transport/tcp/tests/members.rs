@@ -295,3 +295,26 @@ async fn a_removed_node_does_not_lock_out_a_peer_with_its_id() {
     reaches(&mut two, 1, &mut one).await;
     reaches(&mut one, 2, &mut two).await;
 }
+
+#[tokio::test]
+async fn a_protocol_can_hear_of_each_new_connection() {
+    let mut ports = Ports::new(2);
+    let mut one = ports.node(1).await;
+    one.report_new_connections();
+    let two = Puppet::new(ports.listener(2));
+    let message = note(2, Lane::Urgent, 7);
+    let stats = one.stats();
+    for life in 1..=2 {
+        let _both = (two.accept(life).await, two.accept(life).await);
+        until("new connections", || {
+            stats.counts().connections_opened == 2 * life
+        })
+        .await;
+        connected(&one, &[2]).await;
+        assert_eq!(
+            one.send(message.clone()),
+            Err(Refused::Unreachable(message.clone()))
+        );
+        assert_eq!(one.send(message.clone()), Ok(()));
+    }
+}

@@ -528,6 +528,10 @@ impl Transport for Told {
         self.note("accept strangers".to_owned());
     }
 
+    fn report_new_connections(&mut self) {
+        self.note("report new connections".to_owned());
+    }
+
     fn send(&mut self, transmit: Transmit<Tagged<u64>>) -> Result<(), Refused<Tagged<u64>>> {
         Err(Refused::Unsupported(transmit))
     }
@@ -545,12 +549,19 @@ fn every_wrapper_tells_the_transport_where_the_peers_are() {
     let told = Told::default();
     let calls = Arc::clone(&told.calls);
     let counted = Counted::measured_by(told, |_| 1);
-    let mux = Mux::new(Faulty::new(Recorded::new(counted, 1), Faults::NONE, 0));
+    let mut wrapped = Faulty::new(Recorded::new(counted, 1), Faults::NONE, 0);
+    wrapped.report_new_connections();
+    let mux = Mux::new(wrapped);
     let mut port = mux.port(9, 1).unwrap();
     port.connect(NodeId(2), "two:1");
     port.disconnect(NodeId(2));
     port.accept_strangers();
-    let expected = ["n2 is at two:1", "n2 has left", "accept strangers"];
+    let expected = [
+        "report new connections",
+        "n2 is at two:1",
+        "n2 has left",
+        "accept strangers",
+    ];
     assert_eq!(*calls.lock().unwrap(), expected);
 
     let message = to(2, Lane::Log, 7);

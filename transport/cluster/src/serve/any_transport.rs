@@ -23,6 +23,7 @@ trait Calls {
     fn call_connect(&mut self, peer: NodeId, address: &str);
     fn call_disconnect(&mut self, peer: NodeId);
     fn call_accept_strangers(&mut self);
+    fn call_report_new_connections(&mut self);
     fn call_poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()>;
 }
 
@@ -49,6 +50,10 @@ impl<T: Transport<Message = Message>> Calls for T {
 
     fn call_accept_strangers(&mut self) {
         self.accept_strangers();
+    }
+
+    fn call_report_new_connections(&mut self) {
+        self.report_new_connections();
     }
 
     fn call_poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -81,6 +86,10 @@ impl Transport for AnyTransport {
 
     fn accept_strangers(&mut self) {
         self.0.call_accept_strangers();
+    }
+
+    fn report_new_connections(&mut self) {
+        self.0.call_report_new_connections();
     }
 
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {

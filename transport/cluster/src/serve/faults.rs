@@ -135,6 +135,10 @@ impl<T: Transport> Transport for Faulty<T> {
         self.inner.accept_strangers();
     }
 
+    fn report_new_connections(&mut self) {
+        self.inner.report_new_connections();
+    }
+
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.inner.poll_close(cx)
     }
