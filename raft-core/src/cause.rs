@@ -47,6 +47,12 @@ pub enum Cause {
     Voted {
         whom: NodeId,
     },
+    /// [`Raft::recover`](crate::Raft::recover) was called, and the survivors have agreed.
+    Recovered,
+    /// This member has met a node that has recovered the cluster without it.
+    Superseded {
+        by: NodeId,
+    },
 }
 
 crate::saved::saved!(enum Cause {
@@ -63,6 +69,8 @@ crate::saved::saved!(enum Cause {
     10 => LeaderForgotten,
     11 => MembershipForced,
     12 => Voted { whom },
+    13 => Recovered,
+    14 => Superseded { by },
 });
 
 impl fmt::Display for Cause {
@@ -81,6 +89,10 @@ impl fmt::Display for Cause {
             Self::LeaderForgotten => f.write_str("`forget_leader` was called"),
             Self::MembershipForced => f.write_str("`force_membership` was called"),
             Self::Voted { whom } => write!(f, "voted for {whom}"),
+            Self::Recovered => f.write_str("the survivors agreed to a recovery"),
+            Self::Superseded { by } => {
+                write!(f, "{by} has recovered the cluster without this node")
+            }
         }
     }
 }

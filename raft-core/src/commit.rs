@@ -26,6 +26,7 @@ impl Raft {
                 // joint membership behind.
                 self.advance_reads();
                 self.membership_committed(self.commit);
+                self.record_news();
             }
         }
     }

@@ -162,22 +162,27 @@ impl Raft {
     }
 
     fn become_leader(&mut self) {
-        self.role = Role::Leader;
-        self.next_peer.0 = 0;
-        self.leader = Some(self.config.id);
-        self.change_standing(Cause::Elected);
-        self.counters.0.elected += 1;
-        self.votes.clear();
-        self.peers.clear();
-        self.follow_members();
-        self.forget_unrecorded_disks();
-        self.quorum_check_at = self.now + self.config.election_timeout;
-        self.heartbeat_at = self.now + self.config.heartbeat_interval;
-        self.reads.start_term();
+        self.begin_leading(Cause::Elected);
         // An entry of its own term lets the leader commit those of earlier terms (Raft §8).
         let start = self.append_own(Payload::Empty);
         self.term_start = start.index;
         self.proposals.begin_after(start, self.applied);
+    }
+
+    /// Takes the role of the leader. The caller sets the first entry of the term.
+    pub(crate) fn begin_leading(&mut self, cause: Cause) {
+        self.role = Role::Leader;
+        self.next_peer.0 = 0;
+        self.leader = Some(self.config.id);
+        self.change_standing(cause);
+        self.counters.0.elected += 1;
+        self.votes.clear();
+        self.peers.clear();
+        self.follow_members();
+        self.begin_admitting();
+        self.quorum_check_at = self.now + self.config.election_timeout;
+        self.heartbeat_at = self.now + self.config.heartbeat_interval;
+        self.reads.start_term();
     }
 
     /// Becomes a follower in `term`, of `leader` if known.

@@ -1,5 +1,7 @@
 //! Errors: one type for each operation.
 
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
@@ -278,6 +280,71 @@ pub enum ChangeError {
     TooManyForOutbox { members: usize, limit: usize },
     #[error("the log has reached the last index; start a new cluster from a snapshot")]
     LogFull,
+    /// Without its address in the membership, nobody would connect to the new member.
+    #[error(
+        "cannot record the address of {id}: {member} has never reached this leader, or runs a version that cannot read addresses. First \
+         start or upgrade {member}, or remove it"
+    )]
+    AddressNotRecorded { id: NodeId, member: NodeId },
+}
+
+/// [`Raft::recover`](crate::Raft::recover) was refused. The members and their logs are unchanged.
+#[derive(Clone, Debug, Eq, Error, Hash, PartialEq)]
+#[non_exhaustive]
+#[allow(missing_docs)]
+pub enum RecoverError {
+    #[error(
+        "a member knows {leader} as its leader, so a quorum may still work. Remove lost members one by one, or retry later"
+    )]
+    HasLeader { leader: NodeId },
+    #[error(
+        "the members that answer are a quorum, and can elect a leader. Wait for it, then remove lost members one by one"
+    )]
+    HasQuorum,
+    /// Other members are silent than those that were named as lost.
+    #[error(
+        "the members that do not answer are: {}. Start those that are not lost, and name exactly the others",
+        names(silent)
+    )]
+    OthersAreSilent { silent: Vec<NodeId> },
+    #[error(
+        "{newer} has newer entries than this member, which would be lost. Recover the cluster on {newer}"
+    )]
+    Behind { newer: NodeId },
+    #[error(
+        "this member cannot lead: it is a witness, has not caught up since it joined, or no longer belongs to the cluster. Recover the \
+         cluster on another member"
+    )]
+    CanNotLead,
+    #[error("{member} runs a version that cannot take part in a recovery. Upgrade it")]
+    OldVersion { member: NodeId },
+    /// A survivor has stopped answering, or another recovery runs.
+    #[error(
+        "not all survivors have voted for this member. Check that they run, and that nobody else recovers the cluster; then retry"
+    )]
+    Interrupted,
+    #[error(
+        "a recovery needs the ids of the disks; call `Raft::identify` first, or use `Raft::force_membership`"
+    )]
+    NoIdentity,
+}
+
+crate::saved::saved!(enum RecoverError {
+    0 => HasLeader { leader },
+    1 => HasQuorum,
+    2 => OthersAreSilent { silent },
+    3 => Behind { newer },
+    4 => CanNotLead,
+    5 => OldVersion { member },
+    6 => Interrupted,
+    7 => NoIdentity,
+});
+
+fn names(ids: &[NodeId]) -> String {
+    if ids.is_empty() {
+        return "none".into();
+    }
+    Vec::from_iter(ids.iter().map(NodeId::to_string)).join(" ")
 }
 
 /// A [`QuorumSet`](crate::QuorumSet) or [`Membership`] is invalid.

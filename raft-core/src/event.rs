@@ -7,7 +7,7 @@ use quorate_clocks::{Instant, NodeId};
 
 use crate::{
     Cause, Conflict, DiskRecord, Entries, HardState, Index, Membership, Position, ReadLoss,
-    Rejection, Snapshot, Term, TransferLoss,
+    RecoverError, Recovery, Rejection, Snapshot, Term, TransferLoss,
 };
 
 /// Data to make durable, atomically: after a crash the disk has all of it or none.
@@ -180,6 +180,11 @@ pub enum Event {
     Conflict(Conflict),
     /// A node says that others reach it at this address: connect to it.
     PeerAddress { peer: NodeId, address: String },
+    /// The survivors have agreed to [`Raft::recover`](crate::Raft::recover), and this member leads them. The new membership ends in
+    /// [`Event::Committed`] or [`Event::ProposalLost`].
+    Recovering(Box<Recovery>),
+    /// [`Raft::recover`](crate::Raft::recover) has failed. The members and their logs are unchanged.
+    NotRecovered(RecoverError),
 }
 
 crate::saved::saved!(enum Event {
@@ -202,6 +207,8 @@ crate::saved::saved!(enum Event {
     16 => Rejected(cause),
     17 => Conflict(conflict),
     18 => PeerAddress { peer, address },
+    19 => Recovering(recovery),
+    20 => NotRecovered(error),
 });
 
 /// A borrowed [`Event`], from [`Raft::poll_event_ref`](crate::Raft::poll_event_ref).

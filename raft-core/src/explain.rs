@@ -92,6 +92,8 @@ pub enum Leadership {
         /// Voters that have not answered.
         silent: Vec<NodeId>,
     },
+    /// Another node has recovered the cluster without this member, which does not vote while they are in contact.
+    Superseded { by: NodeId },
 }
 
 /// What the next commit waits for. `commit` is the last committed entry, `last` the last entry of the log.
@@ -180,6 +182,9 @@ impl Raft {
         };
         if let Some(cause) = self.rejection() {
             return Leadership::Rejected(cause.clone());
+        }
+        if let Some(by) = self.superseded_by() {
+            return Leadership::Superseded { by };
         }
         match (self.role, self.leader) {
             _ if self.is_halted() => lacks,

@@ -62,7 +62,7 @@
 //! | read the newest state on any member | [`Raft::read_anywhere`] |
 //! | bound the age of the state on this member | [`Raft::current_as_of`] |
 //! | add, remove or replace members | [`Raft::change_membership`] |
-//! | go on after most voters are lost for good | [`Raft::force_membership`] |
+//! | go on after most voters are lost for good | [`Raft::recover`] |
 //! | notice a second cluster and members whose disk was lost | [`Raft::identify`]; [`admission`] has the rules |
 //! | choose another leader | [`Raft::transfer_leadership`] |
 //! | shorten the log | [`Raft::compact`], and answer [`Event::SnapshotWanted`] |

@@ -1,6 +1,7 @@
 //! The members of a cluster, and their rights.
 
 mod change;
+mod cluster;
 mod contact;
 pub(crate) mod quorum;
 
@@ -16,6 +17,8 @@ use crate::message::sorted;
 use crate::status::Uncompared;
 
 pub use change::{MembershipChange, Transition};
+pub use cluster::ClusterId;
+pub(crate) use cluster::Lineage;
 pub(crate) use contact::Records;
 pub use contact::{Contact, DiskId};
 pub use quorum::QuorumSet;
@@ -35,7 +38,7 @@ pub use quorum::QuorumSet;
 /// both.
 ///
 /// `==` and `Hash` cover the members and their rights. [`is_identical`](Self::is_identical) also compares the
-/// [`contacts`](Self::contacts) and the [`removed`](Self::removed) members.
+/// [`contacts`](Self::contacts), the [`removed`](Self::removed) members and the [`cluster`](Self::cluster).
 ///
 /// ```
 /// use quorate_clocks::NodeId;
@@ -265,7 +268,13 @@ impl Membership {
         &self.inner.records.0.removed
     }
 
-    /// Like `==`, but the [`contacts`](Self::contacts) and the [`removed`](Self::removed) members must be equal too.
+    /// The id of the cluster, if a leader has [drawn one](crate::admission#clusters).
+    pub fn cluster(&self) -> Option<ClusterId> {
+        self.records().lineage.map(|lineage| lineage.id)
+    }
+
+    /// Like `==`, but the [`contacts`](Self::contacts), the [`removed`](Self::removed) members and the [`cluster`](Self::cluster) must be
+    /// equal too.
     ///
     /// Use it to decide whether one membership can replace the other, or to test that a membership was stored completely.
     pub fn is_identical(&self, other: &Self) -> bool {

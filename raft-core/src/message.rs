@@ -8,6 +8,7 @@ use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_transport::bulk::BulkMessage;
 
+use crate::membership::Lineage;
 use crate::{DiskId, Entries, Index, Membership, Position, Term};
 
 /// A message between two members. [`wire`](crate::wire) encodes it.
@@ -57,7 +58,7 @@ pub enum Message {
     SnapshotChunk(Box<SnapshotChunk>),
     /// Answers every [`Message::SnapshotChunk`] but the last.
     SnapshotReply(SnapshotReply),
-    /// Tells who the sender is, before it sends anything else. Boxed because it is large and rare.
+    /// A [`Message::Greeting`] of version 2.
     Introduction(Box<Introduction>),
     /// Asks the leader to append a command.
     ProposeRequest(ProposeRequest),
@@ -66,6 +67,21 @@ pub enum Message {
     Transfer(Box<BulkMessage>),
     /// Tells the leader's driver the digest of a state, beside Raft. The core ignores it.
     Digest(StateDigest),
+    /// Tells who the sender is, before it sends anything else. Boxed because it is large and rare.
+    Greeting(Box<Greeting>),
+    /// Asks a member what it has, and for its vote, for [`Raft::recover`](crate::Raft::recover).
+    Survey(Survey),
+    SurveyReply(Box<SurveyReply>),
+}
+
+impl Message {
+    /// Whether this is one of the messages that a member exchanges with nodes that it does not trust, or before it is admitted.
+    pub(crate) const fn needs_no_trust(&self) -> bool {
+        matches!(
+            self,
+            Self::Introduction(_) | Self::Greeting(_) | Self::Survey(_) | Self::SurveyReply(_)
+        )
+    }
 }
 
 /// A short description of a member's state, so that the leader notices when members differ.
@@ -279,6 +295,73 @@ pub struct Introduction {
     /// The committed entry whose membership says so; zero if the sender only heard it.
     pub decided_at: Index,
 }
+
+/// An [`Introduction`] with the id of the sender's cluster.
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+pub struct Greeting {
+    /// All that a node of version 2 gets.
+    pub introduction: Introduction,
+    pub(crate) credentials: Credentials,
+}
+
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(crate) struct Credentials {
+    pub(crate) cluster: Option<Lineage>,
+    /// `cluster` is the first id in the sender's log, and may still be lost.
+    pub(crate) is_uncommitted: bool,
+    /// The receiver's disk in the sender's newest membership.
+    pub(crate) recorded: Option<DiskId>,
+    /// A number that the receiver repeats in `answer`.
+    pub(crate) question: u64,
+    pub(crate) answer: u64,
+    /// A quorum has confirmed that the sender leads, after the question had arrived.
+    pub(crate) is_confirmed: bool,
+}
+
+impl Credentials {
+    /// The cluster to which the sender belongs.
+    pub(crate) fn claim(&self) -> Option<Lineage> {
+        self.cluster.filter(|_| !self.is_uncommitted)
+    }
+}
+
+/// The request of a member that [recovers](crate::Raft::recover) its cluster.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub struct Survey {
+    /// Random for each recovery.
+    pub(crate) number: u64,
+    /// The last entry that any survivor knows as committed.
+    pub(crate) committed: Position,
+    /// The term in which the receiver shall vote for the sender, or zero.
+    pub(crate) vote_in: Term,
+}
+
+/// The answer to a [`Survey`].
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+pub struct SurveyReply {
+    pub(crate) to: Survey,
+    pub(crate) term: Term,
+    pub(crate) leader: Option<NodeId>,
+    pub(crate) membership: Membership,
+    pub(crate) last: Position,
+    pub(crate) commit: Position,
+    /// Whether the log has the entry that the survey names as committed.
+    pub(crate) holds_committed: bool,
+    pub(crate) is_admitted: bool,
+    pub(crate) is_witness: bool,
+    /// Whether the log shows that this member gets commands.
+    pub(crate) has_state: bool,
+    /// Whether the vote that the survey asks for is durable.
+    pub(crate) has_voted: bool,
+}
+
+crate::saved::saved!(struct Survey {
+    number, committed, vote_in
+});
+
+crate::saved::saved!(struct SurveyReply {
+    to, term, leader, membership, last, commit, holds_committed, is_admitted, is_witness, has_state, has_voted
+});
 
 /// What a leader tells a node about its membership.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]

@@ -14,7 +14,7 @@
 //! | linearizable reads (§8, thesis §6.4) | `reads`, `forward` |
 //! | proposals on members that do not lead | `relay` |
 //! | leadership transfer (thesis §3.10) | `transfer` |
-//! | who may take part | `admission` |
+//! | who may take part, and the recovery of a lost quorum | `admission` |
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -256,10 +256,7 @@ impl Raft {
             self.counters.0.dropped_messages += 1;
             return;
         }
-        if self.acquaintance.is_some()
-            && !matches!(message, Message::Introduction(_))
-            && !self.check_trust(from)
-        {
+        if self.acquaintance.is_some() && !message.needs_no_trust() && !self.check_trust(from) {
             self.counters.0.dropped_messages += 1;
             return;
         }
@@ -280,7 +277,14 @@ impl Raft {
             Message::SnapshotReply(reply) => self.handle_snapshot_reply(from, reply),
             Message::ProposeRequest(request) => self.handle_propose_request(from, request),
             Message::ProposeReply(reply) => self.handle_propose_reply(from, reply),
-            Message::Introduction(introduction) => self.handle_introduction(from, &introduction),
+            Message::Introduction(introduction) => {
+                self.handle_introduction(from, &introduction, None)
+            }
+            Message::Greeting(greeting) => {
+                self.handle_introduction(from, &greeting.introduction, Some(&greeting.credentials))
+            }
+            Message::Survey(survey) => self.handle_survey(from, survey),
+            Message::SurveyReply(reply) => self.handle_survey_reply(from, *reply),
             Message::Transfer(_) | Message::Digest(_) => self.counters.0.dropped_messages += 1,
         }
         self.report_role();
@@ -296,6 +300,7 @@ impl Raft {
             // A change of the members may leave somebody to ask.
             self.record_news();
             self.ask_peers();
+            self.continue_recovery();
         }
         if self.role == Role::Leader {
             if self.now >= self.quorum_check_at {
@@ -332,12 +337,22 @@ impl Raft {
     }
 
     /// Stops sending entries to a member that seems unreachable, until the member answers a heartbeat. This call is
-    /// optional, and safe even if the member is reachable.
+    /// safe even if the member is reachable.
+    ///
+    /// With an [`Identity`](crate::Identity), call it whenever a connection has ended, before you send anything over the next one. This
+    /// member then checks who answers at the address. Otherwise the call is optional.
     pub fn handle_unreachable(&mut self, to: NodeId, now: Instant) {
         self.advance(now);
         if self.acquaintance.is_some() {
             self.notice_unreachable(to);
         }
+        self.suspend(to);
+    }
+
+    /// Like [`handle_unreachable`](Self::handle_unreachable), for a message that was dropped because the queue of a working connection
+    /// is full.
+    pub fn handle_full(&mut self, to: NodeId, now: Instant) {
+        self.advance(now);
         self.suspend(to);
     }
 

@@ -170,6 +170,9 @@ impl Raft {
         if self.commit < self.term_start {
             return;
         }
+        if self.acquaintance.is_some() {
+            self.send_verdicts(confirmed);
+        }
         let index = self.commit;
         while let Some(&(reader, round)) = self.reads.waiting.front()
             && round <= confirmed

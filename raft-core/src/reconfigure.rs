@@ -110,7 +110,8 @@ impl Raft {
         Ok(self.append_membership(&left, &BTreeMap::new()))
     }
 
-    /// Replaces the members **without a quorum**, to continue after most voters are lost for good.
+    /// Replaces the members **without a quorum**, and without any check. Prefer [`recover`](Self::recover), which asks the other members
+    /// first, and keeps the lost ones from taking over if they return.
     ///
     /// **This can lose committed entries**: those that only the lost voters held. If the lost voters still run, there
     /// will be two clusters. Only an operator can know that.
@@ -204,6 +205,13 @@ impl Raft {
         if members > limit {
             return Err(ChangeError::TooManyForOutbox { members, limit });
         }
+        let mut addresses = change.addresses().iter();
+        if let Some((&id, _)) =
+            addresses.find(|(id, (address, _))| !current.contains(**id) && !address.is_empty())
+            && let Some(member) = self.hinders_records(target)
+        {
+            return Err(ChangeError::AddressNotRecorded { id, member });
+        }
         let last = self.log.last().index;
         for &id in target.members() {
             if let Some(unmet) = self.needed_to_add_again(id) {
@@ -250,7 +258,7 @@ impl Raft {
         let me = self.config.id;
         let others = membership.members().iter().copied();
         self.others = others.filter(|&id| id != me).collect();
-        self.meet_again();
+        self.notice_membership();
         if self.role == Role::Leader {
             self.follow_members();
             if self
@@ -294,7 +302,7 @@ impl Raft {
     /// `before` is the commit index that this member knew until now.
     #[inline(never)]
     pub(crate) fn membership_committed(&mut self, before: Index) {
-        self.notice_removed(before);
+        self.notice_committed(before);
         if self.role != Role::Leader || self.membership_index() > self.commit {
             return;
         }

@@ -24,8 +24,8 @@ use crate::wire::{
     take_varint,
 };
 use crate::{
-    DiskId, Entries, Index, Membership, MembershipError, Message, ProposeTicket, QuorumSet,
-    ReadTicket, Term,
+    ClusterId, DiskId, Entries, Index, Membership, MembershipError, Message, ProposeTicket,
+    QuorumSet, ReadTicket, Term,
 };
 
 /// A part of a state. Each takes at least one byte, so the length of the input bounds the length of every list.
@@ -251,6 +251,16 @@ impl Saved for u128 {
 }
 
 impl Saved for DiskId {
+    fn save(&self, out: &mut impl Target) {
+        self.0.save(out);
+    }
+
+    fn load(from: &mut impl Source) -> Result<Self, WireError> {
+        u128::load(from).map(Self)
+    }
+}
+
+impl Saved for ClusterId {
     fn save(&self, out: &mut impl Target) {
         self.0.save(out);
     }

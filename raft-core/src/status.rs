@@ -6,7 +6,9 @@ use core::hash::{Hash, Hasher};
 use quorate_clocks::NodeId;
 
 use crate::progress::Progress;
-use crate::{Config, Conflict, Index, Membership, Position, Raft, Rejection, Role, Term};
+use crate::{
+    ClusterId, Config, Conflict, Index, Membership, Position, Raft, Rejection, Role, Term,
+};
 
 /// The state of a member, and what it knows of its cluster.
 ///
@@ -56,6 +58,8 @@ pub struct Status {
     pub conflicts: Vec<Conflict>,
     /// Messages dropped because they were stale, unknown or malformed, or because a queue was full.
     pub dropped_messages: u64,
+    /// The id of the cluster, once this member knows that it is committed. A [recovery](Raft::recover) changes it.
+    pub cluster: Option<ClusterId>,
 }
 
 /// A leader's view of another member.
@@ -150,6 +154,7 @@ impl Raft {
             rejected: self.rejection().cloned(),
             conflicts: self.conflicts(),
             dropped_messages: self.counters().dropped_messages,
+            cluster: self.adopted().map(|lineage| lineage.id),
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! | field | bytes |
 //! |---|---|
-//! | version | 1 |
+//! | version: 2 if the record has the id of the cluster, otherwise 1 | 1 |
 //! | flags: 1 if a member has claimed the log, 2 if its disk is known | 1 |
 //! | flag 1: the member's id | 8 |
 //! | flag 1: the founders, as on the wire | variable |
@@ -15,11 +15,11 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::wire::{decode_membership, encode_membership};
 use quorate_raft_core::{DiskRecord, Membership};
 
-use crate::own_disk::new_disk;
+use crate::own_disk::{new_disk, version_for};
 use crate::owner::{Owner, founders};
 use crate::{ClaimError, LogStore, StoreError};
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 const OWNER: u8 = 1;
 const DISK: u8 = 2;
 
@@ -37,7 +37,7 @@ impl Identity {
         }
         let flag = |there: bool, flag: u8| if there { flag } else { 0 };
         let mut out = BytesMut::new();
-        out.put_u8(VERSION);
+        out.put_u8(version_for(self.disk.as_ref()));
         out.put_u8(flag(self.owner.is_some(), OWNER) | flag(self.disk.is_some(), DISK));
         if let Some(owner) = &self.owner {
             out.put_u64_le(owner.id.0);
@@ -56,9 +56,9 @@ impl Identity {
             return Ok(identity);
         }
         let version = bytes.try_get_u8()?;
-        if version != VERSION {
+        if !(1..=VERSION).contains(&version) {
             return Err(format!(
-                "the identity of the log has version {version}, and this program reads version {VERSION}. Start the newer program \
+                "the identity of the log has version {version}, and this program reads up to version {VERSION}. Start the newer program \
                  that wrote it, or check the disk"
             )
             .into());

@@ -80,7 +80,7 @@
 //! |---|---|
 //! | `lock` | empty; locked with `flock` while the log is open |
 //! | `owner` | the member's id and the founders of its cluster |
-//! | `disk` | a random id of the disk, whether the member may vote on it, and the disks of the other members |
+//! | `disk` | a random id of the disk, whether the member may vote on it, the disks of the other members, and in version 2 the id of the cluster |
 //! | `segment-<number>.log` | records; the numbers have no gaps |
 //! | `spare-<number>.log` | a purged segment to be reused; at most four, which can be deleted at any time |
 //! | `snapshot-<index>-<term>.snapshot` | a snapshot; only the newest is kept |

@@ -2,6 +2,9 @@
 //!
 //! It contains a [`DiskRecord`]. **Leave it out of backups**: an old copy of a directory has forgotten votes and
 //! acknowledged entries, but nobody can tell it from the real one. Without this file, it counts as a lost disk.
+//!
+//! Version 2 has the id of the cluster. A record without one is written as version 1, so that older programs can open the directory
+//! until all members are upgraded.
 
 use quorate_raft_core::{DiskId, DiskRecord, Position};
 
@@ -14,8 +17,17 @@ use crate::{Log, WriteError};
 pub(crate) const FILE: SmallFile = SmallFile {
     name: "disk",
     magic: *b"QRTDISK\n",
-    version: 1,
+    version: 2,
 };
+
+/// The oldest version of this file, and of an [`Identity`], that can have the record.
+pub(crate) fn version_for(record: Option<&DiskRecord>) -> u8 {
+    if record.is_some_and(|record| record.cluster().is_some()) {
+        2
+    } else {
+        1
+    }
+}
 
 pub(crate) fn read(disk: &LockedDirectory) -> Result<DiskRecord, BadFile> {
     let (_, mut content) = FILE.read(disk)?;
@@ -55,7 +67,8 @@ impl Log {
     /// If the disk fails.
     pub fn remember(&mut self, record: &DiskRecord) -> Result<(), WriteError> {
         self.check_health()?;
-        let written = FILE.write(&self.disk, |out| record.encode(out));
+        let version = version_for(Some(record)).into();
+        let written = SmallFile { version, ..FILE }.write(&self.disk, |out| record.encode(out));
         self.done("write", FILE.name, written)?;
         self.disk_record = Some(record.clone());
         Ok(())

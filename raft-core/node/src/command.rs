@@ -6,7 +6,7 @@ use quorate_raft_core::{Explanation, Membership, MembershipChange, Term};
 use tokio::sync::oneshot;
 
 use crate::apply::Reply;
-use crate::driver::{ChangeReply, TransferReply};
+use crate::driver::{ChangeReply, RecoverReply, TransferReply};
 use crate::read::ReadWork;
 use crate::{NodeStatus, ReadLevel, Replicated, TransferFailed};
 
@@ -31,6 +31,12 @@ pub(crate) enum Command<S: Replicated> {
     Members {
         request: MembersRequest,
         reply: ChangeReply,
+    },
+    Recover {
+        /// `None` for all members that do not answer.
+        lost: Option<Vec<NodeId>>,
+        command: Option<Bytes>,
+        reply: RecoverReply,
     },
     Transfer {
         /// `None` for the voter that can lead soonest.

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
-use quorate_raft_core::{ChangeError, Index, MembershipError, Position, Rejection, TransferError};
+use quorate_raft_core::{
+    ChangeError, Index, MembershipError, Position, RecoverError, Rejection, TransferError,
+};
 use quorate_raft_log::{ClaimError, GroupInUse, ReadError, StoreError, WriteError};
 
 use crate::RestoreError;
@@ -185,6 +187,21 @@ impl ChangeFailed {
     }
 }
 
+/// An error of [`Node::recover`](crate::Node::recover).
+#[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RecoverFailed {
+    /// The recovery was refused, and the members are unchanged.
+    #[error(transparent)]
+    Refused(#[from] RecoverError),
+    /// The recovery may have begun, but this node cannot know its result.
+    #[error("this node cannot know whether the recovery completes; if no leader is elected, retry")]
+    Unknown,
+    /// The node has stopped or is stopping.
+    #[error("this node has stopped, and did not begin the recovery; start it again")]
+    Stopped,
+}
+
 /// An error of [`Node::transfer_leadership`](crate::Node::transfer_leadership), [`Node::hand_over`](crate::Node::hand_over) or
 /// [`Node::campaign`](crate::Node::campaign).
 ///
@@ -318,7 +335,7 @@ pub enum StartError {
     /// The member was removed from its cluster, and its directory remembers it.
     #[error(
         "{id} was removed from its cluster, and {} remembers it. To take part again, add it as a new member with an empty \
-         directory",
+         directory. On a host, start it without founders",
         directory.display()
     )]
     Removed {

@@ -105,14 +105,19 @@
 //!
 //! * it is a founder, and another one was started with another list: both would elect a leader;
 //! * its directory is new, but the member has run before: it has forgotten its vote and the commands that it acknowledged;
-//! * it was removed while it was down.
+//! * it was removed, and its leader has confirmed that.
+//!
+//! A cluster gets a random [id](Status::cluster) once all founders have run. From then on, an address that leads to another cluster
+//! harms neither: the nodes ignore each other, and log it. [`admission`](quorate_raft_core::admission) has the rules. They need a transport
+//! that [reports new connections](Transport::report_new_connections), as TCP does. On a [`Host`] or a `Mux`, only the transport's own number of
+//! the cluster keeps strangers apart.
 //!
 //! To replace member 2, whose disk is lost, by member 4:
 //!
 //! 1. Start 4 on an empty directory with [`Config::joining`], and add it: `node.change().learner(NodeId(4)).at(NodeId(4), address)`.
 //! 2. When it has caught up, exchange the two: `node.change().voter(NodeId(4)).remove(NodeId(2))`.
 //!
-//! To use the id 2 again, first remove it, then add it as a learner.
+//! To use the id 2 again, first remove it, then add it as a learner. If a majority is lost for good, use [`Node::recover`].
 //!
 //! # Backups
 //!
@@ -223,8 +228,8 @@ pub use batch::Batch;
 pub use bytes::Bytes;
 pub use durable::{Durable, DurableStateMachine, Rest};
 pub use error::{
-    ChangeFailed, Fault, ProposeFailed, ReadFailed, RemoveFailed, StartError, Stopped,
-    TransferFailed,
+    ChangeFailed, Fault, ProposeFailed, ReadFailed, RecoverFailed, RemoveFailed, StartError,
+    Stopped, TransferFailed,
 };
 pub use frozen::Frozen;
 pub use histogram::Histogram;
@@ -237,9 +242,9 @@ pub use quorate_clocks::NodeId;
 pub use quorate_raft_core::multi::{GroupId, Parcel};
 /// Types from the Raft core, so that you need not depend on it.
 pub use quorate_raft_core::{
-    ChangeError, Config, Contact, DiskId, Entry, Explanation, Index, LogRegression, Membership,
-    MembershipChange, MembershipError, Message, Payload, Position, QuorumSet, Rejection, Role,
-    Status, Term, TransferError, Transition,
+    ChangeError, ClusterId, Config, Contact, DiskId, Entry, Explanation, Index, LogRegression,
+    Membership, MembershipChange, MembershipError, Message, Payload, Position, QuorumSet,
+    RecoverError, Recovery, Rejection, Role, Status, Term, TransferError, Transition,
 };
 /// For [`Node::start`] on a log with your own settings.
 pub use quorate_raft_log::{

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_clocks::{NodeId, SystemClock};
-use quorate_raft_core::{Index, Position, Term};
+use quorate_raft_core::{Index, Position, Rejection, Term};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use crate::apply::{self, ApplyJob};
@@ -227,14 +227,21 @@ impl<S: Replicated> Node<S> {
     }
 
     /// Stops the node: syncs and applies what it can, answers all callers, closes the transport and unlocks the directory. Fails if a fault
-    /// had already ended the node.
+    /// had already ended the node. The end after a removal that the node has seen in its log is no failure.
     ///
     /// A leader first hands over to the voter that can lead soonest, so that writes are interrupted only for a few round trips. The node also
     /// waits for the results of its open proposals. Both together take at most an election timeout. Meanwhile, further proposals
     /// fail with an error that names the next [leader](ProposeFailed::leader).
     pub async fn shutdown(&self) -> Result<(), Fault> {
         self.handle.commands.send_shutdown();
-        self.ended().await
+        let ended = self.ended().await;
+        let raft = self.status().raft;
+        let has_left =
+            raft.membership.removed().contains(&raft.id) && raft.membership_index <= raft.commit;
+        match ended {
+            Err(Fault::Rejected(Rejection::Removed { .. })) if has_left => Ok(()),
+            ended => ended,
+        }
     }
 
     /// Waits until the node has ended. Returns the fault, or `None` after a shutdown.

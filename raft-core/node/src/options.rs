@@ -59,8 +59,8 @@ pub struct NodeOptions {
     /// The address at which the other members reach this one, such as `host:port`. The members tell it each other, and it is saved
     /// with the membership. At most 255 bytes. The default is empty: then every other transport must know the address from elsewhere.
     pub address: String,
-    /// The address at which clients reach this member. It is saved with the membership, for your own use, such as redirects. At most 255
-    /// bytes. The default is empty.
+    /// The address at which clients reach this member. It is saved with the membership, for your own use, such as redirects. The
+    /// membership of a new cluster gets the addresses once all founders have reached a leader. At most 255 bytes. The default is empty.
     pub client_address: String,
     /// Records the last calls of the Raft core, to replay them after a failure. The default is `None`.
     pub flight_recorder: Option<FlightRecorder>,

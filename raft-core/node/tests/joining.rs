@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Config, Index};
-use quorate_raft_node::{Memory, Node, NodeOptions, RestoreError, StateMachine};
+use quorate_raft_node::{
+    Membership, Memory, Node, NodeOptions, QuorumSet, RestoreError, StateMachine,
+};
 use quorate_test_kit::soon;
 
 use crate::common::{AnyState, AnyTransport, commands};
@@ -35,11 +37,16 @@ async fn no_snapshot_is_taken_before_the_membership_is_known() {
     let directory = tempfile::tempdir().unwrap();
     let (founder, joining) = (NodeId(1), NodeId(2));
     let taken = Arc::new(AtomicUsize::new(0));
+    // The other founder never starts, so the log gets no membership with the id of the cluster.
+    let absent = NodeId(3);
+    let mut first = Config::joining(founder);
+    first.founders = Membership::new(QuorumSet::weighted([(founder, 2), (absent, 1)]).unwrap());
     let configs = [
-        (Config::new(founder, [founder]), Arc::default()),
+        (first, Arc::default()),
         (Config::joining(joining), Arc::clone(&taken)),
     ];
-    let mesh = Memory::mesh([founder, joining], 1_024);
+    let mut mesh = Memory::mesh([founder, joining, absent], 1_024);
+    mesh.pop();
     let nodes = configs.into_iter().zip(mesh);
     let nodes: Vec<_> = nodes
         .map(|((mut config, taken), transport)| {

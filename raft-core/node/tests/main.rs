@@ -29,6 +29,7 @@ mod metrics;
 mod purges;
 mod reads;
 mod recorder;
+mod recovery;
 mod removed;
 mod shutdown;
 mod status;

@@ -52,9 +52,9 @@ async fn the_metrics_of_the_docs_go_on_after_a_restart() {
     until("the metrics of all commands", || {
         read(&snapshotter, &mut values);
         let is = |name, expected| values.get(name) == Some(&expected);
-        // Each leader also appends an entry of its own.
+        // Each leader also appends an entry of its own, and the first one the id of the cluster.
         is("quorate_proposals_total", 7.0)
-            && is("quorate_commit_duration_seconds", 9.0)
+            && is("quorate_commit_duration_seconds", 10.0)
             && is("quorate_is_leader", 1.0)
     })
     .await;

@@ -12,9 +12,9 @@ async fn each_step_of_a_command_is_timed() {
     for _ in 0..20 {
         cluster.propose("a").await;
     }
-    // The leader also appends an entry of its own.
+    // The leader also appends its first entry, and the id of the cluster.
     let status = cluster.wait_status(0, "all durations", |status| {
-        status.times.commit.count() == 21 && status.times.save.count() > 0
+        status.times.commit.count() == 22 && status.times.save.count() > 0
     });
     let status = status.await;
     let (times, counters) = (status.times, status.counters);

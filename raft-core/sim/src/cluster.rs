@@ -189,7 +189,9 @@ impl Cluster {
     /// Checks that a node ignores another one for a reason.
     fn noticed(&mut self, id: NodeId, conflict: &Conflict) {
         let has_lost_disk = self.lost_disks(conflict.peer()).next().is_some();
-        if !has_lost_disk || matches!(conflict, Conflict::OtherFounders { .. }) {
+        // A member that has missed the first id does not recognise a new one whose log is behind.
+        let is_behind = matches!(conflict, Conflict::OtherCluster { ours, theirs, .. } if ours.is_none() || theirs.is_none());
+        if !(has_lost_disk || is_behind) || matches!(conflict, Conflict::OtherFounders { .. }) {
             let what = format!("conflict: {id} ignores a node without a reason: {conflict}");
             self.record.fail(what);
         }

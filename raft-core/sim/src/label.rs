@@ -57,22 +57,25 @@ pub fn label(message: &Message) -> String {
             Some(index) => format!("read-reply: index {index}, {}", reply.term),
             None => format!("read-reply: refused, {}", reply.term),
         },
-        Message::Introduction(introduction) => {
-            let Introduction {
-                disk,
-                your_disk,
-                decision,
-                ..
-            } = introduction.as_ref();
-            let admitted = match introduction.admitted_since {
-                Some(since) => format!("admitted since {since}"),
-                None => "not admitted".to_owned(),
-            };
-            let yours = your_disk.map_or_else(String::new, |disk| format!(", yours is {disk}"));
-            format!("introduction: disk {disk}, {admitted}{yours}, {decision:?}")
-        }
+        Message::Introduction(said) => introduction(said),
+        Message::Greeting(greeting) => introduction(&greeting.introduction),
         other => format!("{other:?}"),
     }
+}
+
+fn introduction(said: &Introduction) -> String {
+    let Introduction {
+        disk,
+        your_disk,
+        decision,
+        ..
+    } = said;
+    let admitted = match said.admitted_since {
+        Some(since) => format!("admitted since {since}"),
+        None => "not admitted".to_owned(),
+    };
+    let yours = your_disk.map_or_else(String::new, |disk| format!(", yours is {disk}"));
+    format!("introduction: disk {disk}, {admitted}{yours}, {decision:?}")
 }
 
 fn request(kind: &str, request: &VoteRequest) -> String {

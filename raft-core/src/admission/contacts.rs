@@ -4,12 +4,15 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use quorate_clocks::NodeId;
+use quorate_clocks::{Instant, NodeId};
 
 use super::Acquaintance;
 use super::peers::{Peer, Standing};
 use crate::membership::Records;
 use crate::{Contact, DiskId, Index, Membership, Payload, Raft, Role};
+
+/// How long a member goes on after it has seen its removal committed, in election timeouts.
+const SPARED_FOR: u32 = 5;
 
 /// The addresses for members and for clients, by id.
 type Addresses = BTreeMap<NodeId, (String, String)>;
@@ -39,6 +42,21 @@ impl Raft {
         }
     }
 
+    /// The members of a recovery, with the disks on which they have answered, and a new id.
+    pub(super) fn with_recovered_records(&mut self, membership: &Membership) -> Option<Membership> {
+        let lineage = self.next_id(self.acquaintance.as_ref()?.record.disk);
+        let mut records = self
+            .recorded(membership, &Addresses::new())
+            .records()
+            .clone();
+        records.lineage = Some(lineage);
+        let peers = &self.acquaintance.as_ref()?.peers;
+        for (id, contact) in &mut records.contacts {
+            contact.disk = peers.get(*id).and_then(|peer| peer.disk).or(contact.disk);
+        }
+        Some(membership.with_records(records))
+    }
+
     fn recorded(&self, membership: &Membership, addresses: &Addresses) -> Membership {
         let current = self.membership();
         let contacts = membership.members().iter().map(|&id| {
@@ -53,20 +71,33 @@ impl Raft {
         let mut removed: Vec<NodeId> = removed.filter(|id| !membership.contains(*id)).collect();
         let excess = removed.len().saturating_sub(Records::MAX_REMOVED);
         removed.drain(..excess);
-        membership.with_records(Records { contacts, removed })
+        let lineage = current.records().lineage;
+        membership.with_records(Records {
+            contacts,
+            removed,
+            lineage,
+        })
     }
 
     /// Whether all members know records, which older versions cannot read.
     fn may_record(&self, next: &Membership, addresses: &Addresses) -> bool {
-        let Some(own) = &self.acquaintance else {
-            return !addresses.is_empty();
-        };
+        let has_something = self.acquaintance.is_some() || !addresses.is_empty();
+        has_something && self.hinders_records(next).is_none()
+    }
+
+    /// The member that keeps the leader from recording addresses.
+    pub(crate) fn hinders_records(&self, next: &Membership) -> Option<NodeId> {
+        let own = self
+            .acquaintance
+            .as_ref()
+            .filter(|_| self.membership().records().is_empty())?;
         let is_old = |id: &NodeId| {
             own.peers
                 .get(*id)
                 .is_some_and(|peer| peer.standing == Standing::Old)
         };
-        self.unmet_member().is_none() && !next.members().iter().any(is_old)
+        self.unmet_member()
+            .or_else(|| next.members().iter().copied().find(is_old))
     }
 
     /// A member that has never introduced itself to this one. It may be too old to read records.
@@ -144,7 +175,7 @@ impl Raft {
     }
 
     /// On the leader, records new disks and addresses of members. A membership without records, such as that of the founders,
-    /// gets some only for a founder that was left behind.
+    /// gets some only with the id of the cluster, or for a founder that was left behind.
     #[inline(never)]
     pub(crate) fn record_news(&mut self) {
         let has_news = self.acquaintance.as_ref().is_some_and(|own| own.has_news);
@@ -153,12 +184,18 @@ impl Raft {
         }
         let current = self.membership();
         let peers = || self.acquaintance.iter().flat_map(|own| own.peers.iter());
-        let records =
-            !current.records().is_empty() || peers().any(|peer| self.is_left_behind(peer));
+        let first_id = self.first_id();
+        let records = !current.records().is_empty()
+            || first_id.is_some()
+            || peers().any(|peer| self.is_left_behind(peer));
         if records && !current.is_joint() {
-            let updated = self.with_records(current, &Addresses::new());
-            if updated.records() != current.records() {
-                self.append_own(Payload::Membership(updated));
+            let mut records = self
+                .with_records(current, &Addresses::new())
+                .records()
+                .clone();
+            records.lineage = records.lineage.or(first_id);
+            if records != *current.records() {
+                self.append_own(Payload::Membership(current.with_records(records)));
             }
         }
         if let Some(own) = &mut self.acquaintance {
@@ -167,14 +204,19 @@ impl Raft {
     }
 
     /// Handles the memberships that were committed after `before`: forgets the first disks of removed members, so that they
-    /// can be added with new ones.
+    /// can be added with new ones, and adopts the id of the cluster.
     #[inline(never)]
-    pub(crate) fn notice_removed(&mut self, before: Index) {
+    pub(crate) fn notice_committed(&mut self, before: Index) {
+        self.adopt_committed();
         let (commit, members) = (self.commit, self.log.members());
         let (Some(own), Some(committed)) = (&mut self.acquaintance, members.at(commit)) else {
             return;
         };
-        own.saw_removal = !committed.contains(self.config.id);
+        own.spared_until = if committed.contains(self.config.id) {
+            Instant::ORIGIN
+        } else {
+            self.now + self.config.election_timeout * SPARED_FOR
+        };
         let is_newest = members.index() <= commit;
         let others = own.record.others.keys().copied();
         let gone: Vec<NodeId> = others
@@ -192,10 +234,22 @@ impl Raft {
         }
     }
 
+    /// Handles a new membership in the log.
+    #[inline(never)]
+    pub(crate) fn notice_membership(&mut self) {
+        let Some(own) = &mut self.acquaintance else {
+            return;
+        };
+        own.has_news = true;
+        // This member may have been added again.
+        own.peers.renew_questions();
+        self.notice_recovery();
+        self.meet_again();
+    }
+
     /// Lets members introduce themselves again if they did so before they were members. Their disks were not remembered
     /// then (rule 2).
-    #[inline(never)]
-    pub(crate) fn meet_again(&mut self) {
+    fn meet_again(&mut self) {
         let Some(own) = &self.acquaintance else {
             return;
         };
@@ -219,9 +273,18 @@ impl Raft {
         }
     }
 
+    /// Prepares a new leader for admitting members.
+    pub(crate) fn begin_admitting(&mut self) {
+        if let Some(own) = &mut self.acquaintance {
+            own.has_news = true;
+            own.hearings.clear();
+        }
+        self.forget_unrecorded_disks();
+    }
+
     /// Forgets, as a new leader, the disks on which later members ran before they were removed and added again. The
     /// membership may not record the new disks yet.
-    pub(crate) fn forget_unrecorded_disks(&mut self) {
+    fn forget_unrecorded_disks(&mut self) {
         let Some(own) = &self.acquaintance else {
             return;
         };

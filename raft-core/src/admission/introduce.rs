@@ -1,4 +1,4 @@
-//! Sending and handling introductions.
+//! Sending introductions, and holding back other messages until then.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -7,37 +7,83 @@ use alloc::vec::Vec;
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Lane, Transmit};
 
-use super::peers::{Peer, Peers, Standing};
-use crate::membership::Records;
+use super::peers::{Link, Peer, Standing};
+use crate::message::Credentials;
 use crate::{
-    Admission, Conflict, DiskId, DiskState, Event, Index, Introduction, Membership, Message, Raft,
-    Rejection, Role,
+    Admission, Conflict, DiskId, DiskState, Greeting, Index, Introduction, Message, ProposeReply,
+    ProposeRequest, Raft, Role,
 };
 
-// Sending.
+/// Why a member introduces itself.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Purpose {
+    /// It wants an introduction in return.
+    Ask,
+    Tell,
+    /// A quorum has confirmed what this leader says.
+    Verdict,
+}
+
 impl Raft {
     /// The next message, without those for nodes that this member does not trust.
     #[inline(never)]
     pub(crate) fn poll_trusted(&mut self) -> Option<Transmit<Message>> {
         loop {
             let transmit = self.poll_any()?;
-            let is_introduction = matches!(transmit.message, Message::Introduction(_));
-            if is_introduction || self.may_send_to(transmit.to) {
+            if self.reaches(transmit.to) || self.is_exempt(&transmit) {
                 return Some(transmit);
             }
-            self.counters.0.dropped_messages += 1;
-            self.suspend(transmit.to);
+            self.withhold(transmit);
         }
     }
 
-    fn may_send_to(&self, id: NodeId) -> bool {
+    /// Drops a message. A command that is never sent never runs, so its caller can retry.
+    #[cold]
+    fn withhold(&mut self, Transmit { to, message, .. }: Transmit<Message>) {
+        self.counters.0.dropped_messages += 1;
+        self.suspend(to);
+        if let Message::ProposeRequest(ProposeRequest {
+            term,
+            session,
+            number,
+            ..
+        }) = message
+        {
+            let position = None;
+            self.handle_propose_reply(
+                to,
+                ProposeReply {
+                    term,
+                    session,
+                    number,
+                    position,
+                },
+            );
+        }
+    }
+
+    /// Greetings go to any node, and surveys also from a member that is not admitted.
+    #[cold]
+    fn is_exempt(&self, Transmit { to, message, .. }: &Transmit<Message>) -> bool {
+        let is_reached = self
+            .acquaintance
+            .as_ref()
+            .is_some_and(|own| own.peers.reaches(*to));
+        matches!(message, Message::Greeting(_)) || is_reached && message.needs_no_trust()
+    }
+
+    /// Whether this member sends messages to `peer` at the moment. A driver asks before it sends one of its own.
+    #[doc(hidden)]
+    pub fn reaches(&self, peer: NodeId) -> bool {
         let own = self.acquaintance.as_ref();
-        own.is_none_or(|own| own.is_admitted() && own.peers.trusts(id))
+        own.is_none_or(|own| own.is_admitted() && own.peers.reaches(peer))
     }
 
     /// Whether this member handles messages from `peer` at the moment. A driver asks before it handles a [`Message::Transfer`].
     pub fn trusts(&self, peer: NodeId) -> bool {
-        peer != self.config.id && !self.is_halted() && self.may_send_to(peer)
+        let own = self.acquaintance.as_ref();
+        let is_trusted = own.is_none_or(|own| own.is_admitted() && own.peers.trusts(peer));
+        peer != self.config.id && !self.is_halted() && is_trusted
     }
 
     /// Whether a message of Raft counts. A node that has not introduced itself is asked to do so.
@@ -60,9 +106,11 @@ impl Raft {
     pub(crate) fn ask_peers(&mut self) {
         let now = self.now;
         let is_lost = self.role != Role::Leader && self.leader.is_none();
+        let wants_id = self.role == Role::Leader && self.lacks_id();
         let Some(own) = &mut self.acquaintance else {
             return;
         };
+        own.superseded.take_if(|(_, until)| *until <= now);
         if own.rejected.is_some() || now < own.peers.ask_at {
             return;
         }
@@ -73,7 +121,9 @@ impl Raft {
         }
         // A new member asks until it is admitted. One without a leader may have been removed.
         let asks_all = is_lost || !own.is_admitted();
-        let is_asked = |peer: &&Peer| asks_all || Peers::is_due(peer);
+        let delays_id =
+            |peer: &Peer| wants_id && members.contains(peer.id) && !peer.is_ready_for_id();
+        let is_asked = |peer: &&Peer| asks_all || peer.is_due() || delays_id(peer);
         let asked: Vec<NodeId> = own
             .peers
             .iter()
@@ -89,7 +139,7 @@ impl Raft {
         own.peers.ask_again(now, first, longest, members);
         self.found_if_known();
         for id in asked {
-            self.introduce(id, true);
+            self.introduce(id, Purpose::Ask);
         }
     }
 
@@ -102,12 +152,14 @@ impl Raft {
             .filter(|own| own.rejected.is_none())?;
         let is_lost = self.role != Role::Leader && self.leader.is_none();
         let is_unknown = |id: &NodeId| own.peers.get(*id).is_none();
-        let has_unknown = own.peers.iter().any(Peers::is_due) || self.others.iter().any(is_unknown);
-        (is_lost || has_unknown || !own.is_admitted()).then_some(own.peers.ask_at)
+        let has_unknown = own.peers.iter().any(Peer::is_due) || self.others.iter().any(is_unknown);
+        let ask_at = (is_lost || has_unknown || !own.is_admitted()).then_some(own.peers.ask_at);
+        let survey_at = own.recovery.as_ref().map(|recovery| recovery.ask_at);
+        ask_at.into_iter().chain(survey_at).min()
     }
 
     /// Introduces this member, once what it says is durable (rule 2).
-    pub(super) fn introduce(&mut self, to: NodeId, wants_answer: bool) {
+    pub(super) fn introduce(&mut self, to: NodeId, purpose: Purpose) {
         let Some(own) = &mut self.acquaintance else {
             return;
         };
@@ -116,7 +168,7 @@ impl Raft {
             return;
         }
         own.peers.note_asked(to);
-        let (decision, your_disk, decided_at) = self.decide(to);
+        let (decision, your_disk, decided_at) = self.decision_for(to);
         let Some(own) = &self.acquaintance else {
             return;
         };
@@ -136,7 +188,7 @@ impl Raft {
                 DiskState::Admitted { since } => Some(since),
                 DiskState::New | DiskState::Removed => None,
             },
-            wants_answer,
+            wants_answer: purpose == Purpose::Ask,
             founders: own.record.founders.clone(),
             term: self.hard_state.term,
             address: own.address.clone(),
@@ -146,11 +198,47 @@ impl Raft {
             decision,
             decided_at,
         };
+        let (peer, claim) = (own.peers.get(to), self.claim());
+        let cluster = claim.or_else(|| self.membership().records().lineage);
+        let credentials = Credentials {
+            cluster,
+            is_uncommitted: cluster != claim,
+            recorded: self.recorded_disk(to),
+            question: peer.map_or(0, |peer| peer.question),
+            answer: peer.and_then(|peer| peer.answer).unwrap_or_default(),
+            is_confirmed: purpose == Purpose::Verdict,
+        };
         self.gate.send(Transmit {
             to,
             lane: Lane::Urgent,
-            message: Message::Introduction(Box::new(introduction)),
+            message: Message::Greeting(Box::new(Greeting {
+                introduction,
+                credentials,
+            })),
         });
+    }
+
+    /// The part of [`decide`](Self::decide) that a node may hear. A node of version 2 ends at the word of any cluster.
+    pub(super) fn decision_for(&self, id: NodeId) -> (Admission, Option<DiskId>, Index) {
+        let nothing = (Admission::Undecided, None, Index::ZERO);
+        let peer = self.acquaintance.as_ref().and_then(|own| own.peers.get(id));
+        let Some(peer) = peer.filter(|peer| peer.link != Link::Unknown) else {
+            return nothing;
+        };
+        match (&peer.standing, self.decide(id)) {
+            (Standing::Met, decision) => decision,
+            (Standing::InConflict(Conflict::OtherDisk { .. }), decision)
+                if peer.admitted_since.is_none() || peer.answer.is_some() =>
+            {
+                decision
+            }
+            // It may have been removed before the cluster had an id. Then it knows this disk.
+            (
+                Standing::InConflict(Conflict::OtherCluster { theirs: None, .. }),
+                (Admission::Removed, _, at),
+            ) => (Admission::Removed, None, at),
+            _ => nothing,
+        }
     }
 
     /// What this member knows of another one: its membership, its disk, and the entry that says so.
@@ -171,7 +259,15 @@ impl Raft {
         }
         let index = self.membership_index();
         if !newest.contains(id) {
-            let is_removed = newest.removed().contains(&id) && index <= self.commit;
+            // Without records, only the log shows who was a member.
+            let was_member = || {
+                self.log
+                    .members()
+                    .iter()
+                    .any(|(_, members)| members.contains(id))
+            };
+            let is_removed =
+                (newest.removed().contains(&id) || was_member()) && index <= self.commit;
             let decision = if is_removed {
                 Admission::Removed
             } else {
@@ -239,252 +335,5 @@ impl Raft {
             .contact(id)
             .map(|contact| &contact.address);
         met.or(recorded).cloned().unwrap_or_default()
-    }
-}
-
-// Handling.
-impl Raft {
-    #[inline(never)]
-    pub(crate) fn handle_introduction(&mut self, from: NodeId, said: &Introduction) {
-        let now = self.now;
-        let Some(own) = &mut self.acquaintance else {
-            self.counters.0.dropped_messages += 1;
-            return;
-        };
-        own.peers.add(from, now);
-        if own.peers.get(from).is_none() {
-            // There is no room. A member is asked again.
-            self.counters.0.dropped_messages += 1;
-            return;
-        }
-        let standing = self.judge(from, said);
-        let is_trusted = standing == Standing::Met;
-        if let Standing::InConflict(conflict) = &standing {
-            self.report_conflict(from, conflict.clone());
-        } else {
-            self.remember_disk(from, said.disk);
-        }
-        self.learn_address(from, &said.address);
-        let Some(own) = &mut self.acquaintance else {
-            return;
-        };
-        let was_met = own.peers.meet(from, said, standing);
-        own.has_news = true;
-        if is_trusted {
-            self.learn_of_myself(from, said);
-            if !was_met {
-                self.request_vote_of(from);
-            }
-        }
-        if said.wants_answer {
-            self.introduce(from, !was_met);
-        }
-    }
-
-    /// Whether a node belongs to this cluster, and runs on the disk on which it took part.
-    fn judge(&self, peer: NodeId, said: &Introduction) -> Standing {
-        let founders = self.acquaintance.as_ref().map(|own| &own.record.founders);
-        if let Some(ours) = founders
-            && !ours.members().is_empty()
-            && !said.founders.members().is_empty()
-            && *ours != said.founders
-        {
-            return Standing::InConflict(Conflict::OtherFounders {
-                peer,
-                ours: ours.clone(),
-                theirs: said.founders.clone(),
-            });
-        }
-        // This member may be behind: the other one may have been removed and added again with a new disk.
-        let (known, at) = self.known_disk(peer);
-        match known {
-            Some(known)
-                if known != said.disk && said.admitted_since.is_none_or(|since| since <= at) =>
-            {
-                Standing::InConflict(Conflict::OtherDisk {
-                    peer,
-                    known,
-                    found: said.disk,
-                })
-            }
-            _ => Standing::Met,
-        }
-    }
-
-    fn report_conflict(&mut self, peer: NodeId, conflict: Conflict) {
-        let Some(own) = &self.acquaintance else {
-            return;
-        };
-        if let Conflict::OtherFounders { ours, theirs, .. } = &conflict
-            && own.record.state == DiskState::New
-        {
-            let (ours, theirs) = (ours.clone(), theirs.clone());
-            self.reject(Rejection::OtherFounders { peer, ours, theirs });
-            return;
-        }
-        let is_known = own.peers.get(peer).is_some_and(
-            |known| matches!(&known.standing, Standing::InConflict(before) if *before == conflict),
-        );
-        if !is_known {
-            self.push_event(Event::Conflict(conflict));
-        }
-    }
-
-    /// Remembers the first disk of a member (rule 2). The membership records that of later members.
-    fn remember_disk(&mut self, id: NodeId, disk: DiskId) {
-        let is_member = self.membership().contains(id);
-        if is_member && self.known_disk(id).0.is_none() {
-            self.note(|record| {
-                record.others.insert(id, disk);
-            });
-        }
-    }
-
-    fn learn_address(&mut self, peer: NodeId, address: &str) {
-        let own = self.acquaintance.as_ref();
-        let known = own.and_then(|own| own.peers.get(peer));
-        if !address.is_empty() && known.is_none_or(|known| known.address != address) {
-            self.push_event(Event::PeerAddress {
-                peer,
-                address: address.into(),
-            });
-        }
-    }
-
-    /// Another process with the id of a member may have told its own address before it was refused. Once nobody answers
-    /// there, this goes back to the address in the membership.
-    #[inline(never)]
-    pub(crate) fn notice_unreachable(&mut self, id: NodeId) {
-        let recorded = self.membership().contact(id);
-        let recorded = recorded.map(|contact| contact.address.clone());
-        let Some(own) = &mut self.acquaintance else {
-            return;
-        };
-        own.peers.note_unreachable(id);
-        if let Some(peer) = own.peers.get_mut(id)
-            && matches!(peer.standing, Standing::InConflict(_))
-            && let Some(address) = recorded.filter(|address| !address.is_empty())
-            && peer.address != address
-        {
-            peer.address.clone_from(&address);
-            self.push_event(Event::PeerAddress { peer: id, address });
-        }
-    }
-
-    /// Takes over what a member of the same cluster says of this one.
-    fn learn_of_myself(&mut self, peer: NodeId, said: &Introduction) {
-        let is_leader = said
-            .leader
-            .as_ref()
-            .is_some_and(|(leader, _)| *leader == peer);
-        let is_removed =
-            said.decision == Admission::Removed && !self.is_member_since(said.decided_at);
-        let Some(own) = &mut self.acquaintance else {
-            return;
-        };
-        let found = own.record.disk;
-        let is_mine = said.your_disk == Some(found);
-        let is_current = is_leader && said.term >= self.hard_state.term;
-        let is_confirmed = is_current && is_mine && said.decision == Admission::Member;
-        let other = said.your_disk.filter(|known| *known != found);
-        let is_founder = !self.config.founders.members().is_empty();
-        let knows_founder = is_mine && self.config.founders.contains(peer);
-        match own.record.state {
-            DiskState::New if is_mine && said.decision == Admission::Member => {
-                self.learn_founders(&said.founders);
-                // This id may have voted in this term on the disk that it had before.
-                self.note_vote(said.term, peer);
-                self.admit(said.decided_at);
-            }
-            // A new disk may get a removed id again. Until a leader adds it, it waits.
-            DiskState::New if is_founder && is_removed => {
-                self.reject(Rejection::Removed { by: peer });
-            }
-            // Other members may be behind, and not know yet that this id was added again.
-            DiskState::New if is_founder || is_leader => {
-                if let Some(known) = other {
-                    self.reject(Rejection::OtherDisk { peer, found, known });
-                } else if knows_founder {
-                    own.confirmed.insert(peer);
-                    self.found_if_known();
-                }
-            }
-            DiskState::New => self.learn_leader(said.leader.as_ref()),
-            // The entry that admitted this disk was lost, and a leader has added it again at a lower index.
-            DiskState::Admitted { since } if is_confirmed && said.decided_at < since => {
-                self.admit(said.decided_at);
-            }
-            DiskState::Admitted { since } => {
-                if knows_founder {
-                    own.confirmed.insert(peer);
-                }
-                let is_news = said.decided_at > since;
-                if let Some(known) = other.filter(|_| is_news) {
-                    self.reject(Rejection::OtherDisk { peer, found, known });
-                } else if is_removed && is_news && !own.saw_removal {
-                    self.reject(Rejection::Removed { by: peer });
-                } else {
-                    self.learn_founders(&said.founders);
-                }
-            }
-            DiskState::Removed => {}
-        }
-    }
-
-    /// A member that joins needs one contact only, which tells it the leader.
-    fn learn_leader(&mut self, leader: Option<&(NodeId, String)>) {
-        let now = self.now;
-        if let Some((leader, address)) = leader
-            && *leader != self.config.id
-            && let Some(own) = &mut self.acquaintance
-            && own.peers.add(*leader, now)
-        {
-            self.learn_address(*leader, address);
-        }
-    }
-
-    /// A member that joined learns the founders of its cluster from the others.
-    fn learn_founders(&mut self, founders: &Membership) {
-        let own = self.acquaintance.as_ref();
-        let knows = own.is_some_and(|own| !own.record.founders.members().is_empty());
-        if !knows && !founders.members().is_empty() {
-            // Only the rights matter. The records could be large.
-            let founders = founders.with_records(Records::default());
-            self.note(|record| record.founders = founders);
-        }
-    }
-
-    /// Whether a committed membership at this entry or a later one has this member.
-    fn is_member_since(&self, index: Index) -> bool {
-        let committed = self.log.members().iter();
-        let committed = committed.take_while(|(at, _)| *at <= self.commit);
-        committed
-            .last()
-            .is_some_and(|(at, members)| *at >= index && members.contains(self.config.id))
-    }
-
-    /// Handles the transport's answer that a node runs a version without introductions.
-    ///
-    /// Such a node is trusted, as all nodes were in that version.
-    pub fn handle_unsupported(&mut self, peer: NodeId, now: Instant) {
-        self.advance(now);
-        self.close_proposals();
-        let Some(own) = &mut self.acquaintance else {
-            return;
-        };
-        own.peers.add(peer, self.now);
-        if let Some(known) = own.peers.get_mut(peer) {
-            known.standing = Standing::Old;
-        }
-        if own.record.state != DiskState::New {
-            return;
-        }
-        if self.config.founders.members().is_empty() {
-            self.admit(Index::ZERO);
-        } else {
-            own.confirmed.insert(peer);
-            self.found_if_known();
-        }
-        self.report_role();
     }
 }

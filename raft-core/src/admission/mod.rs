@@ -21,23 +21,54 @@
 //!    the vote of the new one, which may lack entries that the old one had.
 //!
 //! Without rule 2 or 3, a founder can vote on its first disk, lose it, and vote again in the same term.
+//!
+//! # Clusters
+//!
+//! Two clusters can have the same founders, and an address can lead to a node of the other one. So a cluster has a [`ClusterId`]:
+//!
+//! 6. A leader appends a membership with a new id, and with all disks and addresses, once all members are admitted and can read it. A
+//!    later leader keeps the id that its log contains.
+//! 7. A member adopts the id when it is committed. A new member gets it with its admission.
+//! 8. Nodes with different ids are strangers: they report a [`Conflict`], and save nothing about each other. A member may have missed the
+//!    newest id, so it is no stranger if the membership with that id records its disk. A new disk is no stranger either. Nodes that cannot
+//!    read the id are refused.
+//! 9. After a broken connection, a member sends a node nothing but greetings, until the node has answered one. So entries and votes never
+//!    reach a stranger that has taken over the address. This relies on [`Raft::handle_unreachable`].
+//! 10. Only a leader of its own cluster ends an admitted member, and only after a quorum has confirmed the leader since the member asked.
+//!     Without an id, a member believes only that it was removed, and only a committed voter on the disk that it knows.
+//! 11. A [recovery](Raft::recover) draws a new id. A lost member that returns with the id before that one does not vote while it reaches a
+//!     member of the successor.
+//!
+//! Two clusters that both lack an id can still mix, and one without an id may not tell a member that it was removed. A copy of a whole
+//! disk looks like the original. Rule 9 does not hold for the groups of a [`MultiRaft`](crate::MultiRaft), which share their connections and
+//! heartbeats.
 
+mod cluster;
 mod contacts;
 mod introduce;
+mod meet;
 mod peers;
 mod record;
+mod recovery;
+mod survivors;
+mod verdict;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, NodeId};
 
-use self::peers::Peers;
+use self::introduce::Purpose;
+use self::peers::{Peer, Peers};
 pub use self::record::{DiskRecord, DiskState};
+use self::recovery::Attempt;
+pub use self::recovery::Recovery;
+use self::verdict::Hearing;
 use crate::progress::Progress;
-use crate::{DiskId, Event, Index, Membership, Raft, Rejection, Role};
+use crate::{ClusterId, DiskId, Event, Index, Membership, Raft, Rejection, Role};
 
 /// What a member tells the others about itself: its disk and its addresses.
 ///
@@ -101,13 +132,17 @@ pub(crate) struct Acquaintance {
     has_news: bool,
     /// Whether to stand for election as soon as this member is admitted.
     stands: bool,
-    /// This member was removed while it ran, and knows it. It goes on as a node that is no member, until it is added again
-    /// or stopped.
-    saw_removal: bool,
+    /// This member has seen its removal committed, and goes on until then. Meanwhile it can be added again.
+    spared_until: Instant,
+    /// The nodes that wait for a verdict of this leader.
+    hearings: Vec<Hearing>,
+    /// The node that has recovered the cluster without this member, and until when this member does not vote.
+    superseded: Option<(NodeId, Instant)>,
+    recovery: Option<Box<Attempt>>,
 }
 
 crate::saved::saved!(struct Acquaintance {
-    record, address, client_address, newest, durable, owed, peers, confirmed, started, rejected, has_news, stands, saw_removal
+    record, address, client_address, newest, durable, owed, peers, confirmed, started, rejected, has_news, stands, spared_until, hearings, superseded, recovery
 });
 
 /// How long a new founder waits for a founder that can be reached and does not answer, in election timeouts. For one that
@@ -151,15 +186,19 @@ impl Raft {
             newest: 1,
             durable: 0,
             owed: BTreeSet::new(),
-            peers: Peers::new(self.now),
+            peers: Peers::new(self.now, self.random.next_u64()),
             confirmed: BTreeSet::new(),
             started: self.now,
             rejected: None,
             has_news: false,
             stands: false,
-            saw_removal: false,
+            spared_until: Instant::ORIGIN,
+            hearings: Vec::new(),
+            superseded: None,
+            recovery: None,
         }));
         self.remember();
+        self.adopt_committed();
         self.found_if_known();
     }
 
@@ -172,8 +211,13 @@ impl Raft {
         };
         own.durable = own.durable.max(number.min(own.newest));
         if own.durable == own.newest {
-            for to in core::mem::take(&mut own.owed) {
-                self.introduce(to, false);
+            let purpose = |to| {
+                let asks = own.peers.get(to).is_some_and(Peer::is_due);
+                (to, if asks { Purpose::Ask } else { Purpose::Tell })
+            };
+            let owed = core::mem::take(&mut own.owed).into_iter().map(purpose);
+            for (to, purpose) in owed.collect::<Vec<_>>() {
+                self.introduce(to, purpose);
             }
         }
         self.report_role();
@@ -225,11 +269,11 @@ impl Raft {
             let is_new_learner = |peer: &Progress| {
                 peer.matched == Index::ZERO && !self.membership().is_voter(peer.id)
             };
-            !own.has_news && !self.peers.iter().any(is_new_learner)
+            !own.has_news && own.hearings.is_empty() && !self.peers.iter().any(is_new_learner)
         } else {
-            self.leader.is_some_and(|leader| own.peers.trusts(leader))
+            self.leader.is_some_and(|leader| own.peers.reaches(leader))
         };
-        has_settled && own.is_admitted() && own.durable == own.newest
+        has_settled && own.is_admitted() && own.durable == own.newest && own.recovery.is_none()
     }
 
     /// Whether this member may stand for election, as far as its disk decides that.
@@ -237,12 +281,7 @@ impl Raft {
         let Some(own) = &self.acquaintance else {
             return true;
         };
-        match own.record.state {
-            DiskState::Admitted { since } => {
-                own.rejected.is_none() && self.log.last().index >= since
-            }
-            DiskState::New | DiskState::Removed => false,
-        }
+        own.is_admitted() && self.has_reached_admission()
     }
 
     /// Asks the driver to save the record.
@@ -275,10 +314,11 @@ impl Raft {
         if core::mem::take(&mut own.stands) || is_alone {
             self.election_at = self.now;
         }
+        own.peers.renew_questions();
         // Tell those that knew this member as a new one.
         let peers: Vec<NodeId> = own.peers.iter().map(|peer| peer.id).collect();
         for id in peers {
-            self.introduce(id, false);
+            self.introduce(id, Purpose::Tell);
         }
     }
 
@@ -363,7 +403,9 @@ impl Raft {
 
 impl Acquaintance {
     const fn is_admitted(&self) -> bool {
-        matches!(self.record.state, DiskState::Admitted { .. }) && self.rejected.is_none()
+        matches!(self.record.state, DiskState::Admitted { .. })
+            && self.rejected.is_none()
+            && self.superseded.is_none()
     }
 
     /// Whether no leader had to admit this disk.
@@ -373,7 +415,7 @@ impl Acquaintance {
     }
 }
 
-/// The founders and disks of another node, as this one knows them, contradict what the node says.
+/// Why a member ignores another node.
 ///
 /// ```
 /// use quorate_clocks::NodeId;
@@ -412,18 +454,53 @@ pub enum Conflict {
         known: DiskId,
         found: DiskId,
     },
+    /// An id is `None` if that cluster has none yet.
+    #[error(
+        "a node with the id {peer} belongs to {}, and this member to {}. They ignore each other. Check the address and the data \
+         directory of both",
+        named(*theirs),
+        named(*ours)
+    )]
+    OtherCluster {
+        peer: NodeId,
+        ours: Option<ClusterId>,
+        theirs: Option<ClusterId>,
+    },
+    #[error(
+        "{peer} has recovered the cluster without this member, as cluster {by}. This member does not vote while it reaches {peer}. If the \
+         recovery was a mistake, stop the members of {by}. Otherwise stop this one"
+    )]
+    Superseded { peer: NodeId, by: ClusterId },
+    #[error(
+        "{peer} runs a version that cannot read the id of this cluster, so it does not count. Upgrade it"
+    )]
+    OldVersion { peer: NodeId },
+}
+
+fn named(cluster: Option<ClusterId>) -> String {
+    cluster.map_or_else(
+        || "a cluster without an id".into(),
+        |id| format!("the cluster {id}"),
+    )
 }
 
 crate::saved::saved!(enum Conflict {
     0 => OtherFounders { peer, ours, theirs },
     1 => OtherDisk { peer, known, found },
+    2 => OtherCluster { peer, ours, theirs },
+    3 => Superseded { peer, by },
+    4 => OldVersion { peer },
 });
 
 impl Conflict {
     /// The other node.
     pub const fn peer(&self) -> NodeId {
         match self {
-            Self::OtherFounders { peer, .. } | Self::OtherDisk { peer, .. } => *peer,
+            Self::OtherFounders { peer, .. }
+            | Self::OtherDisk { peer, .. }
+            | Self::OtherCluster { peer, .. }
+            | Self::Superseded { peer, .. }
+            | Self::OldVersion { peer } => *peer,
         }
     }
 }

@@ -6,6 +6,7 @@ use core::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 
+use crate::message::Credentials;
 use crate::{Conflict, DiskId, Index, Introduction, Membership};
 
 /// Also nodes that are not members are remembered: they may become one.
@@ -22,10 +23,12 @@ pub(crate) struct Peers {
     pub(super) ask_at: Instant,
     /// The time between introductions. It doubles while nothing happens.
     wait: Duration,
+    /// The last question to any node. The first one is random.
+    question: u64,
 }
 
 crate::saved::saved!(struct Peers {
-    list, ask_at, wait
+    list, ask_at, wait, question
 });
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -43,10 +46,33 @@ pub(super) struct Peer {
     is_unreachable: bool,
     /// The number of introductions that it was sent since it last sent one.
     asked: u32,
+    pub(super) link: Link,
+    /// The number that its greetings must repeat.
+    pub(super) question: u64,
+    /// The question of its last greeting. `None` if it has sent none, or runs a version without greetings.
+    pub(super) answer: Option<u64>,
+    /// The disk of the last stranger that was reported under this id.
+    pub(super) impostor: Option<DiskId>,
 }
 
 crate::saved::saved!(struct Peer {
-    id, standing, disk, admitted_since, address, client_address, is_unreachable, asked
+    id, standing, disk, admitted_since, address, client_address, is_unreachable, asked, link, question, answer, impostor
+});
+
+/// What is known of the process that gets the messages for a node. After a broken connection, it may be another one.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(super) enum Link {
+    Unknown,
+    /// The node has introduced itself, but messages for it may go elsewhere.
+    Heard,
+    /// The node has answered the current question, or runs a version without questions.
+    Checked,
+}
+
+crate::saved::saved!(enum Link {
+    0 => Unknown,
+    1 => Heard,
+    2 => Checked,
 });
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -73,14 +99,26 @@ impl Peer {
     pub(super) const fn is_trusted(&self) -> bool {
         matches!(self.standing, Standing::Met | Standing::Old)
     }
+
+    /// Whether Raft's messages may go to this node (rule 9).
+    #[inline]
+    pub(super) const fn is_reached(&self) -> bool {
+        self.is_trusted() && matches!(self.link, Link::Checked)
+    }
+
+    /// Whether this node has to be sent an introduction.
+    pub(super) const fn is_due(&self) -> bool {
+        !self.is_reached() || self.is_unreachable
+    }
 }
 
 impl Peers {
-    pub(super) const fn new(now: Instant) -> Self {
+    pub(super) const fn new(now: Instant, question: u64) -> Self {
         Self {
             list: Vec::new(),
             ask_at: now,
             wait: Duration::ZERO,
+            question,
         }
     }
 
@@ -106,21 +144,27 @@ impl Peers {
         conflicts.collect()
     }
 
-    /// Whether a node has to be sent an introduction.
-    pub(super) const fn is_due(peer: &Peer) -> bool {
-        !peer.is_trusted() || peer.is_unreachable
-    }
-
+    /// Whether a node could not be reached, or its messages wait for the check of its link.
     pub(super) fn has_unreachable(&self) -> bool {
-        self.list.iter().any(|peer| peer.is_unreachable)
+        let waits = |peer: &Peer| peer.is_trusted() && !peer.is_reached();
+        self.list
+            .iter()
+            .any(|peer| peer.is_unreachable || waits(peer))
     }
 
-    /// Whether Raft's messages may go to and come from a node.
+    /// Whether Raft's messages may come from a node.
     #[inline]
     pub(super) fn trusts(&self, id: NodeId) -> bool {
         // A cluster is small, so this is faster than a binary search.
         let peer = self.list.iter().find(|peer| peer.id == id);
         peer.is_some_and(Peer::is_trusted)
+    }
+
+    /// Whether Raft's messages may go to a node.
+    #[inline]
+    pub(super) fn reaches(&self, id: NodeId) -> bool {
+        let peer = self.list.iter().find(|peer| peer.id == id);
+        peer.is_some_and(Peer::is_reached)
     }
 
     /// Adds a node that has to introduce itself. Returns false if it is known.
@@ -140,6 +184,10 @@ impl Peers {
             client_address: String::new(),
             is_unreachable: false,
             asked: 0,
+            link: Link::Unknown,
+            question: next(&mut self.question),
+            answer: None,
+            impostor: None,
         };
         self.list.insert(at, peer);
         self.ask_soon(now);
@@ -161,37 +209,75 @@ impl Peers {
         }
     }
 
-    /// Takes over what a node says of itself. Returns whether it was met before, and as what it is now.
-    pub(super) fn meet(&mut self, id: NodeId, said: &Introduction, standing: Standing) -> bool {
+    /// Like [`forget`](Self::forget), for all trusted nodes except those that `stays` names.
+    pub(super) fn forget_others(&mut self, stays: impl Fn(&Peer) -> bool, now: Instant) {
+        let others = self
+            .list
+            .iter()
+            .filter(|peer| peer.is_trusted() && !stays(peer));
+        for id in others.map(|peer| peer.id).collect::<Vec<_>>() {
+            self.forget(id, now);
+        }
+    }
+
+    /// Takes over what a node says of itself, except its address. Returns whether it was met before, and as what it is now.
+    pub(super) fn meet(
+        &mut self,
+        id: NodeId,
+        said: &Introduction,
+        credentials: Option<&Credentials>,
+        standing: Standing,
+    ) -> bool {
         let Some(peer) = self.get_mut(id) else {
             return true;
         };
-        let is_same = peer.disk == Some(said.disk)
-            && peer.admitted_since.is_some() == said.admitted_since.is_some();
+        let is_same_disk = peer.disk == Some(said.disk);
+        let is_same =
+            is_same_disk && peer.admitted_since.is_some() == said.admitted_since.is_some();
         let before = core::mem::replace(&mut peer.standing, standing);
+        let has_answered = credentials.is_none_or(|theirs| theirs.answer == peer.question);
+        let stays_checked = is_same_disk && peer.link == Link::Checked;
+        peer.link = if has_answered || stays_checked {
+            Link::Checked
+        } else {
+            Link::Heard
+        };
+        peer.answer = credentials.map(|theirs| theirs.question);
         peer.disk = Some(said.disk);
         peer.admitted_since = said.admitted_since;
         peer.is_unreachable = false;
         peer.asked = 0;
-        peer.address.clone_from(&said.address);
         peer.client_address.clone_from(&said.client_address);
         is_same && before == peer.standing
+    }
+
+    /// Lets no answer count that is already on its way.
+    pub(super) fn renew_questions(&mut self) {
+        for peer in &mut self.list {
+            peer.question = next(&mut self.question);
+        }
     }
 
     pub(super) fn is_reachable(&self, id: NodeId) -> bool {
         self.get(id).is_some_and(|peer| !peer.is_unreachable)
     }
 
-    pub(crate) fn note_unreachable(&mut self, id: NodeId) {
-        if let Some(peer) = self.get_mut(id) {
-            peer.is_unreachable = true;
+    pub(super) fn note_unreachable(&mut self, id: NodeId, now: Instant) {
+        let question = next(&mut self.question);
+        let Some(peer) = self.get_mut(id) else {
+            return;
+        };
+        let was_reached = peer.is_reached();
+        (peer.is_unreachable, peer.link, peer.question) = (true, Link::Unknown, question);
+        if was_reached {
+            self.ask_soon(now);
         }
     }
 
     /// Notes that a node is being sent an introduction.
     pub(super) fn note_asked(&mut self, id: NodeId) {
         if let Some(peer) = self.get_mut(id) {
-            peer.asked += 1;
+            peer.asked = peer.asked.saturating_add(1);
             peer.is_unreachable = false;
         }
     }
@@ -211,9 +297,13 @@ impl Peers {
     ) {
         self.wait = (self.wait * 2).clamp(first, longest);
         self.ask_at = now + self.wait;
-        self.list.retain(|peer| {
-            let is_silent = peer.standing == Standing::Unknown && peer.asked > MAX_ASKED;
-            !is_silent || members.contains(peer.id)
-        });
+        let is_silent = |peer: &Peer| !peer.is_reached() && peer.asked > MAX_ASKED;
+        self.list
+            .retain(|peer| !is_silent(peer) || members.contains(peer.id));
     }
+}
+
+const fn next(question: &mut u64) -> u64 {
+    *question = question.wrapping_add(1);
+    *question
 }

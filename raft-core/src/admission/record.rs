@@ -2,11 +2,13 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_clocks::NodeId;
+use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
 use super::Disks;
-use crate::wire::{decode_membership, encode_membership, invalid};
-use crate::{DiskId, Index, Membership};
+use crate::membership::Lineage;
+use crate::wire::{decode_membership, encode_membership, invalid, put_lineage, take_lineage};
+use crate::{ClusterId, DiskId, Index, Membership};
 
 /// What a member's disk remembers besides the log. [`Event::Remember`](crate::Event::Remember) asks to save it.
 ///
@@ -31,10 +33,11 @@ pub struct DiskRecord {
     pub founders: Membership,
     /// The first disk that this member has heard of for each other member.
     pub others: Disks,
+    pub(crate) lineage: Option<Lineage>,
 }
 
 crate::saved::saved!(struct DiskRecord {
-    disk, state, founders, others
+    disk, state, founders, others, lineage
 });
 
 /// Whether a member may vote and acknowledge entries on its disk.
@@ -60,6 +63,8 @@ crate::saved::saved!(enum DiskState {
 const NEW: u8 = 0;
 const ADMITTED: u8 = 1;
 const REMOVED: u8 = 2;
+/// Added to the state.
+const HAS_CLUSTER: u8 = 128;
 
 impl DiskRecord {
     /// The record of a new disk. `disk` must be random.
@@ -69,6 +74,7 @@ impl DiskRecord {
             state: DiskState::New,
             founders: Membership::default(),
             others: Disks::new(),
+            lineage: None,
         }
     }
 
@@ -80,8 +86,14 @@ impl DiskRecord {
         }
     }
 
+    /// The id of the cluster, once this member knows that it is committed.
+    pub fn cluster(&self) -> Option<ClusterId> {
+        self.lineage.map(|lineage| lineage.id)
+    }
+
     /// Appends the record to `out`: the disk 16, the state 1 and 8, the founders as on the wire, the number of other disks 4,
-    /// then the id 8 and the disk 16 of each.
+    /// then the id 8 and the disk 16 of each. With a [`cluster`](Self::cluster), 128 is added to the state, and the cluster follows as in
+    /// a membership.
     pub fn encode(&self, out: &mut BytesMut) {
         out.put_u128_le(self.disk.0);
         let (state, since) = match self.state {
@@ -89,13 +101,16 @@ impl DiskRecord {
             DiskState::Admitted { since } => (ADMITTED, since),
             DiskState::Removed => (REMOVED, Index::ZERO),
         };
-        out.put_u8(state);
+        out.put_u8(state | self.lineage.map_or(0, |_| HAS_CLUSTER));
         out.put_u64_le(since.0);
         encode_membership(&self.founders, out);
         out.put_u32_le(u32::try_from(self.others.len()).unwrap_or(u32::MAX));
         for (id, disk) in &self.others {
             out.put_u64_le(id.0);
             out.put_u128_le(disk.0);
+        }
+        if let Some(lineage) = self.lineage {
+            put_lineage(lineage, out);
         }
     }
 
@@ -112,7 +127,8 @@ impl DiskRecord {
         let disk = DiskId(bytes.try_get_u128_le().map_err(truncated)?);
         let state = bytes.try_get_u8().map_err(truncated)?;
         let since = Index(bytes.try_get_u64_le().map_err(truncated)?);
-        let state = match state {
+        let has_cluster = state & HAS_CLUSTER != 0;
+        let state = match state & !HAS_CLUSTER {
             NEW => DiskState::New,
             ADMITTED => DiskState::Admitted { since },
             REMOVED => DiskState::Removed,
@@ -129,11 +145,16 @@ impl DiskRecord {
             let id = NodeId(bytes.try_get_u64_le().map_err(truncated)?);
             others.insert(id, DiskId(bytes.try_get_u128_le().map_err(truncated)?));
         }
+        let mut rest = Reader::new(bytes);
+        let lineage = has_cluster.then(|| take_lineage(&mut rest)).transpose()?;
+        let taken = rest.position();
+        bytes.advance(taken);
         Ok(Self {
             disk,
             state,
             founders,
             others,
+            lineage,
         })
     }
 }

@@ -73,6 +73,10 @@ impl fmt::Display for Explanation {
                 }
                 list(f, "; it waits for the founders", unaware)?;
             }
+            Leadership::Superseded { by } => write!(
+                f,
+                "{by} has recovered the cluster without {id}, so {id} does not vote; stop {id}, or the recovered cluster if that was a mistake"
+            )?,
             Leadership::Rejected(cause) => write!(f, "{cause}")?,
             Leadership::Standing {
                 term,

@@ -6,6 +6,8 @@ use core::fmt;
 
 use quorate_clocks::NodeId;
 
+use super::Lineage;
+
 /// Identifies the disk of a member. It is random, and made at the first start on an empty disk.
 ///
 /// A member whose disk was lost comes back with the same node id, but has forgotten its vote and the entries that it
@@ -58,6 +60,7 @@ pub(crate) struct Records {
     pub(crate) contacts: Vec<(NodeId, Contact)>,
     /// Removed members, the last one at the end.
     pub(crate) removed: Vec<NodeId>,
+    pub(crate) lineage: Option<Lineage>,
 }
 
 impl Records {
@@ -68,6 +71,6 @@ impl Records {
     pub(crate) const MAX_REMOVED: usize = 256;
 
     pub(crate) const fn is_empty(&self) -> bool {
-        self.contacts.is_empty() && self.removed.is_empty()
+        self.contacts.is_empty() && self.removed.is_empty() && self.lineage.is_none()
     }
 }

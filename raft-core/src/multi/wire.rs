@@ -73,11 +73,15 @@ impl Wire for Parcel {
     }
 
     fn encode(&self, out: &mut BytesMut) {
+        self.encode_version(Self::VERSION, out);
+    }
+
+    fn encode_version(&self, version: u8, out: &mut BytesMut) {
         match self {
             Self::Group { group, message } => {
                 out.reserve(8 + message.encoded_len());
                 out.put_u64_le(group.0);
-                message.encode(out);
+                message.encode_version(version, out);
             }
             Self::Beats(beats) => put_beats(beats, out),
         }

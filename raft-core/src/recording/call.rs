@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use core::fmt::Debug;
 
 use bytes::Bytes;
@@ -38,6 +39,8 @@ pub(super) enum Call {
     ProposeAnywhere(Bytes),
     Remembered(u64),
     Unsupported(NodeId),
+    Full(NodeId),
+    Recover(Option<Vec<NodeId>>, Option<Bytes>),
 }
 
 crate::saved::saved!(enum Call {
@@ -67,6 +70,8 @@ crate::saved::saved!(enum Call {
     23 => ProposeAnywhere(command),
     24 => Remembered(number),
     25 => Unsupported(peer),
+    26 => Full(to),
+    27 => Recover(lost, command),
 });
 
 impl Call {
@@ -110,6 +115,8 @@ impl Call {
             Self::SetZones(zones) => raft.set_zones(zones, now),
             Self::Remembered(number) => raft.remembered(number, now),
             Self::Unsupported(peer) => raft.handle_unsupported(peer, now),
+            Self::Full(to) => raft.handle_full(to, now),
+            Self::Recover(lost, command) => return some(raft.recover(lost, command, now)),
         }
         None
     }

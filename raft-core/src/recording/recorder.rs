@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use core::ops::Deref;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -16,7 +17,7 @@ use crate::wire::put_varint;
 use crate::{
     ChangeError, Entries, Event, EventRef, Index, InstallError, LeasePermit, Membership,
     MembershipChange, Message, Persist, PersistRef, Position, ProposeError, ProposeTicket, Raft,
-    ReadError, ReadTicket, Snapshot, TransferError,
+    ReadError, ReadTicket, RecoverError, Snapshot, TransferError,
 };
 
 /// A [`Raft`] that records its last calls. See [the module](crate::recording).
@@ -203,6 +204,8 @@ impl RecordedRaft {
         set_zones(zones: BTreeMap<NodeId, u32>) -> (), Call::SetZones(zones.clone());
         remembered(number: u64) -> (), Call::Remembered(number);
         handle_unsupported(peer: NodeId) -> (), Call::Unsupported(peer);
+        handle_full(to: NodeId) -> (), Call::Full(to);
+        recover(lost: Option<Vec<NodeId>>, command: Option<Bytes>) -> Result<(), RecoverError>, Call::Recover(lost.clone(), command.clone());
     }
 
     /// [`Raft::compact`], recorded.

@@ -3,13 +3,20 @@
 //! | part | bytes |
 //! |---|---|
 //! | the sender's disk | 16 |
-//! | flags: 1 admitted, 2 wants an answer, 4 knows the receiver's disk, 8 knows the leader, 16 the receiver is a member, 32 the receiver was removed | 1 |
+//! | flags: 1 admitted, 2 wants an answer, 4 knows the receiver's disk, 8 knows the leader, 16 the receiver is a member, 32 the receiver was removed, 64 a greeting | 1 |
 //! | the term, the entry that decided, and the one that admitted the sender | 8, 8, 8 |
 //! | the founders | as in an entry |
 //! | the sender's addresses, for members and for clients | length 1 and text each |
 //! | with flag 4, the receiver's disk | 16 |
 //! | with flag 8, the leader and its address | 8, length 1 and text |
+//! | with flag 64, further flags: 1 has a cluster, 2 its id is not committed, 4 records the receiver's disk, 8 a quorum has confirmed | 1 |
+//! | with flag 64, the question and the answer | 8, 8 |
+//! | with further flag 1, the cluster | as in a membership |
+//! | with further flag 4, the recorded disk | 16 |
+//!
+//! Version 2 has no flag 64. For a node of that version, a greeting is encoded as its introduction.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 
@@ -19,8 +26,11 @@ use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
 use super::fields::invalid;
-use super::membership::{encode_membership, membership_len, take_membership};
-use crate::{Admission, DiskId, Index, Introduction, Term};
+use super::membership::{
+    encode_membership, lineage_len, membership_len, put_lineage, take_lineage, take_membership,
+};
+use crate::message::Credentials;
+use crate::{Admission, DiskId, Greeting, Index, Introduction, Message, Term};
 
 const ADMITTED: u8 = 1;
 const WANTS_ANSWER: u8 = 2;
@@ -28,6 +38,29 @@ const YOUR_DISK: u8 = 4;
 const LEADER: u8 = 8;
 const MEMBER: u8 = 16;
 const REMOVED: u8 = 32;
+const GREETING: u8 = 64;
+
+const CLUSTER: u8 = 1;
+const UNCOMMITTED: u8 = 2;
+const RECORDED: u8 = 4;
+const CONFIRMED: u8 = 8;
+
+/// The first version with greetings.
+pub(super) const GREETINGS_SINCE: u8 = 3;
+
+const fn flag(is_set: bool, flag: u8) -> u8 {
+    if is_set { flag } else { 0 }
+}
+
+pub(super) fn greeting_len(greeting: &Greeting) -> usize {
+    let Credentials {
+        cluster, recorded, ..
+    } = greeting.credentials;
+    introduction_len(&greeting.introduction)
+        + 17
+        + cluster.map_or(0, lineage_len)
+        + recorded.map_or(0, |_| 16)
+}
 
 pub(super) fn introduction_len(introduction: &Introduction) -> usize {
     let leader = introduction.leader.as_ref();
@@ -38,14 +71,19 @@ pub(super) fn introduction_len(introduction: &Introduction) -> usize {
         + leader.map_or(0, |(_, address)| 9 + text(address).len())
 }
 
-pub(super) fn put_introduction(introduction: &Introduction, out: &mut BytesMut) {
-    let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+/// With credentials, it is a greeting.
+pub(super) fn put_introduction(
+    introduction: &Introduction,
+    credentials: Option<&Credentials>,
+    out: &mut BytesMut,
+) {
     out.put_u128_le(introduction.disk.0);
     out.put_u8(
         flag(introduction.admitted_since.is_some(), ADMITTED)
             | flag(introduction.wants_answer, WANTS_ANSWER)
             | flag(introduction.your_disk.is_some(), YOUR_DISK)
             | flag(introduction.leader.is_some(), LEADER)
+            | flag(credentials.is_some(), GREETING)
             | match introduction.decision {
                 Admission::Undecided => 0,
                 Admission::Member => MEMBER,
@@ -65,12 +103,57 @@ pub(super) fn put_introduction(introduction: &Introduction, out: &mut BytesMut) 
         out.put_u64_le(leader.0);
         put_text(address, out);
     }
+    if let Some(credentials) = credentials {
+        put_credentials(credentials, out);
+    }
 }
 
-pub(super) fn take_introduction(from: &mut Reader<'_>) -> Result<Introduction, WireError> {
+fn put_credentials(credentials: &Credentials, out: &mut BytesMut) {
+    out.put_u8(
+        flag(credentials.cluster.is_some(), CLUSTER)
+            | flag(credentials.is_uncommitted, UNCOMMITTED)
+            | flag(credentials.recorded.is_some(), RECORDED)
+            | flag(credentials.is_confirmed, CONFIRMED),
+    );
+    out.put_u64_le(credentials.question);
+    out.put_u64_le(credentials.answer);
+    if let Some(cluster) = credentials.cluster {
+        put_lineage(cluster, out);
+    }
+    if let Some(disk) = credentials.recorded {
+        out.put_u128_le(disk.0);
+    }
+}
+
+fn take_credentials(from: &mut Reader<'_>) -> Result<Credentials, WireError> {
+    let flags = from.u8()?;
+    if flags >= CONFIRMED * 2 {
+        return Err(invalid(format!("a greeting has the flags {flags:#04x}")));
+    }
+    Ok(Credentials {
+        question: from.u64()?,
+        answer: from.u64()?,
+        cluster: (flags & CLUSTER != 0)
+            .then(|| take_lineage(from))
+            .transpose()?,
+        is_uncommitted: flags & UNCOMMITTED != 0,
+        recorded: (flags & RECORDED != 0)
+            .then(|| from.u128().map(DiskId))
+            .transpose()?,
+        is_confirmed: flags & CONFIRMED != 0,
+    })
+}
+
+/// Takes an introduction or a greeting.
+pub(super) fn take_introduction(version: u8, from: &mut Reader<'_>) -> Result<Message, WireError> {
     let disk = DiskId(from.u128()?);
     let flags = from.u8()?;
-    let is_unknown = flags >= REMOVED * 2 || flags & (MEMBER | REMOVED) == MEMBER | REMOVED;
+    let last_flag = if version < GREETINGS_SINCE {
+        REMOVED
+    } else {
+        GREETING
+    };
+    let is_unknown = flags >= last_flag * 2 || flags & (MEMBER | REMOVED) == MEMBER | REMOVED;
     if is_unknown {
         return Err(invalid(format!(
             "an introduction has the flags {flags:#04x}"
@@ -102,7 +185,7 @@ pub(super) fn take_introduction(from: &mut Reader<'_>) -> Result<Introduction, W
         MEMBER => Admission::Member,
         _ => Admission::Removed,
     };
-    Ok(Introduction {
+    let introduction = Introduction {
         disk,
         admitted_since: (flags & ADMITTED != 0).then_some(since),
         wants_answer: flags & WANTS_ANSWER != 0,
@@ -114,7 +197,15 @@ pub(super) fn take_introduction(from: &mut Reader<'_>) -> Result<Introduction, W
         your_disk,
         decision,
         decided_at,
-    })
+    };
+    if flags & GREETING == 0 {
+        return Ok(Message::Introduction(Box::new(introduction)));
+    }
+    let credentials = take_credentials(from)?;
+    Ok(Message::Greeting(Box::new(Greeting {
+        introduction,
+        credentials,
+    })))
 }
 
 /// An address that is too long is left out. Callers refuse it before.

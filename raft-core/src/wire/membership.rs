@@ -2,13 +2,14 @@
 //!
 //! | part | bytes |
 //! |---|---|
-//! | flags: 1 joint, 2 the leader leaves the joint membership on its own, 4 records | 1 |
+//! | flags: 1 joint, 2 the leader leaves the joint membership on its own, 4 records, 8 the id of the cluster (only with 4) | 1 |
 //! | the voters, and the outgoing voters of a joint membership | one set each |
 //! | the learners, and the witnesses | one list each: count 4, then 8 for each member |
 //! | with flag 4, the disks and addresses | count 4, then for each member: id 8, flags 1 (1 has a disk, 2 joined after the founding), disk 16, two addresses with length 1 and text each |
 //! | with flag 4, the removed members, the last one at the end | count 4, then 8 for each |
+//! | with flag 8, the cluster | its id 16, the number of recoveries 4, a flag 1, and with that flag the id before the last recovery 16 |
 //!
-//! Version 1 of the messages has no records. A leader writes them only if all members know version 2.
+//! Version 1 of the messages has no records, and version 2 no cluster. A leader writes them only if all members can read them.
 //!
 //! A set is the number of its parts (4), then each part: its weight (4), and either 0 and a member (1, 8) or 1 and a set (1, …).
 
@@ -20,15 +21,16 @@ use quorate_clocks::NodeId;
 use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
-use super::fields::{invalid, take_count};
+use super::fields::{invalid, take_count, take_flag};
 use super::introduction::{put_text, take_text, text_len};
-use crate::membership::Records;
 use crate::membership::quorum::{MAX_DEPTH, Part, Who};
-use crate::{Contact, DiskId, Membership, QuorumSet};
+use crate::membership::{Lineage, Records};
+use crate::{ClusterId, Contact, DiskId, Membership, QuorumSet};
 
 const JOINT: u8 = 1;
 const LEAVES_ALONE: u8 = 2;
 const RECORDS: u8 = 4;
+const CLUSTER: u8 = 8;
 
 const MEMBER: u8 = 0;
 const GROUP: u8 = 1;
@@ -46,11 +48,15 @@ pub fn membership_len(membership: &Membership) -> usize {
     let lists = membership.learners().len() + membership.witnesses().len();
     let records = match membership.records() {
         records if records.is_empty() => 0,
-        Records { contacts, removed } => {
+        Records {
+            contacts,
+            removed,
+            lineage,
+        } => {
             let contacts = contacts.iter().map(|(_, contact)| {
                 25 + text_len(&contact.address) + text_len(&contact.client_address)
             });
-            8 + contacts.sum::<usize>() + removed.len() * 8
+            8 + contacts.sum::<usize>() + removed.len() * 8 + lineage.map_or(0, lineage_len)
         }
     };
     let sets = set_len(membership.voters()) + membership.outgoing().map_or(0, set_len);
@@ -71,9 +77,14 @@ fn set_len(set: &QuorumSet) -> usize {
 pub fn encode_membership(membership: &Membership, out: &mut BytesMut) {
     let joint = u8::from(membership.is_joint()) * JOINT;
     let leaves_alone = u8::from(membership.leaves_alone()) * LEAVES_ALONE;
-    let Records { contacts, removed } = membership.records();
+    let Records {
+        contacts,
+        removed,
+        lineage,
+    } = membership.records();
     let has_records = !membership.records().is_empty();
-    out.put_u8(joint | leaves_alone | (u8::from(has_records) * RECORDS));
+    let cluster = u8::from(lineage.is_some()) * CLUSTER;
+    out.put_u8(joint | leaves_alone | (u8::from(has_records) * RECORDS) | cluster);
     put_set(membership.voters(), out);
     if let Some(outgoing) = membership.outgoing() {
         put_set(outgoing, out);
@@ -98,6 +109,32 @@ pub fn encode_membership(membership: &Membership, out: &mut BytesMut) {
             out.put_u64_le(id.0);
         }
     }
+    if let Some(lineage) = lineage {
+        put_lineage(*lineage, out);
+    }
+}
+
+pub(super) fn lineage_len(lineage: Lineage) -> usize {
+    21 + lineage.previous.map_or(0, |_| 16)
+}
+
+pub(crate) fn put_lineage(lineage: Lineage, out: &mut BytesMut) {
+    out.put_u128_le(lineage.id.0);
+    out.put_u32_le(lineage.recoveries);
+    out.put_u8(u8::from(lineage.previous.is_some()));
+    if let Some(previous) = lineage.previous {
+        out.put_u128_le(previous.0);
+    }
+}
+
+pub(crate) fn take_lineage(from: &mut Reader<'_>) -> Result<Lineage, WireError> {
+    Ok(Lineage {
+        id: ClusterId(from.u128()?),
+        recoveries: from.u32()?,
+        previous: take_flag(from)?
+            .then(|| from.u128().map(ClusterId))
+            .transpose()?,
+    })
 }
 
 fn put_set(set: &QuorumSet, out: &mut BytesMut) {
@@ -138,7 +175,8 @@ pub fn decode_membership(bytes: &mut Bytes) -> Result<Membership, WireError> {
 pub(super) fn take_membership(from: &mut Reader<'_>) -> Result<Membership, WireError> {
     let flags = from.u8()?;
     let is_joint_or_stays = flags & (JOINT | LEAVES_ALONE) != LEAVES_ALONE;
-    if flags & !(JOINT | LEAVES_ALONE | RECORDS) != 0 || !is_joint_or_stays {
+    let lacks_records = flags & (RECORDS | CLUSTER) == CLUSTER;
+    if flags >= CLUSTER * 2 || !is_joint_or_stays || lacks_records {
         return Err(invalid(format!("a membership has the flags {flags:#04x}")));
     }
     let voters = take_set(from, MAX_DEPTH)?;
@@ -155,14 +193,14 @@ pub(super) fn take_membership(from: &mut Reader<'_>) -> Result<Membership, WireE
     if flags & RECORDS == 0 {
         return Ok(members);
     }
-    let records = take_records(from)?;
+    let records = take_records(from, flags & CLUSTER != 0)?;
     if records.is_empty() {
         return Err(invalid("a membership has empty records".into()));
     }
     Ok(members.with_records(records))
 }
 
-fn take_records(from: &mut Reader<'_>) -> Result<Records, WireError> {
+fn take_records(from: &mut Reader<'_>, has_cluster: bool) -> Result<Records, WireError> {
     let count = take_count(from, CONTACT_BYTES)?;
     let mut contacts = Vec::with_capacity(count);
     for _ in 0..count {
@@ -195,7 +233,12 @@ fn take_records(from: &mut Reader<'_>) -> Result<Records, WireError> {
     }
     let removed = (0..count).map(|_| from.u64().map(NodeId));
     let removed = removed.collect::<Result<_, _>>()?;
-    Ok(Records { contacts, removed })
+    let lineage = has_cluster.then(|| take_lineage(from)).transpose()?;
+    Ok(Records {
+        contacts,
+        removed,
+        lineage,
+    })
 }
 
 fn take_set(from: &mut Reader<'_>, depth: usize) -> Result<QuorumSet, WireError> {

@@ -19,6 +19,7 @@ mod entries;
 mod fields;
 mod introduction;
 mod membership;
+mod survey;
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -39,9 +40,12 @@ pub use entries::{ENTRY_HEADER_BYTES, decode_entries, encode_entries, entries_le
 use entries::{put_count, put_entry_header};
 pub(crate) use fields::{invalid, put_varint, take_varint};
 use fields::{put_position, take_flag, take_position};
-use introduction::{introduction_len, put_introduction, take_introduction};
+use introduction::{
+    GREETINGS_SINCE, greeting_len, introduction_len, put_introduction, take_introduction,
+};
 use membership::take_membership;
 pub use membership::{decode_membership, encode_membership, membership_len};
+pub(crate) use membership::{put_lineage, take_lineage};
 
 /// Bytes of an append before its first entry.
 pub(crate) const APPEND_HEADER_BYTES: usize = 36;
@@ -49,8 +53,9 @@ pub(crate) const APPEND_HEADER_BYTES: usize = 36;
 /// Bytes of a chunk of a snapshot besides its data and the membership.
 pub(crate) const CHUNK_HEADER_BYTES: usize = 44;
 
-/// The newest version. It adds introductions, proposals on any member, transfers, digests, and records in memberships.
-const VERSION: u8 = 2;
+/// Version 2 adds introductions, proposals on any member, transfers, digests, and records in memberships. Version 3 adds greetings,
+/// surveys, and the id of the cluster.
+const VERSION: u8 = 3;
 const OLDEST: u8 = 1;
 
 /// The kind of [`Message::Append`].
@@ -80,21 +85,25 @@ impl Wire for Message {
             Self::TimeoutNow(_) => 12,
             Self::ReadRequest(_) => 13,
             Self::ReadReply(_) => 14,
-            Self::Introduction(_) => 15,
+            Self::Introduction(_) | Self::Greeting(_) => 15,
             Self::ProposeRequest(_) => 16,
             Self::ProposeReply(_) => 17,
             Self::Transfer(_) => 18,
             Self::Digest(_) => 19,
+            Self::Survey(_) => 20,
+            Self::SurveyReply(_) => 21,
         }
     }
 
     fn since(&self) -> u8 {
         match self {
             Self::Introduction(_)
+            | Self::Greeting(_)
             | Self::ProposeRequest(_)
             | Self::ProposeReply(_)
             | Self::Transfer(_)
             | Self::Digest(_) => 2,
+            Self::Survey(_) | Self::SurveyReply(_) => 3,
             _ => OLDEST,
         }
     }
@@ -122,6 +131,9 @@ impl Wire for Message {
             Self::ProposeReply(reply) => 25 + reply.position.map_or(0, |_| 16),
             Self::Transfer(transfer) => 1 + transfer.encoded_len(),
             Self::Digest(_) => 20,
+            Self::Greeting(greeting) => greeting_len(greeting),
+            Self::Survey(_) => survey::SURVEY_BYTES,
+            Self::SurveyReply(reply) => survey::reply_len(reply),
         }
     }
 
@@ -203,7 +215,12 @@ impl Wire for Message {
                 put_position(reply.position, out);
                 out.put_u64_le(reply.next);
             }
-            Self::Introduction(introduction) => put_introduction(introduction, out),
+            Self::Introduction(introduction) => put_introduction(introduction, None, out),
+            Self::Greeting(greeting) => {
+                put_introduction(&greeting.introduction, Some(&greeting.credentials), out)
+            }
+            Self::Survey(survey) => survey::put_survey(survey, out),
+            Self::SurveyReply(reply) => survey::put_reply(reply, out),
             Self::ProposeRequest(request) => {
                 put_propose_header(request, out);
                 out.put_slice(&request.command);
@@ -226,6 +243,15 @@ impl Wire for Message {
                 out.put_u32_le(state.version);
                 out.put_u64_le(state.digest);
             }
+        }
+    }
+
+    fn encode_version(&self, version: u8, out: &mut BytesMut) {
+        match self {
+            Self::Greeting(greeting) if version < GREETINGS_SINCE => {
+                put_introduction(&greeting.introduction, None, out)
+            }
+            _ => self.encode(out),
         }
     }
 
@@ -339,7 +365,7 @@ fn take_message(
                 None
             },
         }),
-        15 => Message::Introduction(Box::new(take_introduction(from)?)),
+        15 => take_introduction(version, from)?,
         16 => Message::ProposeRequest(ProposeRequest {
             term: Term(from.u64()?),
             session: from.u64()?,
@@ -371,6 +397,8 @@ fn take_message(
             version: from.u32()?,
             digest: from.u64()?,
         }),
+        20 => Message::Survey(survey::take_survey(from)?),
+        21 => Message::SurveyReply(Box::new(survey::take_reply(from)?)),
         _ => {
             return Err(WireError::UnknownKind { kind, version });
         }

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{
     ChangeError, Config, DiskId, DiskRecord, Entries, Entry, Event, EventRef, HardState, Identity,
     Index, Membership, MembershipChange, Message, Persist, Position, Raft, Recovered, Role,
     Snapshot, Term,
 };
-use quorate_transport::{Receipt, Write};
+use quorate_transport::{Receipt, Wire, Write};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_millis(1000);
 pub(crate) const HEARTBEAT: Duration = Duration::from_millis(100);
@@ -42,6 +42,8 @@ pub(crate) struct Disk {
     pub(crate) entries: Vec<Entry>,
     /// In a cluster whose members have identities.
     pub(crate) record: Option<DiskRecord>,
+    /// The last entry that the application has applied durably.
+    pub(crate) applied: Index,
 }
 
 impl Disk {
@@ -64,6 +66,7 @@ impl Disk {
     pub(crate) fn recover(&self, tail: bool) -> Recovered {
         let log = self.entries.clone();
         let mut recovered = Recovered::from_log(self.hard_state, self.snapshot.as_ref(), log);
+        recovered.applied = recovered.applied.max(self.applied);
         if !tail {
             recovered.tail = Entries::new();
         }
@@ -97,7 +100,13 @@ pub(crate) struct Cluster {
     pub(crate) has_identities: bool,
     /// The port in the addresses of nodes that are started.
     pub(crate) port: u16,
-    seed: u64,
+    /// Nodes whose connections have version 2 of the messages.
+    pub(crate) old: Vec<u64>,
+    /// Messages for these ids go to `escaped`, as if the address led to another cluster.
+    pub(crate) elsewhere: Vec<u64>,
+    pub(crate) escaped: Vec<(u64, u64, Message)>,
+    /// Also gives each new disk its id.
+    pub(crate) seed: u64,
 }
 
 impl Cluster {
@@ -119,6 +128,9 @@ impl Cluster {
             config,
             has_identities: false,
             port: 1,
+            old: Vec::new(),
+            elsewhere: Vec::new(),
+            escaped: Vec::new(),
             seed: 1,
         };
         for id in 1..=count {
@@ -227,9 +239,17 @@ impl Cluster {
     }
 
     /// Delivers one message, unless its link is cut or its receiver is down.
-    pub(crate) fn deliver(&mut self, (from, to, message): (u64, u64, Message)) {
+    pub(crate) fn deliver(&mut self, (from, to, mut message): (u64, u64, Message)) {
+        if self.elsewhere.contains(&to) {
+            return self.escaped.push((from, to, message));
+        }
         if self.cut.contains(&(from, to)) || !self.nodes.get(&to).is_some_and(|node| node.up) {
             return;
+        }
+        if self.old.contains(&from) || self.old.contains(&to) {
+            let mut bytes = BytesMut::new();
+            message.encode_version(2, &mut bytes);
+            message = Message::decode(2, message.kind(), bytes.freeze()).unwrap();
         }
         let now = self.now;
         self.raft(to).handle_message(NodeId(from), message, now);
@@ -452,6 +472,6 @@ pub(crate) fn disk(term: u64, terms: &[u64]) -> Disk {
         },
         snapshot: None,
         entries: entries(terms),
-        record: None,
+        ..Disk::default()
     }
 }

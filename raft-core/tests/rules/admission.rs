@@ -2,14 +2,15 @@
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    Admission, ChangeError, Conflict, DiskId, DiskRecord, DiskState, Event, Index, Introduction,
-    Membership, MembershipChange, Message, Rejection, Role, Term, VoteReply, VoteRequest,
+    Admission, ChangeError, Conflict, DiskId, DiskRecord, DiskState, Event, Greeting, Index,
+    Introduction, Membership, MembershipChange, Message, Rejection, Role, Term, VoteReply,
+    VoteRequest,
 };
 
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
 
 /// Three founders that have elected a leader.
-fn three() -> Cluster {
+pub(super) fn three() -> Cluster {
     let mut cluster = Cluster::with_identities(3, |_| {});
     for id in 1..=3 {
         cluster.boot(id, Disk::default());
@@ -38,7 +39,7 @@ fn grown() -> Cluster {
     cluster
 }
 
-fn leader(cluster: &Cluster) -> u64 {
+pub(super) fn leader(cluster: &Cluster) -> u64 {
     cluster.leaders()[0]
 }
 
@@ -46,7 +47,7 @@ fn voters(ids: &[u64]) -> Membership {
     Membership::of_voters(ids.iter().copied().map(NodeId)).unwrap()
 }
 
-fn rejection(cluster: &mut Cluster, id: u64) -> Option<Rejection> {
+pub(super) fn rejection(cluster: &mut Cluster, id: u64) -> Option<Rejection> {
     let events = &cluster.node(id).events;
     events.iter().find_map(|event| match event {
         Event::Rejected(cause) => Some(cause.clone()),
@@ -54,7 +55,7 @@ fn rejection(cluster: &mut Cluster, id: u64) -> Option<Rejection> {
     })
 }
 
-fn conflicts(cluster: &mut Cluster, id: u64) -> Vec<Conflict> {
+pub(super) fn conflicts(cluster: &mut Cluster, id: u64) -> Vec<Conflict> {
     let events = &cluster.node(id).events;
     let conflicts = events.iter().filter_map(|event| match event {
         Event::Conflict(conflict) => Some(conflict.clone()),
@@ -66,7 +67,7 @@ fn conflicts(cluster: &mut Cluster, id: u64) -> Vec<Conflict> {
 /// Whether a node has sent anything but introductions.
 fn spoke(cluster: &Cluster, id: u64) -> bool {
     let of_id = |(from, _, message): &(u64, u64, Message)| {
-        *from == id && !matches!(message, Message::Introduction(_))
+        *from == id && !matches!(message, Message::Greeting(_))
     };
     cluster.network.iter().any(of_id)
 }
@@ -439,24 +440,28 @@ fn a_member_that_was_removed_while_it_was_down_learns_it_and_remembers() {
     assert_eq!(cluster.leaders(), [leader]);
 }
 
-/// Its own log says so, and it goes on until it is stopped. After that it does not start again.
+/// Its own log says so. It goes on for a while, in which it can be added again.
 #[test]
-fn a_member_that_runs_while_it_is_removed_is_only_stopped_after_a_restart() {
-    let mut cluster = three();
-    let leader = leader(&cluster);
-    let gone = leader % 3 + 1;
-    cluster
-        .change(leader, |change| change.remove(NodeId(gone)))
-        .unwrap();
-    cluster.run(TIMEOUT * 4);
-    assert_eq!(rejection(&mut cluster, gone), None);
-    cluster.crash(gone);
-    cluster.restart(gone);
-    cluster.run(TIMEOUT * 2);
-    assert!(matches!(
-        rejection(&mut cluster, gone),
-        Some(Rejection::Removed { .. })
-    ));
+fn a_member_that_runs_while_it_is_removed_ends_after_some_election_timeouts() {
+    for removes_leader in [false, true] {
+        let mut cluster = three();
+        let leader = leader(&cluster);
+        let gone = if removes_leader {
+            leader
+        } else {
+            leader % 3 + 1
+        };
+        cluster
+            .change(leader, |change| change.remove(NodeId(gone)))
+            .unwrap();
+        cluster.run(TIMEOUT * 4);
+        assert_eq!(rejection(&mut cluster, gone), None);
+        cluster.run(TIMEOUT * 3);
+        assert!(matches!(
+            rejection(&mut cluster, gone),
+            Some(Rejection::Removed { .. })
+        ));
+    }
 }
 
 /// Two of three disks are lost, and the third is restored from a backup, which has no record of the disk.
@@ -614,7 +619,30 @@ fn a_new_address_is_told_and_recorded() {
     assert!(cluster.node(leader).events.contains(&moved));
 }
 
-/// What a node introduces itself as.
+/// The next greeting of `from` for `to`. It asks for an answer.
+fn greeting(cluster: &mut Cluster, from: u64, to: u64) -> Greeting {
+    let (mut raft, mut now) = (cluster.raft(from).clone(), cluster.now);
+    let vote = VoteReply {
+        term: Term::ZERO,
+        asked: Term::ZERO,
+        granted: false,
+    };
+    raft.handle_message(NodeId(to), Message::VoteReply(vote), now);
+    raft.handle_unreachable(NodeId(to), now);
+    loop {
+        raft.handle_timeout(now);
+        while let Some(transmit) = raft.poll_transmit() {
+            if let Message::Greeting(greeting) = transmit.message
+                && transmit.to == NodeId(to)
+            {
+                return *greeting;
+            }
+        }
+        now = now + HEARTBEAT;
+    }
+}
+
+/// What a node of version 2 introduces itself as.
 fn introduction(cluster: &mut Cluster, id: u64) -> Introduction {
     let record = cluster.raft(id).disk_record().unwrap().clone();
     Introduction {
@@ -637,16 +665,16 @@ fn introduction(cluster: &mut Cluster, id: u64) -> Introduction {
 
 /// What `from` answers if `to` introduces itself.
 fn answer(cluster: &mut Cluster, from: u64, to: u64) -> Introduction {
-    let said = introduction(cluster, to);
-    cluster.deliver((to, from, Message::Introduction(Box::new(said))));
+    let said = Message::Introduction(Box::new(introduction(cluster, to)));
+    cluster.deliver((to, from, said));
     let answer = cluster.network.drain(..).next_back();
-    let Some((_, _, Message::Introduction(answer))) = answer else {
+    let Some((_, _, Message::Greeting(answer))) = answer else {
         panic!("{answer:?}");
     };
-    *answer
+    answer.introduction
 }
 
-fn others(leader: u64) -> [u64; 2] {
+pub(super) fn others(leader: u64) -> [u64; 2] {
     [leader % 3 + 1, (leader + 1) % 3 + 1]
 }
 
@@ -702,10 +730,10 @@ fn a_new_disk_does_not_vote_for_a_log_that_names_the_old_one() {
         assert_eq!(cluster.raft(behind).role(), Role::PreCandidate);
         cluster.heal();
         if is_new {
-            let mut said = introduction(&mut cluster, voter);
-            said.disk = DiskId(99);
-            said.admitted_since = Some(Index(1_000));
-            cluster.deliver((voter, behind, Message::Introduction(Box::new(said))));
+            let mut said = greeting(&mut cluster, voter, behind);
+            said.introduction.disk = DiskId(99);
+            said.introduction.admitted_since = Some(Index(1_000));
+            cluster.deliver((voter, behind, Message::Greeting(Box::new(said))));
             assert_eq!(conflicts(&mut cluster, behind), []);
         }
         let term = Term(cluster.raft(behind).term().0 + 1);
@@ -740,27 +768,6 @@ fn a_new_disk_does_not_even_prepare_a_vote() {
     let [one, _] = others(leader);
     cluster.deliver((one, 4, Message::Vote(request)));
     assert_eq!(cluster.node(4).disk.hard_state.vote, None);
-}
-
-/// The leader removes a running member, and adds it again. Then an old answer arrives.
-#[test]
-fn a_member_that_was_added_again_is_not_rejected_by_an_old_message() {
-    let mut cluster = three();
-    let leader = leader(&cluster);
-    let [id, _] = others(leader);
-    cluster
-        .change(leader, |change| change.remove(NodeId(id)))
-        .unwrap();
-    cluster.run(TIMEOUT * 3);
-    let old = answer(&mut cluster, leader, id);
-    assert_eq!(old.decision, Admission::Removed);
-    cluster
-        .change(leader, |change| change.learner(NodeId(id)))
-        .unwrap();
-    cluster.run(TIMEOUT);
-    assert!(cluster.raft(id).membership().contains(NodeId(id)));
-    cluster.deliver((leader, id, Message::Introduction(Box::new(old))));
-    assert_eq!(rejection(&mut cluster, id), None);
 }
 
 /// Otherwise it could neither stand nor know its role until the log has reached the index of the lost entry.
@@ -929,11 +936,11 @@ fn a_member_is_found_again_after_another_process_took_its_id() {
     let change = |change: MembershipChange| change.learner(NodeId(4));
     cluster.change(leader, change).unwrap();
     cluster.run(TIMEOUT);
-    let mut wrong = introduction(&mut cluster, member);
-    wrong.disk = DiskId(7);
-    wrong.admitted_since = None;
-    wrong.address = "elsewhere:1".into();
-    let wrong = Message::Introduction(Box::new(wrong));
+    let mut wrong = greeting(&mut cluster, member, other);
+    wrong.introduction.disk = DiskId(7);
+    wrong.introduction.admitted_since = None;
+    wrong.introduction.address = "elsewhere:1".into();
+    let wrong = Message::Greeting(Box::new(wrong));
     cluster.deliver((member, other, wrong));
     cluster.network.clear();
     let addresses = |cluster: &mut Cluster| {

@@ -2,6 +2,7 @@
 
 mod admission;
 mod bounds;
+mod clusters;
 mod contract;
 mod currency;
 mod divergence;
@@ -12,6 +13,7 @@ mod leaving;
 mod membership;
 mod paper;
 mod recording;
+mod recovery;
 mod regression;
 mod relay;
 mod snapshots;

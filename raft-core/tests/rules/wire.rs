@@ -369,7 +369,7 @@ fn version_2_adds_these_bytes() {
     }
 }
 
-/// A leader adds the disks and addresses of the members to a change, and the removed members.
+/// A leader adds the disks and addresses of the members to a change, the removed members, and the id of the cluster.
 #[test]
 fn a_membership_with_records_has_these_bytes() {
     let now = Instant::ORIGIN;
@@ -400,14 +400,62 @@ fn a_membership_with_records_has_these_bytes() {
     let mut out = BytesMut::new();
     encode_membership(raft.membership(), &mut out);
     assert_eq!(out.len(), membership_len(raft.membership()));
+    let records = "0100000001000000000100000000000000000000000000000001000000010000000000000001020100\
+                   0000000000000000000000000003613a3100010000000200000000000000";
     assert_eq!(
         hex(&out),
-        "040100000001000000000100000000000000000000000000000001000000010000000000000001020100\
-             0000000000000000000000000003613a3100010000000200000000000000"
+        format!("0c{records}2e2f69f519e0cb5eafcd1d7b39a820e20000000000")
     );
+    let whole = decode_membership(&mut out.clone().freeze()).unwrap();
+    assert!(whole.is_identical(raft.membership()));
+    // Version 2 has no id.
+    out[0] = 4;
+    out.truncate(out.len() - 21);
     let decoded = decode_membership(&mut out.freeze()).unwrap();
     assert_eq!(decoded.contacts(), raft.membership().contacts());
-    assert_eq!(decoded.removed(), [NodeId(2)]);
+    assert_eq!(
+        (decoded.removed(), decoded.cluster()),
+        (&[NodeId(2)][..], None)
+    );
+}
+
+/// Version 3 adds these. A node of version 2 gets only the introduction of a greeting.
+#[test]
+fn version_3_has_these_bytes() {
+    let introduction = "02010000000000000000000000000000FF03000000000000000900000000000000000000000000000000\
+                        0000000000000000000000000000";
+    let cluster = "0700000000000000000000000000000002000000010600000000000000000000000000000";
+    let credentials = format!("0d04000000000000000500000000000000{cluster}0{:0<32}", "08");
+    let survey = "0900000000000000020000000000000007000000000000000300010000000000";
+    let reply = format!(
+        "{survey}0300000000000000030000000000000008000000000000000200000000000000060000000000000001010001000102000000\
+         0000000000000000000000000000000000"
+    );
+    let greeting = introduction.replace("FF", "60") + &credentials;
+    for (kind, since, text) in [(15, 2, &greeting[..]), (20, 3, survey), (21, 3, &reply)] {
+        let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
+        let bytes = Bytes::from_iter((0..text.len()).step_by(2).map(byte));
+        let message = Message::decode(3, kind, bytes.clone()).unwrap();
+        assert_eq!(
+            (message.kind(), message.since(), encode(&message)),
+            (kind, since, bytes.clone())
+        );
+        assert!(Message::decode(2, kind, bytes.clone()).is_err());
+        for end in 0..bytes.len() {
+            assert!(
+                Message::decode(3, kind, bytes.slice(..end)).is_err(),
+                "{end}"
+            );
+        }
+        if since == 2 {
+            let mut old = Pieces::new();
+            message.encode_pieces(2, &mut old);
+            assert_eq!(
+                hex(&old.copy_to_bytes(old.remaining())),
+                introduction.replace("FF", "20")
+            );
+        }
+    }
 }
 
 #[test]
@@ -453,10 +501,10 @@ fn invalid_messages_have_distinct_errors() {
         mark_commit: Index::ZERO,
     }));
     assert_eq!(
-        Message::decode(3, 7, body.clone()),
+        Message::decode(4, 7, body.clone()),
         Err(WireError::UnknownVersion {
-            version: 3,
-            newest: 2
+            version: 4,
+            newest: 3
         })
     );
     assert_eq!(

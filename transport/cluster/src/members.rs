@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use crate::api::{AddMember, Member, MemberRole, Members};
+use crate::api::{AddMember, Member, MemberRole, Members, RecoverWithout, Recovery};
 use crate::cli::{MembersArgs, MembersCommand};
 use crate::client::{Client, Outcome, Route, normalize};
 use crate::commands::{CommandError, PAUSE, Session, indented, say};
@@ -56,6 +56,11 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
     let client = session.client.clone();
     let command = args.command.unwrap_or(MembersCommand::List);
     let is_list = matches!(command, MembersCommand::List);
+    if args.lost.is_some() && !matches!(command, MembersCommand::Recover { .. }) {
+        return Err(CommandError::Input(
+            "only `quorate members recover` takes --lost".to_owned(),
+        ));
+    }
     let members = match command {
         MembersCommand::List => session.read(list).await,
         MembersCommand::Add { id, address, http } => {
@@ -86,11 +91,18 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
             servers.len()
         ))),
         MembersCommand::Recover { accept_data_loss } => {
-            let recover = async |client: &mut Client| client.recover(0, accept_data_loss).await;
+            let request = RecoverWithout {
+                accept_data_loss,
+                lost: args.lost,
+            };
+            let recover = async |client: &mut Client| client.recover_without(0, &request).await;
             session.send_once(timeout.max(RECOVERY), recover).await
         }
     };
-    let (members, silent) = await_leader(&client, &servers, members?, deadline).await;
+    let mut members = members?;
+    let recovery = members.recovery.take();
+    let (mut members, silent) = await_leader(&client, &servers, members, deadline).await;
+    members.recovery = recovery;
     // A change has just been confirmed by a majority.
     let silent = if is_list { &silent[..] } else { &[] };
     Ok(print(if args.json {
@@ -214,6 +226,9 @@ fn table(members: &Members, silent: &[u64]) -> String {
         ]);
     }
     let mut table = Table::new().lines(&rows);
+    if let Some(recovery) = &members.recovery {
+        table += &losses(recovery);
+    }
     if leader(members).is_some() {
         return table;
     }
@@ -226,13 +241,28 @@ fn table(members: &Members, silent: &[u64]) -> String {
         let silent: Vec<_> = silent.iter().map(u64::to_string).collect();
         table += &format!(
             "Too few voters answer; these do not: {}. Start them again. If they are lost for good, run\n\
-             `quorate members recover` at the node with the highest term and, among these, the highest index.\n",
+             `quorate members recover` at one of the others.\n",
             silent.join(", ")
         );
     } else {
         table += "An election may be running. `quorate status` shows what the cluster waits for.\n";
     }
     table
+}
+
+fn losses(recovery: &Recovery) -> String {
+    let lost = Vec::from_iter(recovery.lost.iter().map(u64::to_string));
+    let mut text = format!(
+        "\nLost members: {}. Delete their data if it still exists.\n",
+        lost.join(", ")
+    );
+    for (id, last) in &recovery.dropped {
+        text += &format!(
+            "Node {id} had entries up to index {} of term {}, which were dropped. A lost leader may have acknowledged them.\n",
+            last.index, last.term
+        );
+    }
+    text
 }
 
 fn state(member: &Member, leader: Option<u64>) -> String {

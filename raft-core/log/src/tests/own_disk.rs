@@ -3,9 +3,10 @@
 use bytes::BufMut;
 use quorate_clocks::NodeId;
 use quorate_raft_core::wire::encode_membership;
-use quorate_raft_core::{DiskState, Index, Membership};
+use quorate_raft_core::{ClusterId, DiskRecord, DiskState, Index, Membership};
 
 use super::{TestDisk, entries, open};
+use crate::identity::Identity;
 use crate::small_file::SmallFile;
 use crate::{OpenError, own_disk, owner};
 
@@ -114,4 +115,33 @@ fn a_damaged_record_is_an_error() {
             other => panic!("{at}: {other}"),
         }
     }
+}
+
+/// An older program can open the directory until the cluster has an id.
+#[test]
+fn only_a_record_with_the_id_of_the_cluster_has_version_2() {
+    let mut fixture = vec![0; 16 + 9 + 13 + 4 + 21];
+    // The disk 9 is admitted in the cluster 7, and knows no founders.
+    (fixture[0], fixture[16], fixture[42]) = (9, 129, 7);
+    let with_id = DiskRecord::decode(&mut fixture.clone().into()).unwrap();
+    assert_eq!(
+        (with_id.state, with_id.cluster()),
+        (ADMITTED, Some(ClusterId(7)))
+    );
+    let disk = TestDisk::default();
+    for (record, version) in [(DiskRecord::new(with_id.disk), 1), (with_id, 2)] {
+        open(&disk).unwrap().0.remember(&record).unwrap();
+        assert_eq!(disk.bytes(own_disk::FILE.name)[8], version);
+        assert_eq!(open(&disk).unwrap().0.disk_record().unwrap(), record);
+        let identity = Identity {
+            owner: None,
+            disk: Some(record),
+        };
+        assert_eq!(identity.encode()[0], version);
+        assert_eq!(Identity::decode(&identity.encode()).unwrap(), identity);
+    }
+    assert_eq!(
+        disk.bytes(own_disk::FILE.name)[12..][..fixture.len()],
+        fixture
+    );
 }

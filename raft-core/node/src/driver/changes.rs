@@ -57,15 +57,19 @@ where
             }
         };
         match taken {
-            Ok(position) => self.changes.push(OpenChange {
-                position,
-                is_leaving: false,
-                reply,
-            }),
+            Ok(position) => self.await_change(position, reply),
             Err(refused) => {
                 let _ = reply.send(Err(ChangeFailed::Refused(refused)));
             }
         }
+    }
+
+    pub(super) fn await_change(&mut self, position: Position, reply: ChangeReply) {
+        self.changes.push(OpenChange {
+            position,
+            is_leaving: false,
+            reply,
+        });
     }
 
     /// Answers the changes that these committed entries complete.

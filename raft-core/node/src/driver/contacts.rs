@@ -60,6 +60,7 @@ where
     /// Lets unknown nodes introduce themselves, and connects to the members whose addresses the log has.
     pub(super) fn connect_first(&mut self) {
         self.transport.accept_strangers();
+        self.transport.report_new_connections();
         let membership = self.raft.membership().clone();
         self.connect_members(&membership);
     }

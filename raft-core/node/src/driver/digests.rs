@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Index, Message, Role, StateDigest};
-use quorate_transport::{Lane, Transmit, Transport};
+use quorate_transport::{Lane, Refused, Transmit, Transport};
 
 use super::Driver;
 use crate::Replicated;
@@ -123,20 +123,30 @@ where
         if version == 0 || !is_due || self.raft.role() == Role::Leader {
             return;
         }
-        self.digests.told_version_at = Some(self.now);
-        self.send_digest(StateDigest {
+        let version = StateDigest {
             index: Index::ZERO,
             version,
             digest: 0,
-        });
+        };
+        if self.send_digest(version) {
+            self.digests.told_version_at = Some(self.now);
+        }
     }
 
-    fn send_digest(&mut self, digest: StateDigest) {
-        if let Some(to) = self.raft.leader() {
-            let (lane, message) = (Lane::Urgent, Message::Digest(digest));
-            // If it is lost, the next one tells the same.
-            let _ = self.transport.send(Transmit { to, lane, message });
+    /// Returns whether the leader can be reached. If the digest is lost, the next one tells the same.
+    fn send_digest(&mut self, digest: StateDigest) -> bool {
+        let Some(to) = self
+            .raft
+            .leader()
+            .filter(|leader| self.raft.reaches(*leader))
+        else {
+            return false;
+        };
+        let (lane, message) = (Lane::Urgent, Message::Digest(digest));
+        if let Err(Refused::Unreachable(_)) = self.transport.send(Transmit { to, lane, message }) {
+            self.raft.handle_unreachable(to, self.now);
         }
+        true
     }
 
     pub(super) fn handle_digest(&mut self, from: NodeId, theirs: StateDigest) {

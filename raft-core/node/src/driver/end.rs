@@ -8,7 +8,9 @@ use quorate_transport::Transport;
 
 use super::Driver;
 use crate::command::Command;
-use crate::{ChangeFailed, NodeStatus, ProposeFailed, ReadFailed, Replicated, TransferFailed};
+use crate::{
+    ChangeFailed, NodeStatus, ProposeFailed, ReadFailed, RecoverFailed, Replicated, TransferFailed,
+};
 
 impl<S, T> Driver<S, T>
 where
@@ -25,6 +27,7 @@ where
             let _ = reply.send(Err(ProposeFailed::Unknown));
         }
         self.end_changes();
+        self.end_recovery();
         self.end_transfer(TransferFailed::Stopped);
         for read in std::mem::take(&mut self.reads).into_values() {
             read.fail(ReadFailed::Stopped);
@@ -81,6 +84,9 @@ where
                 Command::Read { work, .. } => work.fail(ReadFailed::Stopped),
                 Command::Members { reply, .. } => {
                     let _ = reply.send(Err(ChangeFailed::Stopped));
+                }
+                Command::Recover { reply, .. } => {
+                    let _ = reply.send(Err(RecoverFailed::Stopped));
                 }
                 Command::Transfer { reply, .. } => {
                     let _ = reply.send(Err(TransferFailed::Stopped));

@@ -93,6 +93,11 @@ where
                     self.change_members(request, reply);
                     self.publish_role(Cause::Request);
                 }
+                Command::Recover {
+                    lost,
+                    command,
+                    reply,
+                } => self.recover(lost, command, reply),
                 Command::Transfer { to, reply } => self.transfer(to, reply),
                 // The next replies fail if the caller has dropped the future.
                 Command::Campaign { reply } => {
@@ -241,7 +246,8 @@ fn kind(message: &Message) -> &'static str {
         Message::TimeoutNow(_) => "timeout_now",
         Message::ReadRequest(_) => "read_request",
         Message::ReadReply(_) => "read_reply",
-        Message::Introduction(_) => "introduction",
+        Message::Introduction(_) | Message::Greeting(_) => "introduction",
+        Message::Survey(_) => "survey",
         Message::ProposeRequest(_) => "propose_request",
         Message::ProposeReply(_) => "propose_reply",
         _ => "another",

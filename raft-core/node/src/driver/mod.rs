@@ -20,6 +20,7 @@ mod outputs;
 mod proposals;
 mod publish;
 mod reads;
+mod recovery;
 mod removed;
 mod sizes;
 mod snapshots;
@@ -53,6 +54,7 @@ pub(crate) use hosted::{Hosted, Turn};
 use jobs::{ApplyJobs, DiskJobs};
 use leaving::Leaving;
 use reads::WaitingRead;
+pub(crate) use recovery::RecoverReply;
 use sizes::Sizes;
 use snapshots::{Snapshots, Step};
 pub(crate) use transfers::Transfers;
@@ -119,6 +121,8 @@ pub(crate) struct Driver<S: Replicated, T> {
     /// Membership changes without a result. There can be several if this node has led before.
     changes: Vec<OpenChange>,
     transfer: Option<OpenTransfer>,
+    /// A recovery that waits for the survivors.
+    recovery: Option<RecoverReply>,
 
     /// The last published role, term and leader.
     published_role: (Role, Term, Option<NodeId>),
@@ -193,6 +197,7 @@ where
             reads_ahead: BTreeMap::new(),
             changes: Vec::new(),
             transfer: None,
+            recovery: None,
             counters,
             times: Times::default(),
             uncommitted: Uncommitted::default(),

@@ -71,7 +71,7 @@ where
             }
             // An append is lost, so the follower would refuse the following ones.
             Refused::Full(transmit) if transmit.lane == Lane::Log => {
-                self.raft.handle_unreachable(transmit.to, self.now);
+                self.raft.handle_full(transmit.to, self.now)
             }
             Refused::Full(_) => {}
             Refused::Unsupported(transmit) => self.raft.handle_unsupported(transmit.to, self.now),
@@ -180,6 +180,8 @@ where
                 self.save_last_record();
                 self.fault.get_or_insert(Fault::Rejected(cause));
             }
+            Event::Recovering(recovery) => self.recovery_began(*recovery),
+            Event::NotRecovered(error) => self.recovery_refused(error),
             Event::TransferFailed { to, cause } => self.transfer_failed(to, cause),
             Event::ReadReady { ticket, index } => self.read_ready(ticket, index),
             Event::ReadLost { ticket, .. } => self.read_lost(ticket),

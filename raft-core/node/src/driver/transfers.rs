@@ -13,7 +13,7 @@ use quorate_raft_core::{Config, Index, Message, Role, Snapshot};
 use quorate_transport::bulk::{
     Bulk, BulkConfig, BulkEvent, BulkMessage, CHUNK_LIMIT_BYTES, Manifest, TransferId,
 };
-use quorate_transport::{Refused, Transmit, Transport};
+use quorate_transport::{Lane, Refused, Transmit, Transport};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::Driver;
@@ -328,6 +328,9 @@ where
     /// Returns whether the transport can take more. Lost messages are sent again.
     fn transmit_bulk(&mut self, transmit: Transmit<BulkMessage>) -> bool {
         let Transmit { to, lane, message } = transmit;
+        if !self.raft.reaches(to) {
+            return true;
+        }
         let message = Message::Transfer(Box::new(message));
         let Err(refused) = self.transport.send(Transmit { to, lane, message }) else {
             self.counters.messages_sent += 1;
@@ -342,6 +345,11 @@ where
                 return false;
             }
             Refused::Unsupported(_) => self.send_to_old(to),
+            // The bulk lane can have a connection of its own.
+            Refused::Unreachable(_) if lane != Lane::Bulk => {
+                self.counters.messages_refused += 1;
+                self.raft.handle_unreachable(to, self.now);
+            }
             _ => self.counters.messages_refused += 1,
         }
         true

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `groups/<id>/` | the large snapshots and the durable state of a group; it exists only if there are some |
 //! | `removed/<id>/` | a group that is being removed |
+//! | [`tombstones`](super::tombstones) | the ids of all removed groups |
 //!
 //! A removal counts once the group has its folder in `removed`. The rest is repeated after a crash or a failure.
 
@@ -15,6 +16,7 @@ use quorate_raft_core::multi::GroupId;
 use quorate_raft_log::files::FileSystem;
 use quorate_raft_log::{SharedLog, StoreError};
 
+use super::tombstones::Tombstones;
 use crate::env::Env;
 use crate::snapshots::{Folder, about};
 
@@ -22,15 +24,28 @@ pub(super) struct Folders {
     env: Arc<dyn Env>,
     groups: PathBuf,
     removed: PathBuf,
+    tombstones: Tombstones,
 }
 
 impl Folders {
-    pub(super) fn new(env: Arc<dyn Env>, directory: &Path) -> Self {
-        Self {
+    /// Completes the removals that an earlier process has begun.
+    pub(super) fn open(
+        env: Arc<dyn Env>,
+        directory: &Path,
+        log: &SharedLog,
+    ) -> Result<Self, StoreError> {
+        let mut folders = Self {
+            tombstones: Tombstones::open(Arc::clone(env.files()), directory)?,
             env,
             groups: directory.join("groups"),
             removed: directory.join("removed"),
-        }
+        };
+        folders.finish_removals(log)?;
+        Ok(folders)
+    }
+
+    pub(super) fn has_tombstone(&self, group: GroupId) -> bool {
+        self.tombstones.contains(group)
     }
 
     /// The folder of a group that starts. Fails while a removal of the group is unfinished.
@@ -46,7 +61,17 @@ impl Folders {
         ))
     }
 
-    pub(super) fn remove(&self, group: GroupId, log: &SharedLog) -> Result<(), StoreError> {
+    /// A group that has never run here gets no tombstone.
+    pub(super) fn remove(
+        &mut self,
+        group: GroupId,
+        has_run: bool,
+        log: &SharedLog,
+    ) -> Result<(), StoreError> {
+        // First, so that no crash leaves a host that has neither the member nor its tombstone.
+        if has_run {
+            self.tombstones.add(group)?;
+        }
         let (own, removed) = (place(&self.groups, group), place(&self.removed, group));
         if self.exists(&own)? {
             self.files().establish(&self.removed)?;
@@ -83,14 +108,14 @@ impl Folders {
         self.files().sync_directory(path).map_err(about(path))
     }
 
-    pub(super) fn finish_removals(&self, log: &SharedLog) -> Result<(), StoreError> {
+    fn finish_removals(&mut self, log: &SharedLog) -> Result<(), StoreError> {
         let names = match self.files().list(&self.removed) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             names => names.map_err(about(&self.removed))?,
         };
         for name in names {
             if let Some(id) = name.to_str().and_then(|id| id.parse().ok()) {
-                self.remove(GroupId(id), log)?;
+                self.remove(GroupId(id), true, log)?;
             }
         }
         // An earlier process may have ended before this step.

@@ -9,6 +9,7 @@ mod options;
 mod spread;
 mod switch;
 mod task;
+mod tombstones;
 
 use std::fmt;
 use std::path::Path;
@@ -97,8 +98,8 @@ impl Host {
         config.max_beats = config.max_beats.min(carried_bytes / BEAT_BYTES);
         let cores = MultiRaft::new(config, groups.seed ^ env.files().random(), env.now())?;
         let log = SharedLog::open_in(Arc::clone(env.files()), directory, options.log)?;
-        let folders = Folders::new(Arc::clone(&env), directory);
-        folders.finish_removals(&log).map_err(StartError::Store)?;
+        let folders =
+            Folders::open(Arc::clone(&env), directory, &log).map_err(StartError::Store)?;
         let crew = Crew::start(&groups, &env, options.apply_threads, SNAPSHOT_THREADS)?;
         transport.accept_strangers();
         let switch = Arc::new(Mutex::new(Switch::new(transport)));
@@ -138,6 +139,8 @@ impl Host {
     /// `founders` are all first members of the group. Name none for a member that joins a running group. Later starts can name the same
     /// founders, or none. `state` is the state before the first command.
     ///
+    /// After [`remove`](Self::remove), founding the group here again fails with [`StartError::Removed`]: the group may live on other hosts.
+    ///
     /// The call reads the group's part of the log, and restores its state. The member runs until you shut it down or drop its last handle.
     pub fn group<S: Replicated>(
         &self,
@@ -163,12 +166,13 @@ impl Host {
     /// [shut it down](Node::shutdown). The call blocks until the files are gone. After a crash, the member is there completely or not at
     /// all.
     ///
-    /// To return, the member must be added to the group again, and started without founders.
+    /// The host remembers the id for good, in 12 bytes. To return, the member must be added to the group again, and started without founders.
     pub fn remove(&self, group: GroupId) -> Result<(), RemoveFailed> {
-        let open = self.0.open.write().unwrap_or_else(PoisonError::into_inner);
-        let open = open.as_ref().ok_or(RemoveFailed::HostStopped)?;
-        drop(open.log.group(group)?);
-        let removed = open.folders.remove(group, &open.log);
+        let mut open = self.0.open.write().unwrap_or_else(PoisonError::into_inner);
+        let open = open.as_mut().ok_or(RemoveFailed::HostStopped)?;
+        let identity = open.log.group(group)?.identity();
+        let removed = identity
+            .and_then(|identity| open.folders.remove(group, !identity.is_empty(), &open.log));
         removed.map_err(|error| RemoveFailed::Disk { group, error })
     }
 
@@ -200,6 +204,14 @@ impl Open {
     ) -> Result<Node<S>, StartError> {
         let mut log: Box<dyn LogStore> = Box::new(self.log.group(group)?);
         let folder = self.folders.of(group).map_err(StartError::Store)?;
+        // A member that a crash has kept from being deleted has a tombstone too.
+        if !founders.members().is_empty()
+            && self.folders.has_tombstone(group)
+            && log.identity().map_err(StartError::Store)?.is_empty()
+        {
+            let (id, directory) = (self.options.raft.id, log.location());
+            return Err(StartError::Removed { id, directory });
+        }
         let mut config = self.options.raft.clone();
         config.founders = founders;
         let member = Member {

@@ -11,7 +11,9 @@ use std::time::Duration;
 use std::{env, io, iter};
 
 use quorate_clocks::SplitMix64;
-use quorate_raft_node::{Durable, GroupId, Host, HostOptions, Node, NodeId, Parcel, ReadLevel};
+use quorate_raft_node::{
+    Durable, GroupId, Host, HostOptions, Node, NodeId, Parcel, ReadLevel, StartError,
+};
 use quorate_tcp::{TcpOptions, TcpTransport};
 use quorate_test_kit::{Process, soon, this_test, until};
 use tokio::task::JoinSet;
@@ -22,8 +24,8 @@ use crate::kills::ledger::Ledger;
 const KILLED: NodeId = FOUNDERS[2];
 const KILLS: usize = 14;
 const GROUPS: u64 = 12;
-/// The killed host alone creates, fills and removes this group, again and again.
-const SCRATCH: GroupId = GroupId(99);
+/// The killed host alone creates, fills and removes one group after the other, from this id on.
+const SCRATCH: u64 = 99;
 const SCRATCH_COMMANDS: usize = 10;
 
 // The environment of the process.
@@ -64,16 +66,18 @@ fn host() {
     let listener = io::stdin().as_fd().try_clone_to_owned().unwrap().into();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let (host, members) = open(KILLED, &place, listener, &env::var(ADDRESSES).unwrap()).await;
-        loop {
-            let scratch = host.group(SCRATCH, [KILLED], Durable::new(Ledger::open));
-            let scratch = [scratch.unwrap()];
+        for group in (SCRATCH..).map(GroupId) {
+            let scratch = match host.group(group, [KILLED], Durable::new(Ledger::open)) {
+                Err(StartError::Removed { .. }) => continue,
+                scratch => [scratch.unwrap()],
+            };
             let mut count = 0;
             while count < SCRATCH_COMMANDS {
                 count = propose(&scratch, "x").await.response;
                 println!("\nscratch {count}");
             }
             scratch[0].shutdown().await.unwrap();
-            host.remove(SCRATCH).unwrap();
+            host.remove(group).unwrap();
             println!("\nscratch 0");
             assert!(members.iter().all(|member| !member.status().stopped));
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_raft_node::{
     Durable, Fault, GroupId, HostOptions, Membership, MembershipChange, Node, ReadLevel, Rejection,
-    Replicated,
+    Replicated, StartError,
 };
 use quorate_test_kit::{soon, until};
 
@@ -203,8 +203,9 @@ async fn an_idle_group_rejects_two_founders_that_it_has_left() {
     .await;
     for old in members.drain(..2) {
         let _ = soon("a shutdown", old.shutdown()).await;
-        cluster.host(old.id()).remove(group).unwrap();
         soon("a shutdown", cluster.host(old.id()).shutdown()).await;
+        // An empty disk has no tombstones either.
+        fs::remove_dir_all(cluster.path(old.id())).unwrap();
     }
     propose(&members, "x").await;
     cluster.wait_idle(&members).await;
@@ -220,16 +221,17 @@ async fn an_idle_group_rejects_two_founders_that_it_has_left() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_founder_that_was_deleted_cannot_vote_again() {
-    let cluster = Cluster::start(|_| {});
+async fn a_founder_on_an_empty_disk_cannot_vote_again() {
+    let mut cluster = Cluster::start(|_| {});
     let members = cluster.group_of(7, Ledger::default);
     let knows_all = |node: &Node<Ledger>| node.status().raft.unaware_founders.is_empty();
     until("the founding", || members.iter().all(knows_all)).await;
     // The others must also know it when they are idle.
     cluster.wait_idle(&members).await;
-    members[0].shutdown().await.unwrap();
+    cluster.host(FOUNDERS[0]).shutdown().await;
+    fs::remove_dir_all(cluster.path(FOUNDERS[0])).unwrap();
+    cluster.open(FOUNDERS[0]);
     let host = cluster.host(FOUNDERS[0]);
-    host.remove(GroupId(7)).unwrap();
     let again = host.group(GroupId(7), FOUNDERS, Ledger::default()).unwrap();
     let fault = soon("a rejection", again.failed()).await;
     assert!(
@@ -258,7 +260,10 @@ async fn a_removal_that_a_crash_has_interrupted_is_finished() {
     cluster.open(SPARE);
     assert_eq!(cluster.host(SPARE).groups(), [GroupId(2)]);
     assert!(!path.join("removed/1").exists());
-    assert_eq!(propose(&start(&cluster, 1), "x").await.response, 1);
+    let again = cluster
+        .host(SPARE)
+        .group(GroupId(1), [SPARE], Ledger::default());
+    assert!(matches!(again, Err(StartError::Removed { .. })));
     assert_eq!(propose(&start(&cluster, 2), "x").await.response, 2);
 }
 

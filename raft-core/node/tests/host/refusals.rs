@@ -120,3 +120,28 @@ fn groups_outlive_the_handle_of_their_host_but_not_its_runtime() {
         );
     });
 }
+
+/// The group may live on other hosts by now.
+#[tokio::test]
+async fn a_removed_group_is_not_founded_again_but_can_be_joined() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut host = open(directory.path(), ID).unwrap();
+    let start = |host: &Host, group, founders: &[NodeId]| {
+        host.group(GroupId(group), founders.iter().copied(), Ledger::default())
+    };
+    start(&host, 7, &[ID]).unwrap().shutdown().await.unwrap();
+    for group in [7, 8] {
+        host.remove(GroupId(group)).unwrap();
+    }
+    for _ in 0..2 {
+        assert!(matches!(
+            start(&host, 7, &[ID]),
+            Err(StartError::Removed { .. })
+        ));
+        assert_eq!(host.groups(), []);
+        host.shutdown().await;
+        host = open(directory.path(), ID).unwrap();
+    }
+    start(&host, 7, &[]).unwrap();
+    start(&host, 8, &[ID]).unwrap();
+}

@@ -37,6 +37,8 @@ pub(super) struct Book {
     pub(super) next_id: u64,
     /// Hosts that have removed their member, and can get another.
     pub(super) returning: Vec<NodeId>,
+    /// Hosts that have ever removed a member with entries.
+    pub(super) deleted: BTreeSet<NodeId>,
     /// After the faults, the leader proposes until this is 0.
     pub(super) writes_wanted: u64,
     pub(super) forwarding: Option<Forwarding>,

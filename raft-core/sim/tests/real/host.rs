@@ -134,6 +134,7 @@ async fn run_group<S: State>(host: Host, group: GroupId, seat: Seat) {
         });
         let end = match role.flatten() {
             None => {
+                found_again::<S>(&host, group, &seat);
                 computer.sleep(Duration::from_millis(200)).await;
                 continue;
             }
@@ -171,6 +172,23 @@ async fn run_group<S: State>(host: Host, group: GroupId, seat: Seat) {
     }
 }
 
+/// A program that founds its groups at each start does so after they have moved away, too.
+fn found_again<S: State>(host: &Host, group: GroupId, seat: &Seat) {
+    let (computer, founders) = (&seat.computer, seat.settings.founders.members());
+    let id = computer.id();
+    if !seat.book().deleted.contains(&id)
+        || !founders.contains(&id)
+        || seat.member(|_| ()).is_some()
+    {
+        return;
+    }
+    match host.group(group, founders.iter().copied(), S::new(seat)) {
+        Err(StartError::Removed { .. }) => computer.count("a host refuses to found a group again"),
+        Err(_) => {}
+        Ok(_) => seat.check(|_| Err("founded twice: a group that has left".to_owned())),
+    }
+}
+
 async fn remove(host: &Host, group: GroupId, seat: &Seat) -> End {
     let computer = &seat.computer;
     let has_log = host.groups().contains(&group);
@@ -188,7 +206,10 @@ async fn remove(host: &Host, group: GroupId, seat: &Seat) -> End {
         Ok(()) => {
             computer.count("a host removes its member");
             let mut book = seat.book();
-            book.members.remove(&computer.id());
+            let member = book.members.remove(&computer.id());
+            if member.is_some_and(|member| member.has_entries) {
+                book.deleted.insert(computer.id());
+            }
             book.returning.push(computer.id());
             End::Removed
         }

@@ -11,6 +11,7 @@ mod operator;
 mod script;
 mod settings;
 mod state;
+mod twins;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -29,6 +30,7 @@ use book::Book;
 use script::Script;
 use settings::Settings;
 use state::{Engine, InMemory, State};
+use twins::twins;
 
 /// Runs a seed. With a trace, it also records all events there.
 type Run = fn(u64, &Plan, Option<&mut Vec<String>>) -> Result<Report, Failure>;
@@ -129,11 +131,7 @@ fn sweep(run: Run, usual: Range<u64>, paths: &[&str]) {
         .unwrap();
     }
     assert!(text.is_empty(), "{text}");
-    assert_eq!(
-        sum.never(&[&PATHS, paths].concat()),
-        [""; 0],
-        "rare paths were never taken"
-    );
+    assert_eq!(sum.never(paths), [""; 0], "rare paths were never taken");
 }
 
 const PATHS: [&str; 33] = [
@@ -174,16 +172,35 @@ const PATHS: [&str; 33] = [
 
 #[test]
 fn nodes_keep_their_promises() {
-    sweep(nodes, 0..200, &["a node finds its directory locked"]);
+    let paths = ["a node finds its directory locked"];
+    sweep(nodes, 0..200, &[&PATHS[..], &paths].concat());
 }
 
 #[test]
 fn hosts_keep_their_promises() {
-    sweep(
-        hosts,
-        0..70,
-        &["a host removes its member", "a host shuts down"],
-    );
+    let paths = [
+        "a host removes its member",
+        "a host shuts down",
+        "a host refuses to found a group again",
+    ];
+    sweep(hosts, 0..70, &[&PATHS[..], &paths].concat());
+}
+
+#[test]
+fn twins_keep_their_distance() {
+    let paths = [
+        "a cluster begins with a backup",
+        "a cluster is recovered",
+        "a lost majority gives way",
+        "a member is removed and added again",
+        "a member of another cluster is added",
+        "a message reaches a stranger",
+        "a recovery is refused while a majority runs",
+        "a recovery names the newer survivor",
+        "a running member is removed",
+        "an upgraded cluster gets an id",
+    ];
+    sweep(twins, 0..60, &paths);
 }
 
 /// In this run a founder returns as a witness, and then forgets in a power failure which memberships are committed.
@@ -215,7 +232,11 @@ fn three_nodes_work_for_a_minute_without_faults() {
 
 #[test]
 fn a_seed_repeats_each_message_and_file_operation() {
-    for (run, seed) in [nodes as Run, hosts].into_iter().cycle().zip(seeds(0..10)) {
+    for (run, seed) in [nodes as Run, hosts, twins]
+        .into_iter()
+        .cycle()
+        .zip(seeds(0..10))
+    {
         let (mut first, mut second) = (Vec::new(), Vec::new());
         let reports = [&mut first, &mut second].map(|trace| run(seed, &plan_of(seed), Some(trace)));
         let difference = first.iter().zip(&second).find(|(one, other)| one != other);
@@ -231,10 +252,14 @@ fn a_seed_repeats_each_message_and_file_operation() {
 }
 
 #[test]
-#[ignore = "prints all events of the first seed, of nodes or, with QUORATE_HOSTS, of hosts"]
+#[ignore = "prints all events of the first seed, of nodes, or of the hosts or twins that QUORATE_RUN names"]
 #[allow(clippy::disallowed_methods, reason = "reads a variable")]
 fn print_a_trace() {
-    let run = std::env::var_os("QUORATE_HOSTS").map_or(nodes as Run, |_| hosts);
+    let run: Run = match std::env::var("QUORATE_RUN").as_deref() {
+        Ok("hosts") => hosts,
+        Ok("twins") => twins,
+        _ => nodes,
+    };
     let (seed, mut trace) = (seeds(0..1).start, Vec::new());
     let ran = run(seed, &plan_of(seed), Some(&mut trace));
     println!("{}", trace.join("\n"));

@@ -162,6 +162,7 @@ fn same(raft: &Raft) -> usize {
 fn the_records_of_each_membership_are_rebuilt() {
     let plain = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
     let recorded = plain.with_records(Records {
+        lineage: None,
         contacts: alloc::vec![(NodeId(2), crate::Contact::default())],
         removed: alloc::vec![NodeId(7)],
     });

@@ -1,5 +1,7 @@
 //! The members of a cluster, and requests to change them.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// The answer to all requests at `/v1/members`: the members after the change.
@@ -14,6 +16,22 @@ pub struct Members {
     pub members: Vec<Member>,
     /// The last entry in the log of the node that answered.
     pub last_entry: LogEntry,
+    /// The random id that tells this cluster from others with the same name. A recovery changes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+    /// Only in the answer to a recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Recovery>,
+}
+
+/// What a recovery has given up.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Recovery {
+    /// The ids of the lost members.
+    pub lost: Vec<u64>,
+    /// By the id of a survivor, the last of its entries that were dropped. No survivor knew them as committed.
+    pub dropped: BTreeMap<u64, LogEntry>,
 }
 
 /// A position in the log. An entry with a higher term is newer, whatever its index.
@@ -87,10 +105,19 @@ pub struct PromoteMember {
     pub replaces: Option<u64>,
 }
 
-/// A request to make one node the only member, when a majority is lost for good.
+/// A request to go on with the members that answer, when a majority is lost for good.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Recover {
     /// Must be `true`: writes that only the lost members had are lost.
     pub accept_data_loss: bool,
+}
+
+/// A [`Recover`] that can name the lost members.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RecoverWithout {
+    pub(crate) accept_data_loss: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lost: Option<Vec<u64>>,
 }

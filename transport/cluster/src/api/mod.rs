@@ -52,8 +52,10 @@ pub use body::{
 };
 pub use key::{KeyChange, KeyEntry};
 pub use list::{CounterEntry, DEFAULT_PAGE, List, MAX_PAGE, MAX_PAGE_BYTES};
+pub(crate) use members::RecoverWithout;
 pub use members::{
     AddMember, LogEntry, Member, MemberProgress, MemberRole, Members, PromoteMember, Recover,
+    Recovery,
 };
 pub use problem::{Problem, ProblemKind};
 pub use status::{PeerProgress, Status};

@@ -36,6 +36,9 @@ pub struct MembersArgs {
     /// 2 s if no address has ever accepted a connection.
     #[arg(long, value_name = "S", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3_600), global = true)]
     pub timeout: u64,
+    /// For `recover`: the ids of the lost members, separated by commas. The recovery is refused if others do not answer.
+    #[arg(long, value_name = "ID", value_delimiter = ',', global = true)]
+    pub(crate) lost: Option<Vec<u64>>,
     /// Print the members as JSON.
     #[arg(long, global = true)]
     pub json: bool,
@@ -84,15 +87,15 @@ pub enum MembersCommand {
         /// The --id of the new member.
         new: u64,
     },
-    /// Make the node at --server the only member, when a majority of the members is lost for good.
+    /// Go on with the members that answer, when a majority is lost for good.
     ///
-    /// Ask the node with the newest data: `quorate members` shows the last entry of each. Never start the lost nodes again
-    /// with their old data.
+    /// Start all remaining nodes first. The command is refused if they are a majority, or if another one has newer data than the node at
+    /// --server. Without --lost, all members that do not answer count as lost.
     ///
-    /// The revisions and fencing tokens of lost writes are given to new ones. So watchers must list the keys again, and clients must read
-    /// a key again before they send `If-Match`.
+    /// The revisions of lost writes are given to new ones. So watchers must list the keys again, and clients must read a key again before
+    /// they send `If-Match`. New fencing tokens are larger than all earlier ones.
     #[command(
-        after_help = "EXAMPLE:\n  quorate members recover --server 127.0.0.1:8101 --accept-data-loss"
+        after_help = "EXAMPLE:\n  quorate members recover --server 127.0.0.1:8101 --lost 2,3 --accept-data-loss"
     )]
     Recover {
         /// Accept that writes are lost which only the lost members had.

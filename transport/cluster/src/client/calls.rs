@@ -15,8 +15,8 @@ use super::options::{WriteOptions, percent_encoded};
 use super::outcome::Outcome;
 use crate::api::{
     AcquireLease, Add, AddMember, CounterValue, Deleted, Faults, KeyEntry, LeaseGranted,
-    LeaseReleased, LeaseState, List, Members, PromoteMember, Recover, ReleaseLease, RenewLease,
-    Status, Written, header as names,
+    LeaseReleased, LeaseState, List, Members, PromoteMember, RecoverWithout, ReleaseLease,
+    RenewLease, Status, Written, header as names,
 };
 
 /// The result of a read, and how fresh it is.
@@ -251,10 +251,26 @@ impl Client {
             .await
     }
 
-    /// Makes a node the only member, when a majority is lost for good. **Writes that only the lost members had are lost.**
+    /// Lets a node go on with the members that answer, when a majority is lost for good. **Writes that only the lost members had are lost.**
     /// `node` is its position in the list of [`Client::new`].
     pub async fn recover(&mut self, node: usize, accept_data_loss: bool) -> Outcome<Members> {
-        let body = serde_json::to_vec(&Recover { accept_data_loss }).unwrap_or_default();
+        let lost = None;
+        self.recover_without(
+            node,
+            &RecoverWithout {
+                accept_data_loss,
+                lost,
+            },
+        )
+        .await
+    }
+
+    pub(crate) async fn recover_without(
+        &mut self,
+        node: usize,
+        request: &RecoverWithout,
+    ) -> Outcome<Members> {
+        let body = serde_json::to_vec(request).unwrap_or_default();
         self.exchange(
             Method::POST,
             "/v1/recover",

@@ -53,6 +53,15 @@ impl Advertised {
         Ok(Self { raft, http })
     }
 
+    /// `recorded` is what this node has told before. A node that has moved tells a URL, which wins over the old `--peer` of the others.
+    pub(super) fn note_move(&mut self, recorded: &str) {
+        let has_moved =
+            !recorded.is_empty() && recorded.trim_start_matches("https://") != self.http;
+        if has_moved && !self.http.is_empty() && !self.http.contains("://") {
+            self.http = within_limit(format!("http://{}", self.http)).unwrap_or_default();
+        }
+    }
+
     /// For a node with `--http-cert`. The node tells the scheme, because other nodes may still speak plain HTTP.
     pub(super) fn use_https(&mut self) -> Result<(), String> {
         if !self.http.is_empty() && !self.http.starts_with("https://") {
@@ -159,16 +168,6 @@ impl Addresses {
     /// Whether this node knows nothing of another one. It has joined or was away, and will get the addresses with the log.
     pub(super) fn is_stranger(&self, members: &Membership, id: NodeId) -> bool {
         members.contact(id).is_none() && !self.peers.contains_key(&id)
-    }
-
-    /// Whether the membership lacks the URL at which clients reach this node.
-    pub(super) fn is_news(&self, members: &Membership) -> bool {
-        let own = &self.own.http;
-        let recorded = members.contact(self.id);
-        let recorded = recorded.map_or("", |contact| &contact.client_address);
-        // A recorded URL wins over `--peer`, so it must not outlive `--http-cert`.
-        let has_url = own.contains("://") || recorded.contains("://");
-        has_url && !own.is_empty() && recorded != own
     }
 
     /// The URL for clients, without a final slash.

@@ -87,7 +87,11 @@ pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
     let of_raft = app.node.explain().await.map_err(|_| Failure::stopped())?;
     let mut text = format!("{of_raft}\n");
     let node = app.node.fresh_status().await;
-    for (member, index) in node.map_err(|_| Failure::stopped())?.diverged {
+    let node = node.map_err(|_| Failure::stopped())?;
+    for conflict in &node.raft.conflicts {
+        text += &format!("{conflict}\n");
+    }
+    for (member, index) in node.diverged {
         text += &format!(
             "the state of {member} differs from the leader's, found at index {}; replace {member}, or the leader if most members differ\n",
             index.0

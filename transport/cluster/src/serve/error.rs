@@ -81,6 +81,18 @@ pub enum ServeError {
     Failed { source: quorate_raft_node::Fault },
     #[error("the HTTP server has failed: {source}. Restart the node")]
     HttpFailed { source: io::Error },
+    /// The data directory is a copy of that of a running node.
+    #[error(
+        "{} is a copy of the data of node {}, which runs at {original}. A copy lacks the newest writes, so delete it. To move a node, stop \
+         it before you copy its data. To add one, use an unused --id, an empty directory and --join ADDR",
+        data.display(),
+        id.0
+    )]
+    Copy {
+        id: NodeId,
+        data: PathBuf,
+        original: String,
+    },
 }
 
 fn log_advice(error: &OpenError) -> String {
@@ -247,6 +259,7 @@ impl ServeError {
                 ..
             } => 3,
             Self::Join { .. }
+            | Self::Copy { .. }
             | Self::Rejected { .. }
             | Self::Start {
                 source: StartError::Removed { .. },

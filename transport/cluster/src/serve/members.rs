@@ -1,7 +1,6 @@
 //! The members of the cluster: listing, adding, promoting, replacing and removing them.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
@@ -16,11 +15,7 @@ use super::app::App;
 use super::{Failure, addresses, request};
 use crate::api::{
     AddMember, LogEntry, Member, MemberProgress, MemberRole, Members, ProblemKind, PromoteMember,
-    Recover,
 };
-
-/// How often a leader tries to record the disks and addresses of the members.
-const RECORD_EVERY: Duration = Duration::from_secs(5);
 
 type IdInPath = Result<Path<u64>, PathRejection>;
 
@@ -63,6 +58,8 @@ pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
             term: raft.last.term.0,
             index: raft.last.index.0,
         },
+        cluster_id: raft.cluster.map(|id| id.to_string()),
+        recovery: None,
     }
 }
 
@@ -133,15 +130,16 @@ pub(super) async fn promote(
     }
     change(&app, &uri, |raft| {
         let members = &raft.membership;
+        // The node may have been started a moment ago.
         if !members.contains(id) {
-            return Err(Failure::new(
+            return Ok(Next::Wait(Failure::new(
                 ProblemKind::NotFound,
                 format!(
                     "node {0} is not a member. Start it first: quorate serve --id {0} --data DIR --listen ADDR --http ADDR \
                      --join ADDR",
                     id.0
                 ),
-            ));
+            )));
         }
         let leaves = replaced.map(|old| still_member(members, old)).transpose()?;
         if members.is_voter(id) && leaves != Some(true) {
@@ -171,29 +169,6 @@ pub(super) async fn remove(State(app): State<Arc<App>>, id: IdInPath, uri: Uri) 
     })
     .await?;
     list(State(app)).await
-}
-
-pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered {
-    let Recover { accept_data_loss } = request::json(&app, body).await?;
-    if !accept_data_loss {
-        return Err(Failure::malformed(
-            "writes that only the lost members had are lost. To accept that, set accept_data_loss to true",
-        ));
-    }
-    let raft = app.node.status().raft;
-    if let Some(leader) = raft.leader {
-        return Err(conflict(format!(
-            "node {} leads, so a majority still works. Remove lost members one by one: quorate members remove ID",
-            leader.0
-        )));
-    }
-    let alone = Membership::of_voters([app.id]).map_err(|error| conflict(error.to_string()))?;
-    let forced = app.node.force_membership(alone);
-    match app.env.timeout(app.request_timeout, forced).await {
-        Ok(Ok(_)) => list(State(app)).await,
-        Ok(Err(failed)) => Err(change_failed(failed)),
-        Err(_) => Err(unknown_outcome(&app)),
-    }
 }
 
 fn id_in(path: IdInPath) -> Result<NodeId, Failure> {
@@ -345,6 +320,7 @@ fn is_temporary(failed: &ChangeFailed) -> bool {
                 | ChangeError::Stale { .. }
                 | ChangeError::Joint
                 | ChangeError::NotCaughtUp { .. }
+                | ChangeError::AddressNotRecorded { .. }
         )
     )
 }
@@ -356,6 +332,14 @@ fn change_failed(failed: ChangeFailed) -> Failure {
             format!(
                 "node {} has {} of {} entries of the log. Retry later",
                 id.0, matched.0, last.0
+            ),
+        ),
+        ChangeFailed::Refused(ChangeError::AddressNotRecorded { id, member }) => Failure::new(
+            ProblemKind::NotApplied,
+            format!(
+                "node {} cannot join yet: node {1} has never reached the leader, or runs a version without `quorate members`. Start or \
+                 upgrade node {1}, or remove it",
+                id.0, member.0
             ),
         ),
         ChangeFailed::Refused(ChangeError::NotLeader { .. } | ChangeError::Transferring { .. })
@@ -387,21 +371,8 @@ fn unknown_outcome(app: &App) -> Failure {
     )
 }
 
-fn conflict(detail: impl Into<String>) -> Failure {
+pub(super) fn conflict(detail: impl Into<String>) -> Failure {
     Failure::new(ProblemKind::MembershipConflict, detail)
-}
-
-/// Whether the leader has to record something. The membership of a new cluster has no records.
-fn has_news(app: &App, raft: &Status) -> bool {
-    let members = &raft.membership;
-    if members.members().len() == 1 {
-        return false;
-    }
-    if members.contacts().is_empty() {
-        // Members that have never answered may run a version that cannot read records.
-        return raft.peers.iter().all(|peer| peer.active);
-    }
-    app.addresses.is_news(members)
 }
 
 /// Whether all members can read version 2 of [commands](crate::service::Command::encode_v2).
@@ -424,34 +395,22 @@ pub(super) fn all_read_v3(leader: &NodeStatus) -> bool {
     leader.raft.membership.members().iter().all(reads)
 }
 
-/// While this node leads, lets new members vote when they have caught up, and records the disks and addresses of the members.
-/// Ends with the node.
+/// While this node leads, lets new members vote when they have caught up. Ends with the node.
 pub(super) async fn maintain(app: &App) {
     let mut statuses = app.node.subscribe();
-    let mut record_at = app.env.now();
     loop {
         let raft = app.node.status().raft;
-        let change = MembershipChange::of(raft.membership_index, &raft.membership);
         let mut learners = raft.membership.learners().iter();
-        if raft.role != Role::Leader {
-            // Only the leader can change the members.
-        } else if let Some(&id) = learners.find(|id| behind(&raft, **id).is_none()) {
+        if raft.role == Role::Leader
+            && let Some(&id) = learners.find(|id| behind(&raft, **id).is_none())
+        {
+            let change = MembershipChange::of(raft.membership_index, &raft.membership);
             match app.node.change_membership(change.voter(id)).await {
                 Ok(_) => tracing::info!(id = id.0, "a new member has caught up, and votes now"),
                 Err(error) => tracing::debug!(id = id.0, %error, "a new member cannot vote yet"),
             }
-        } else if has_news(app, &raft) && app.env.now() >= record_at {
-            let change = change.clients_at(app.id, &app.addresses.own.http);
-            match app.node.change_membership(change).await {
-                // It has no effect while a member runs a version that cannot read records.
-                Ok(_) => record_at = app.env.now() + RECORD_EVERY,
-                Err(error) => {
-                    tracing::debug!(%error, "cannot record the disks and addresses of the members yet");
-                }
-            }
         }
-        let changed = app.env.timeout(RECORD_EVERY, statuses.changed());
-        if matches!(changed.await, Ok(Err(_))) {
+        if statuses.changed().await.is_err() {
             return;
         }
     }

@@ -62,6 +62,7 @@ mod permits;
 mod preconditions;
 mod raft_thread;
 mod read;
+mod recover;
 mod replica;
 mod request;
 mod router;

@@ -14,7 +14,7 @@ use super::access::Needs;
 use super::app::App;
 use super::{
     Failure, admin, backup, direct, leftover, list, members, metrics, other_sites, page, read,
-    watch, write,
+    recover, watch, write,
 };
 use crate::api::{ProblemKind, header as names};
 
@@ -47,7 +47,7 @@ fn routes() -> Vec<Route> {
         route(Method::DELETE, "/v1/members/{id}",     Admin,   Refused, members::remove),
         route(Method::GET,    "/v1/direct",           Admin,   Refused, direct::candidates),
         route(Method::GET,    "/v1/backup",           Admin,   Parsed,  backup::get_backup),
-        route(Method::POST,   "/v1/recover",          Admin,   Refused, members::recover),
+        route(Method::POST,   "/v1/recover",          Admin,   Refused, recover::recover),
         route(Method::GET,    "/v1/faults",           Admin,   Refused, admin::get_faults),
         route(Method::PUT,    "/v1/faults",           Admin,   Refused, admin::put_faults),
         route(Method::PUT,    "/v1/faults/freeze",    Admin,   Refused, page::freeze),

@@ -5,7 +5,7 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
-use quorate_clocks::NodeId;
+use quorate_clocks::{Incarnation, NodeId};
 use quorate_raft_core::Message;
 use quorate_raft_node::Node;
 use quorate_raft_node::env::System;
@@ -18,7 +18,7 @@ use super::credentials::Credentials;
 use super::https::Https;
 use super::join::join;
 use super::raft_thread::RaftThread;
-use super::start::Prepared;
+use super::start::{Prepared, recorded_contact};
 use super::{
     AnyTransport, FaultSwitch, Faulty, Links, Member, MemberOptions, Replica, ServeError,
     ServeOptions, Settings,
@@ -87,9 +87,10 @@ impl Server {
             None => BTreeMap::new(),
         };
         let faults = settings.options.allow_faults.then(FaultSwitch::default);
-        let prepared = settings.open(env)?;
+        let mut prepared = settings.open(env)?;
         let incarnation = prepared.identity.incarnation;
-        let tcp_options = tcp_options(&prepared, joined, raft);
+        let tcp_options = tcp_options(&mut prepared, joined, raft)?;
+        refuse_copy(&prepared, &tcp_options).await?;
         let thread = RaftThread::start()?;
         let transport = thread
             .runtime()
@@ -238,18 +239,44 @@ fn http_listener(listener: TcpListener) -> io::Result<(tokio::net::TcpListener, 
 
 /// `joined` has the addresses of the members of the cluster that this node has just joined.
 fn tcp_options(
-    prepared: &Prepared,
+    prepared: &mut Prepared,
     joined: BTreeMap<NodeId, String>,
     listener: TcpListener,
-) -> TcpOptions {
+) -> Result<TcpOptions, ServeError> {
     let options = &prepared.settings.options;
+    let record = prepared
+        .log
+        .disk_record()
+        .map_err(|source| ServeError::Begin {
+            dir: prepared.log.directory(),
+            source,
+        })?;
     let named = options.peers.iter();
     let named = named.map(|(id, addresses)| (*id, addresses.raft.clone()));
     let peers = joined.into_iter().chain(named).collect();
     let mut tcp = TcpOptions::new(options.id, options.cluster_number(), options.listen, peers);
     tcp.listener = Some(listener);
-    tcp.incarnation = prepared.identity.incarnation;
+    // With equal incarnations, a node of another cluster with the same id would keep replacing the connections of this one.
+    tcp.incarnation =
+        Incarnation(prepared.identity.incarnation.0 << 32 | u64::from(record.disk.0 as u32));
     tcp.seed = prepared.settings.node.seed;
     tcp.tls = options.tls.clone();
-    tcp
+    Ok(tcp)
+}
+
+/// Fails if this node has a new address, and a node with the same disk still runs at the old one.
+async fn refuse_copy(prepared: &Prepared, tcp: &TcpOptions) -> Result<(), ServeError> {
+    let Settings { options, own, .. } = &prepared.settings;
+    let recorded = recorded_contact(&prepared.opened, options.id).map(|contact| &contact.address);
+    let has_same_disk = |twin: Incarnation| twin.0 as u32 == tcp.incarnation.0 as u32;
+    if let Some(address) = recorded.filter(|address| **address != own.raft)
+        && tcp.twin_at(address).await.is_some_and(has_same_disk)
+    {
+        return Err(ServeError::Copy {
+            id: options.id,
+            data: options.data.clone(),
+            original: address.clone(),
+        });
+    }
+    Ok(())
 }

@@ -7,7 +7,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_raft_core::{Config, HardState, Membership, Persist, Recovered, Term};
+use quorate_clocks::NodeId;
+use quorate_raft_core::{Config, Contact, HardState, Membership, Persist, Recovered, Term};
 use quorate_raft_log::files::{FileSystem, Kind};
 use quorate_raft_log::{Log, LogOptions, OpenError, Opened, WriteError};
 use quorate_raft_node::env::Env;
@@ -107,6 +108,10 @@ impl Settings {
     pub(crate) fn open(mut self, env: Arc<dyn Env>) -> Result<Prepared, ServeError> {
         let (log, opened, identity) = open(env.files(), &self)?;
         check_addresses(&self.options, &self.own, &log, &opened)?;
+        if let Some(recorded) = recorded_contact(&opened, self.options.id) {
+            self.own.note_move(&recorded.client_address);
+            self.node.client_address.clone_from(&self.own.http);
+        }
         // It differs for each node and each start, so that nodes do not start elections or reconnect at the same time.
         self.node.seed = (self.options.id.0 << 32) ^ identity.incarnation.0;
         Ok(Prepared {
@@ -117,6 +122,12 @@ impl Settings {
             identity,
         })
     }
+}
+
+/// The addresses that a node had at its last start, if the log has them.
+pub(super) fn recorded_contact(opened: &Opened, id: NodeId) -> Option<&Contact> {
+    let (_, members) = opened.recovered.memberships.last()?;
+    members.contact(id)
 }
 
 fn node_options(member: &MemberOptions, own: &Advertised) -> NodeOptions {

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Output;
+use std::process::{Command, Output};
 
 use axum::http::StatusCode;
 use quorate::api::{Members, ProblemKind};
@@ -33,6 +33,15 @@ impl Cluster {
                 output.status.success().then(members)
             },
         )
+    }
+
+    /// Runs `quorate members` until it is refused with these words. It must never succeed.
+    fn is_refused(&self, id: u64, arguments: &[&str], words: &str) {
+        block_until(words, || {
+            let output = self.members(id, arguments);
+            assert_eq!(output.status.code(), Some(1), "{output:?}");
+            String::from_utf8_lossy(&output.stderr).contains(words)
+        });
     }
 
     fn voters_after(&self, id: u64, arguments: &[&str]) -> Vec<u64> {
@@ -238,6 +247,122 @@ async fn the_last_node_recovers_a_cluster_without_a_majority() {
     assert_eq!(cluster.voters_after(3, &recover), [3]);
     assert_eq!(get(&[&three]).await, "1");
     put(&[&three], "2").await;
+}
+
+#[tokio::test]
+async fn a_recovery_keeps_the_writes_of_every_survivor() {
+    let cluster = Cluster::new();
+    let ids = [1, 2, 3, 4, 5];
+    let start = |id| cluster.start_founder(id, &ids, &[]);
+    let [one, two, three, four, five] = ids.map(start);
+    put(&[&one, &two, &three, &four, &five], "1").await;
+    let recover = ["recover", "--accept-data-loss"];
+    let without = |lost| [&recover[..], &["--lost", lost]].concat();
+    cluster.is_refused(5, &without("9"), "a majority");
+    five.has_applied("1").await;
+    drop(five);
+    put(&[&one, &two, &three, &four], "2").await;
+    four.has_applied("2").await;
+    drop((one, two, three, four));
+    let [four, five] = [4, 5].map(start);
+    cluster.is_refused(5, &without("1,2,3"), "node 4 has newer writes");
+    cluster.is_refused(4, &without("1,2"), "do not answer are: 1, 2, 3.");
+    let members = cluster.members_after(4, &without("1,2,3"));
+    assert_eq!(
+        (voters(&members), members.recovery.unwrap().lost),
+        (vec![4, 5], vec![1, 2, 3])
+    );
+    five.has_applied("2").await;
+
+    let mut lost = [1, 2, 3].map(start);
+    lost[0]
+        .logs("has recovered the cluster without this member")
+        .await;
+    put(&[&four, &five], "3").await;
+}
+
+#[tokio::test]
+async fn adding_a_node_of_another_cluster_ends_nobody() {
+    let [ours, theirs] = [(); 2].map(|()| Cluster::new());
+    let (one, mut other) = (ours.start(1, &[]), theirs.grow_to_three(&[]).await);
+    put(&[&one], "ours").await;
+    put(&Vec::from_iter(&other), "theirs").await;
+    ours.members_after(1, &["add", "3", "--address", &theirs.raft(3)]);
+    // Its transport refuses one of the two nodes with the id 1, or its core does.
+    block_until("a refusal", || {
+        ["belongs to the cluster", "incarnation"]
+            .iter()
+            .any(|words| other[2].log().contains(words))
+    });
+    other.remove(1);
+    put(&Vec::from_iter(&other), "still theirs").await;
+    assert_eq!(get(&[&one]).await, "ours");
+    put(&[&one], "still ours").await;
+    other[1].has_applied("still theirs").await;
+}
+
+#[tokio::test]
+async fn a_founder_can_move_but_its_copy_cannot_run_beside_it() {
+    let cluster = Cluster::new();
+    let ids = [1, 2, 3];
+    let [one, two, mut three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    block_until("an id", || {
+        cluster.members_after(3, &[]).cluster_id.is_some()
+    });
+    put(&[&one, &two, &three], "1").await;
+    three.has_applied("1").await;
+    three.stop();
+    let elsewhere = Cluster::new();
+    let copied = Command::new("cp")
+        .arg("-r")
+        .args([cluster.data(3), elsewhere.data(3)])
+        .status();
+    assert!(copied.unwrap().success());
+    let mut three = cluster.start_founder(3, &ids, &[]);
+    let output = elsewhere.founder(3, &ids, &[]).output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(7), "{said}");
+    assert!(
+        said.contains(&format!("which runs at {}", cluster.raft(3))),
+        "{said}"
+    );
+
+    three.stop();
+    cluster.relocate(3);
+    let _three = cluster.start_founder(3, &ids, &[]);
+    block_until("the new HTTP address", || {
+        cluster.members_after(1, &[]).members[2].http == Some(cluster.http(3))
+    });
+}
+
+#[tokio::test]
+async fn a_replacement_waits_for_the_new_node_and_a_join_for_all_founders() {
+    let cluster = Cluster::new();
+    let ids = [1, 2, 3];
+    let [one, two] =
+        [1, 2].map(|id| cluster.start_founder(id, &ids, &["--request-timeout-ms", "1000"]));
+    put(&[&one, &two], "1").await;
+    let add = ["add", "4", "--address", &cluster.raft(4), "--timeout", "4"];
+    cluster.is_refused(1, &add, "Start or upgrade node 3");
+    drop((one, two));
+
+    let nodes = ids.map(|id| cluster.start_founder(id, &ids, &["--request-timeout-ms", "60000"]));
+    put(&nodes.each_ref(), "2").await;
+    let mut replace = quorate(&[
+        "members",
+        "replace",
+        "2",
+        "4",
+        "--timeout",
+        "100",
+        "--server",
+        &cluster.http(1),
+    ]);
+    let replace = std::thread::spawn(move || replace.output().unwrap());
+    let four = cluster.join(4, 1);
+    let output = replace.join().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    four.sees_voters(&[1, 3, 4]).await;
 }
 
 #[tokio::test]

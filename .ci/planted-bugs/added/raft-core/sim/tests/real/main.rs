@@ -1,4 +1,4 @@
-/// Searches a failing seed for each bug that `QUORATE_MUTANTS` names, as `Bug:nodes` or `Bug:hosts`, with commas between them.
+/// Searches a failing seed for each bug that `QUORATE_MUTANTS` names, as `Bug:nodes`, `Bug:hosts` or `Bug:twins`, with commas between them.
 #[test]
 #[allow(clippy::disallowed_methods, reason = "reads a variable")]
 fn planted_bugs_are_caught() {
@@ -8,7 +8,8 @@ fn planted_bugs_are_caught() {
         let (name, run) = match mutant.split_once(':') {
             Some((name, "nodes")) => (name, nodes as Run),
             Some((name, "hosts")) => (name, hosts as Run),
-            _ => panic!("{mutant} ends with neither :nodes nor :hosts"),
+            Some((name, "twins")) => (name, twins as Run),
+            _ => panic!("{mutant} does not end with :nodes, :hosts or :twins"),
         };
         let fails = |seed| {
             let planted = quorate_clocks::planted::with(name, || run(seed, &plan_of(seed), None));

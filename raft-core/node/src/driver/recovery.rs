@@ -1,0 +1,70 @@
+//! A recovery without a quorum, until the survivors have agreed. Then it is a [change](super::changes) like any other.
+
+use bytes::Bytes;
+use quorate_clocks::NodeId;
+use quorate_raft_core::{Message, Position, RecoverError, Recovery};
+use quorate_transport::Transport;
+use tokio::sync::oneshot;
+
+use super::Driver;
+use crate::{ChangeFailed, RecoverFailed, Replicated};
+
+/// Gets the recovery, and a receiver for the result of its membership.
+pub(crate) type RecoverReply = oneshot::Sender<
+    Result<(Recovery, oneshot::Receiver<Result<Position, ChangeFailed>>), RecoverFailed>,
+>;
+
+impl<S, T> Driver<S, T>
+where
+    S: Replicated,
+    T: Transport<Message = Message>,
+{
+    pub(super) fn recover(
+        &mut self,
+        lost: Option<Vec<NodeId>>,
+        command: Option<Bytes>,
+        reply: RecoverReply,
+    ) {
+        let begun = if self.stopping {
+            Err(RecoverFailed::Stopped)
+        } else if self.recovery.is_some() {
+            Err(RecoverError::Interrupted.into())
+        } else {
+            self.raft
+                .recover(lost, command, self.now)
+                .map_err(RecoverFailed::from)
+        };
+        match begun {
+            Ok(()) => self.recovery = Some(reply),
+            Err(failed) => drop(reply.send(Err(failed))),
+        }
+    }
+
+    pub(super) fn recovery_began(&mut self, recovery: Recovery) {
+        let (id, Recovery { lost, dropped, .. }) = (self.raft.config().id.0, &recovery);
+        tracing::warn!(
+            id,
+            ?lost,
+            ?dropped,
+            "the survivors go on without a majority, as requested"
+        );
+        let (done, result) = oneshot::channel();
+        self.await_change(recovery.position, done);
+        if let Some(reply) = self.recovery.take() {
+            let _ = reply.send(Ok((recovery, result)));
+        }
+    }
+
+    pub(super) fn recovery_refused(&mut self, error: RecoverError) {
+        if let Some(reply) = self.recovery.take() {
+            let _ = reply.send(Err(error.into()));
+        }
+    }
+
+    /// After a fault, the core may have begun the recovery without reporting it.
+    pub(super) fn end_recovery(&mut self) {
+        if let Some(reply) = self.recovery.take() {
+            let _ = reply.send(Err(RecoverFailed::Unknown));
+        }
+    }
+}

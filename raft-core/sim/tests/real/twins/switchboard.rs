@@ -1,0 +1,100 @@
+//! A transport with addresses. Like TCP, it checks the id of the node that answers, but not its cluster.
+
+use std::collections::BTreeMap;
+use std::task::{Context, Poll};
+
+use bytes::BytesMut;
+use quorate_clocks::NodeId;
+use quorate_raft_node::{Message, Payload};
+use quorate_raft_sim::real::{Computer, Socket, lock};
+use quorate_transport::{Lane, Received, Refused, Transmit, Transport, Wire};
+
+use super::{SharedTown, member, side};
+
+pub(super) struct Switchboard {
+    computer: Computer,
+    town: SharedTown,
+    socket: Socket<Message>,
+    /// The addresses that the protocol has named. The others are those of the own side.
+    addresses: BTreeMap<NodeId, u64>,
+    /// The computer at the other end of each connection.
+    connected: BTreeMap<NodeId, u64>,
+}
+
+impl Switchboard {
+    pub(super) const fn new(computer: Computer, town: SharedTown, socket: Socket<Message>) -> Self {
+        Self {
+            computer,
+            town,
+            socket,
+            addresses: BTreeMap::new(),
+            connected: BTreeMap::new(),
+        }
+    }
+
+    /// The message as a node of version 2 gets it.
+    fn for_old_node(&self, message: &Message) -> Message {
+        let has_id = |payload: &Payload| matches!(payload, Payload::Membership(members) if members.cluster().is_some());
+        if matches!(message, Message::Append(append) if append.entries.iter().any(|entry| has_id(entry.payload)))
+        {
+            self.computer
+                .fail("unreadable: a node of version 2 gets the id of its cluster");
+        }
+        let mut bytes = BytesMut::new();
+        message.encode_version(2, &mut bytes);
+        Message::decode(2, message.kind(), bytes.freeze()).unwrap()
+    }
+}
+
+impl Transport for Switchboard {
+    type Message = Message;
+
+    fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
+        let (me, to, lane) = (self.computer.id().0, transmit.to, transmit.lane);
+        let address = self.addresses.get(&to).copied();
+        let address = address.unwrap_or_else(|| 10 * side(me) + to.0);
+        let town = lock(&self.town);
+        let target = town.crossed.get(&address).copied().unwrap_or(address);
+        let is_off = town
+            .machines
+            .get(&target)
+            .is_none_or(|machine| machine.is_off);
+        let is_old = [me, target]
+            .iter()
+            .any(|end| town.machines.get(end).is_some_and(|machine| machine.is_old));
+        drop(town);
+        if is_off || self.connected.get(&to) != Some(&target) {
+            if lane != Lane::Bulk {
+                self.connected.insert(to, target);
+            }
+            return Err(Refused::Unreachable(transmit));
+        }
+        let message = match &transmit.message {
+            message if is_old && message.since() > 2 => return Err(Refused::Unsupported(transmit)),
+            message if is_old => self.for_old_node(message),
+            message => message.clone(),
+        };
+        if side(target) != side(me) {
+            self.computer.count("a message reaches a stranger");
+        }
+        let to = NodeId(target);
+        match self.socket.send(Transmit { to, lane, message }) {
+            Ok(()) => Ok(()),
+            Err(Refused::Full(_)) => Err(Refused::Full(transmit)),
+            Err(_) => Err(Refused::Unreachable(transmit)),
+        }
+    }
+
+    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Message>> {
+        self.socket
+            .poll_recv(cx)
+            .map(|Received { from, message }| Received {
+                from: member(from.0),
+                message,
+            })
+    }
+
+    fn connect(&mut self, peer: NodeId, address: &str) {
+        self.addresses.insert(peer, address.parse().unwrap());
+    }
+}

@@ -1,0 +1,355 @@
+//! Going on after a quorum is lost for good. [`survivors`](super::survivors) has the checks.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use quorate_clocks::{Instant, NodeId};
+
+use super::introduce::Purpose;
+use super::survivors::Survivors;
+use crate::message::sorted;
+use crate::{
+    Cause, Event, HardState, Membership, MembershipError, Message, Payload, Position, Raft,
+    RecoverError, Survey, SurveyReply, Term,
+};
+
+/// How long the members have to answer, and then to vote, in election timeouts. Within this time, a leader without a quorum steps down
+/// and its followers forget it.
+const PATIENCE: u32 = 4;
+
+/// How far the term of a recovery is above those of the survivors. Lost members that still run must not have a leader in the same term.
+const TERM_GAP: u64 = 1 << 16;
+
+/// The result of [`Raft::recover`].
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[non_exhaustive]
+pub struct Recovery {
+    /// The entry with the new members.
+    pub position: Position,
+    /// The members that were given up.
+    pub lost: Vec<NodeId>,
+    /// The survivors whose logs have entries that the cluster drops, each with its last entry. No survivor knew these entries as
+    /// committed, but a lost leader may have acknowledged them.
+    pub dropped: Vec<(NodeId, Position)>,
+}
+
+crate::saved::saved!(struct Recovery {
+    position, lost, dropped
+});
+
+/// A recovery that waits for answers.
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+pub(super) struct Attempt {
+    survey: Survey,
+    /// Sorted. `None` stands for all that do not answer.
+    lost: Option<Vec<NodeId>>,
+    command: Option<Bytes>,
+    replies: BTreeMap<NodeId, SurveyReply>,
+    pub(super) ask_at: Instant,
+    until: Instant,
+}
+
+crate::saved::saved!(struct Attempt {
+    survey, lost, command, replies, ask_at, until
+});
+
+impl Raft {
+    /// Continues the cluster **without a quorum**, after most voters are lost for good. Call it on one survivor.
+    ///
+    /// **This loses the committed entries that only the `lost` members held.** With `None`, all members that do not answer count as lost.
+    /// The survivors apply `command` before any later proposal, for example to raise fencing tokens.
+    ///
+    /// 1. This member asks all others for four election timeouts. It refuses if other members are silent than the lost ones, if a survivor
+    ///    knows a leader, if the survivors can elect one, or if one of them has newer entries.
+    /// 2. Every survivor votes for it durably, and so accepts no more entries. Then it repeats the checks.
+    /// 3. It leads the survivors, under a new [`ClusterId`](crate::ClusterId). A lost member that returns cannot take over. If it
+    ///    has the id that the cluster had before, it does not vote while it reaches a survivor.
+    ///
+    /// Voters stay voters, and a majority of them decides. The result is [`Event::Recovering`] or [`Event::NotRecovered`].
+    ///
+    /// # Errors
+    ///
+    /// If this member has no [`Identity`](crate::Identity), or recovers already.
+    pub fn recover(
+        &mut self,
+        lost: Option<Vec<NodeId>>,
+        command: Option<Bytes>,
+        now: Instant,
+    ) -> Result<(), RecoverError> {
+        self.advance(now);
+        self.close_proposals();
+        let own = self.acquaintance.as_mut().ok_or(RecoverError::NoIdentity)?;
+        if own.rejected.is_some() {
+            return Err(RecoverError::CanNotLead);
+        }
+        if own.recovery.is_some() {
+            return Err(RecoverError::Interrupted);
+        }
+        let survey = Survey {
+            number: self.random.next_u64(),
+            committed: Position::ZERO,
+            vote_in: Term::ZERO,
+        };
+        own.recovery = Some(Box::new(Attempt {
+            survey,
+            lost: lost.map(sorted),
+            command,
+            replies: BTreeMap::new(),
+            ask_at: self.now,
+            until: self.now + self.config.election_timeout * PATIENCE,
+        }));
+        Ok(())
+    }
+
+    /// Decides about the recovery if it is time, and otherwise asks again.
+    pub(crate) fn continue_recovery(&mut self) {
+        let now = self.now;
+        let own = self.acquaintance.as_mut();
+        let Some(mut attempt) =
+            own.and_then(|own| own.recovery.take_if(|attempt| attempt.ask_at <= now))
+        else {
+            return;
+        };
+        match self.judge_attempt(&mut attempt) {
+            Err(error) => self.push_event(Event::NotRecovered(error)),
+            Ok(Some(recovery)) => self.push_event(Event::Recovering(Box::new(recovery))),
+            Ok(None) => {
+                attempt.ask_at = now + self.config.heartbeat_interval;
+                if let Some(own) = &mut self.acquaintance {
+                    own.recovery = Some(attempt);
+                }
+            }
+        }
+    }
+
+    /// Returns `None` while the attempt goes on.
+    fn judge_attempt(&mut self, attempt: &mut Attempt) -> Result<Option<Recovery>, RecoverError> {
+        let (me, is_over) = (self.config.id, self.now >= attempt.until);
+        let own = self.report(me, attempt.survey);
+        let (committed, _) = Survivors {
+            me,
+            own: &own,
+            others: &attempt.replies,
+        }
+        .committed();
+        attempt.survey.committed = committed;
+        let own = self.report(me, attempt.survey);
+        let survivors = Survivors {
+            me,
+            own: &own,
+            others: &attempt.replies,
+        };
+        let (lost, vote_in) = (attempt.lost.as_deref(), attempt.survey.vote_in);
+        if vote_in == Term::ZERO && is_over {
+            survivors.check(lost)?;
+            let highest = survivors.all().map(|(_, reply)| reply.term).max();
+            attempt.survey.vote_in = Term(highest.unwrap_or_default().0.saturating_add(TERM_GAP));
+            attempt.lost = Some(survivors.silent());
+            attempt.until = self.now + self.config.election_timeout * PATIENCE;
+        } else if vote_in == Term::ZERO && survivors.silent().is_empty() {
+            survivors.check_need()?;
+        } else if vote_in > Term::ZERO {
+            survivors.check(lost)?;
+            // A node that is not admitted accepts no entries anyway.
+            let is_final = |reply: &SurveyReply| {
+                reply.to == attempt.survey && (reply.has_voted || !reply.is_admitted)
+            };
+            if own.has_voted && survivors.others.values().all(is_final) {
+                return self.take_over(&survivors, attempt.command.take()).map(Some);
+            }
+            if is_over || survivors.all().any(|(_, reply)| reply.term > vote_in) {
+                return Err(RecoverError::Interrupted);
+            }
+        }
+        self.vote_in_recovery(me, attempt.survey);
+        self.send_survey(&survivors, attempt.survey);
+        Ok(None)
+    }
+
+    /// Also asks nodes that this log does not name yet. Greets the silent members: one that runs an older version answers only that.
+    fn send_survey(&mut self, survivors: &Survivors<'_>, survey: Survey) {
+        let peers = self.acquaintance.iter().flat_map(|own| own.peers.iter());
+        let mut asked = survivors.asked();
+        asked.extend(peers.filter(|peer| peer.is_reached()).map(|peer| peer.id));
+        for id in asked {
+            let mut contacts = survivors
+                .all()
+                .filter_map(|(_, reply)| reply.membership.contact(id));
+            let Some(own) = &mut self.acquaintance else {
+                return;
+            };
+            let is_new = own.peers.add(id, self.now);
+            if own
+                .peers
+                .get(id)
+                .is_some_and(|peer| peer.is_reached() && peer.answer.is_some())
+            {
+                self.reply_after_term(id, Message::Survey(survey));
+            }
+            if let Some(contact) = contacts.next().filter(|_| is_new) {
+                self.learn_address(id, &contact.address);
+            }
+            if !survivors.others.contains_key(&id) {
+                self.introduce(id, Purpose::Ask);
+            }
+        }
+    }
+
+    /// Ends a recovery, because a member that runs cannot take part in it.
+    pub(super) fn refuse_recovery_beside(&mut self, member: NodeId) {
+        let is_member = self.membership().contains(member);
+        if let Some(own) = &mut self.acquaintance
+            && own.recovery.take_if(|_| is_member).is_some()
+        {
+            self.push_event(Event::NotRecovered(RecoverError::OldVersion { member }));
+        }
+    }
+
+    #[inline(never)]
+    pub(crate) fn handle_survey(&mut self, from: NodeId, survey: Survey) {
+        if !self
+            .acquaintance
+            .as_ref()
+            .is_some_and(|own| own.peers.reaches(from))
+        {
+            self.check_trust(from);
+            self.counters.0.dropped_messages += 1;
+            return;
+        }
+        if self.is_admitted() {
+            self.vote_in_recovery(from, survey);
+        }
+        let mut reply = self.report(from, survey);
+        // The reply leaves when the vote is durable.
+        reply.has_voted = self.has_vote_for(from, survey);
+        self.reply_after_term(from, Message::SurveyReply(Box::new(reply)));
+    }
+
+    #[inline(never)]
+    pub(crate) fn handle_survey_reply(&mut self, from: NodeId, reply: SurveyReply) {
+        if let Some(own) = &mut self.acquaintance
+            && let Some(attempt) = &mut own.recovery
+            && own.peers.trusts(from)
+            && reply.to.number == attempt.survey.number
+            && attempt
+                .replies
+                .get(&from)
+                .is_none_or(|known| known.term <= reply.term)
+        {
+            attempt.replies.insert(from, reply);
+        } else {
+            self.counters.0.dropped_messages += 1;
+        }
+    }
+
+    /// Votes whatever the candidate's log is. The candidate compares the logs, which cannot change after the votes.
+    fn vote_in_recovery(&mut self, candidate: NodeId, survey: Survey) {
+        if survey.vote_in > self.hard_state.term
+            && self.leader.is_none()
+            && !self.is_bound_to_a_leader()
+        {
+            self.note_vote(survey.vote_in, candidate);
+        }
+    }
+
+    fn has_vote_for(&self, candidate: NodeId, survey: Survey) -> bool {
+        let (term, vote) = (survey.vote_in, Some(candidate));
+        term > Term::ZERO && self.hard_state == HardState { term, vote }
+    }
+
+    fn report(&self, candidate: NodeId, to: Survey) -> SurveyReply {
+        let (id, memberships) = (self.config.id, self.log.members());
+        let is_witness = memberships.has_witness(id);
+        // A leader that was about to remove itself may have the newest entries.
+        let was_added = self.has_reached_admission()
+            && memberships.iter().any(|(_, members)| members.contains(id));
+        let is_whole =
+            self.restoring.is_none() && self.superseded_by().is_none() && self.log.has_room();
+        SurveyReply {
+            to,
+            term: self.hard_state.term,
+            leader: self.leader,
+            membership: self.membership().clone(),
+            last: self.log.last(),
+            commit: self.log.position_at(self.commit).unwrap_or_default(),
+            holds_committed: to.committed.index <= self.log.start().index
+                || self.log.holds(to.committed),
+            is_admitted: self.is_admitted(),
+            is_witness,
+            has_state: was_added && !is_witness && is_whole,
+            has_voted: self.has_vote_for(candidate, to)
+                && self.gate.is_durable(self.hard_state_gate),
+        }
+    }
+
+    /// Appends the new membership, and leads it.
+    fn take_over(
+        &mut self,
+        survivors: &Survivors<'_>,
+        command: Option<Bytes>,
+    ) -> Result<Recovery, RecoverError> {
+        let holds = |position: Position| {
+            position.index <= self.log.start().index || self.log.holds(position)
+        };
+        // A witness may know an entry as committed that no other survivor has. It could never follow this log.
+        let stays = |id: NodeId, reply: &SurveyReply| {
+            (id == self.config.id || self.membership().contains(id)) && holds(reply.commit)
+        };
+        let staying = Vec::from_iter(survivors.all().filter(|(id, reply)| stays(*id, reply)));
+        let forked = survivors.all().filter(|(_, reply)| !holds(reply.last));
+        let dropped = forked.map(|(id, reply)| (id, reply.last)).collect();
+        let members = self
+            .members_of(&staying)
+            .map_err(|_| RecoverError::CanNotLead)?;
+        let lost = survivors
+            .asked()
+            .into_iter()
+            .filter(|id| !members.contains(*id))
+            .collect();
+        let members = self
+            .with_recovered_records(&members)
+            .ok_or(RecoverError::NoIdentity)?;
+
+        let (term, index) = (self.hard_state.term, self.log.last().index);
+        self.become_follower(term, None, Cause::Recovered);
+        self.proposals
+            .begin_after(Position { term, index }, self.applied);
+        // The command comes first, so that every log with the new members has it.
+        if let Some(command) = command {
+            self.append_own(Payload::Command(command));
+        }
+        let position = self.append_own(Payload::Membership(members));
+        // The operator has accepted the loss.
+        self.lost = Position::ZERO;
+        self.admit_by_force(position.index);
+        self.begin_leading(Cause::Recovered);
+        self.term_start = position.index;
+        self.reads.want_round();
+        Ok(Recovery {
+            position,
+            lost,
+            dropped,
+        })
+    }
+
+    /// A voter that is not admitted yet becomes a learner, because the others could not commit without it.
+    fn members_of(
+        &self,
+        staying: &[(NodeId, &SurveyReply)],
+    ) -> Result<Membership, MembershipError> {
+        let (me, before) = (self.config.id, self.membership());
+        let votes = |(id, reply): &&(NodeId, &SurveyReply)| {
+            *id == me || reply.is_admitted && before.is_voter(*id)
+        };
+        let voters = staying.iter().filter(votes).map(|(id, _)| *id);
+        let learners = staying
+            .iter()
+            .filter(|member| !votes(member))
+            .map(|(id, _)| *id);
+        Membership::of_voters(voters.clone())?
+            .with_witnesses(voters.filter(|id| before.is_witness(*id)))?
+            .with_learners(learners.filter(|id| !before.is_witness(*id)))
+    }
+}

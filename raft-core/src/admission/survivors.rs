@@ -1,0 +1,85 @@
+//! The rules that decide, from the answers of the survivors, whether a member may recover its cluster.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use quorate_clocks::NodeId;
+
+use crate::{Position, RecoverError, SurveyReply};
+
+/// The newest answer of each survivor, and that of the member that recovers.
+pub(super) struct Survivors<'a> {
+    pub(super) me: NodeId,
+    pub(super) own: &'a SurveyReply,
+    pub(super) others: &'a BTreeMap<NodeId, SurveyReply>,
+}
+
+impl Survivors<'_> {
+    pub(super) fn all(&self) -> impl Iterator<Item = (NodeId, &SurveyReply)> {
+        let others = self.others.iter().map(|(id, reply)| (*id, reply));
+        others.chain([(self.me, self.own)])
+    }
+
+    /// The other members, and those that a survivor with a newer log names.
+    pub(super) fn asked(&self) -> BTreeSet<NodeId> {
+        let current = self
+            .all()
+            .filter(|(id, reply)| *id == self.me || reply.last > self.own.last);
+        let members = current.flat_map(|(_, reply)| reply.membership.members());
+        members.copied().filter(|id| *id != self.me).collect()
+    }
+
+    pub(super) fn silent(&self) -> Vec<NodeId> {
+        let asked = self.asked().into_iter();
+        asked.filter(|id| !self.others.contains_key(id)).collect()
+    }
+
+    /// The last entry that a survivor knows as committed, and that survivor. A witness cannot pass its entries on.
+    pub(super) fn committed(&self) -> (Position, NodeId) {
+        let known = self.all().filter(|(_, reply)| !reply.is_witness);
+        let known = known.map(|(id, reply)| (reply.commit, id));
+        known.max().unwrap_or((Position::ZERO, self.me))
+    }
+
+    /// Fails if the cluster can go on without a recovery.
+    pub(super) fn check_need(&self) -> Result<(), RecoverError> {
+        if let Some(leader) = self.all().find_map(|(_, reply)| reply.leader) {
+            return Err(RecoverError::HasLeader { leader });
+        }
+        let would_win = |(id, candidate): (NodeId, &SurveyReply)| {
+            let would_vote = |voter| {
+                self.all().any(|(id, reply)| {
+                    id == voter && reply.is_admitted && reply.last <= candidate.last
+                })
+            };
+            let stands =
+                candidate.is_admitted && candidate.has_state && candidate.membership.can_lead(id);
+            stands && candidate.membership.is_quorum(would_vote)
+        };
+        if self.all().any(would_win) {
+            return Err(RecoverError::HasQuorum);
+        }
+        Ok(())
+    }
+
+    /// Fails unless this member may recover the cluster without the `lost` members, or without the silent ones.
+    pub(super) fn check(&self, lost: Option<&[NodeId]>) -> Result<(), RecoverError> {
+        self.check_need()?;
+        let silent = self.silent();
+        if lost.is_some_and(|lost| lost != silent) {
+            return Err(RecoverError::OthersAreSilent { silent });
+        }
+        // A log with a greater last entry can still lack a committed one, if its last entries were never committed.
+        let (committed, knower) = self.committed();
+        let is_eligible = |reply: &SurveyReply| {
+            reply.has_state && (reply.holds_committed || reply.to.committed != committed)
+        };
+        let eligible = self.all().filter(|(_, reply)| is_eligible(reply));
+        match eligible.max_by_key(|(id, reply)| (reply.last, *id == self.me)) {
+            Some((id, _)) if id == self.me => Ok(()),
+            Some((newer, _)) => Err(RecoverError::Behind { newer }),
+            None if self.own.has_state => Err(RecoverError::Behind { newer: knower }),
+            None => Err(RecoverError::CanNotLead),
+        }
+    }
+}

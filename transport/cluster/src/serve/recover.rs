@@ -1,0 +1,87 @@
+//! `POST /v1/recover`: going on after a majority is lost for good.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::State;
+use quorate_clocks::NodeId;
+use quorate_raft_node::{Position, RecoverError, RecoverFailed};
+
+use super::answer::{Answered, json};
+use super::app::App;
+use super::members::{conflict, members};
+use super::{Failure, request};
+use crate::api::{LogEntry, ProblemKind, RecoverWithout, Recovery};
+
+/// The most election timeouts that the survivors take to answer and to vote.
+const SURVEY: u32 = 10;
+
+pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered {
+    let RecoverWithout {
+        accept_data_loss,
+        lost,
+    } = request::json(&app, body).await?;
+    if !accept_data_loss {
+        return Err(Failure::malformed(
+            "writes that only the lost members had are lost. To accept that, set accept_data_loss to true",
+        ));
+    }
+    let lost = lost.map(|lost| lost.into_iter().map(NodeId).collect());
+    let recovered = app.node.recover_with(lost, None);
+    let limit = app.election_timeout * SURVEY + app.request_timeout;
+    let recovered = app.env.timeout(limit, recovered).await;
+    let recovered = recovered
+        .unwrap_or(Err(RecoverFailed::Unknown))
+        .map_err(failure)?;
+    let entry = |(id, last): (NodeId, Position)| {
+        (
+            id.0,
+            LogEntry {
+                term: last.term.0,
+                index: last.index.0,
+            },
+        )
+    };
+    let node = app.node.fresh_status().await;
+    let mut members = members(&app, &node.map_err(|_| Failure::stopped())?);
+    members.recovery = Some(Recovery {
+        lost: recovered.lost.iter().map(|id| id.0).collect(),
+        dropped: recovered.dropped.into_iter().map(entry).collect(),
+    });
+    Ok(json(&members))
+}
+
+fn failure(failed: RecoverFailed) -> Failure {
+    match failed {
+        RecoverFailed::Refused(error) => {
+            conflict(format!("{}. Nothing was changed", advice(&error)))
+        }
+        RecoverFailed::Stopped => Failure::stopped(),
+        _ => Failure::new(
+            ProblemKind::UnknownOutcome,
+            "this node cannot tell whether the recovery completes. If quorate members shows no leader, retry",
+        ),
+    }
+}
+
+fn advice(error: &RecoverError) -> String {
+    const REMOVE: &str = "Remove lost members one by one: quorate members remove ID";
+    match error {
+        RecoverError::HasLeader { leader } => format!("node {} leads, so a majority still works. {REMOVE}", leader.0),
+        RecoverError::HasQuorum => format!("a majority answers, and is electing a leader. {REMOVE}"),
+        RecoverError::OthersAreSilent { silent } => {
+            let silent = Vec::from_iter(silent.iter().map(|id| id.0.to_string()));
+            let silent = if silent.is_empty() { "none".to_owned() } else { silent.join(", ") };
+            format!("the members that do not answer are: {silent}. Start those that are not lost, and name exactly the others with --lost")
+        }
+        RecoverError::Behind { newer } => format!(
+            "node {0} has newer writes than this node, which would be lost. Run the command with --server set to node {0}",
+            newer.0
+        ),
+        RecoverError::CanNotLead => {
+            "this node has not caught up since it joined, or no longer belongs to the cluster. Run the command at another node".to_owned()
+        }
+        RecoverError::OldVersion { member } => format!("node {} runs an older version. Upgrade it, and retry", member.0),
+        other => other.to_string(),
+    }
+}
