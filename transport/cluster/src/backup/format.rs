@@ -8,14 +8,17 @@
 //! ```
 //!
 //! The last line has the BLAKE3 hash of all lines before it, so a file without it is incomplete.
+//!
+//! If no leader has confirmed the state, the first line also has `"stale":{"max_age_ms":1500}`. Readers ignore fields that they do not know.
 
-use std::io::{self, BufRead, Read};
-use std::iter;
+use std::io::{self, BufRead};
+use std::{fmt, iter};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{CounterEntry, KeyEntry};
+use crate::numbers::grouped;
 use crate::service::{Contents, Limits};
 
 const VERSION: u32 = 1;
@@ -44,6 +47,29 @@ pub(crate) struct Header {
     /// The newest fencing token that was granted.
     pub(crate) token: u64,
     pub(crate) limits: Limits,
+    /// `None` if the backup has every write that was acknowledged before it began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stale: Option<Stale>,
+}
+
+/// How far a backup may be behind its cluster.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub(crate) struct Stale {
+    /// The backup has every write that was acknowledged this long before it began. `None` if unknown.
+    pub(crate) max_age_ms: Option<u64>,
+}
+
+impl fmt::Display for Stale {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.max_age_ms {
+            Some(millis) => write!(
+                f,
+                "STALE: its state was up to {} s old when it was saved",
+                grouped(millis.div_ceil(1_000))
+            ),
+            None => f.write_str("STALE: its state was of unknown age when it was saved"),
+        }
+    }
 }
 
 /// A key or counter in a backup.
@@ -75,6 +101,7 @@ pub(crate) enum FormatError {
 pub(crate) fn write(
     cluster: String,
     revision: u64,
+    stale: Option<Stale>,
     contents: &Contents,
 ) -> impl Iterator<Item = Bytes> + use<> {
     let header = Header {
@@ -83,6 +110,7 @@ pub(crate) fn write(
         revision,
         token: contents.last_token,
         limits: contents.limits,
+        stale,
     };
     let mut lines = iter::once(Line::Backup(header))
         .chain(contents.keys().map(Line::Key))
@@ -113,33 +141,28 @@ fn put(out: &mut Vec<u8>, line: &Line) {
     out.push(b'\n');
 }
 
+/// Reads the first line, and checks nothing else.
+pub(crate) fn read_header(file: impl BufRead) -> Result<Header, FormatError> {
+    let mut text = Vec::new();
+    read_line(file, &mut text)?;
+    parse_header(&text)
+}
+
 /// Reads a backup. Only if this succeeds, the file is complete, and `add` has got every entry.
 pub(crate) fn read(
     mut file: impl BufRead,
     mut add: impl FnMut(Entry) -> Result<(), String>,
 ) -> Result<Header, FormatError> {
     let mut hash = blake3::Hasher::new();
-    let mut header = None;
     let mut text = Vec::new();
-    let mut number = 0;
+    read_line(&mut file, &mut text)?;
+    let header = parse_header(&text)?;
+    let mut number = 1;
     loop {
+        hash.update(&text);
         number += 1;
-        text.clear();
-        (&mut file)
-            .take(MAX_LINE_BYTES)
-            .read_until(b'\n', &mut text)?;
+        read_line(&mut file, &mut text)?;
         let line = serde_json::from_slice(&text);
-        let Some(header) = &header else {
-            header = match line {
-                Ok(Line::Backup(found)) if found.version == VERSION => Some(found),
-                Ok(Line::Backup(Header { version: found, .. })) => {
-                    return Err(FormatError::Version { found });
-                }
-                _ => return Err(FormatError::NoBackup),
-            };
-            hash.update(&text);
-            continue;
-        };
         if !text.ends_with(b"\n") {
             return Err(FormatError::Truncated { lines: number - 1 });
         }
@@ -156,10 +179,22 @@ pub(crate) fn read(
             Line::End { .. } if !file.fill_buf()?.is_empty() => {
                 Err("more follows after the last line".to_owned())
             }
-            Line::End { .. } => return Ok(header.clone()),
+            Line::End { .. } => return Ok(header),
         };
         added.map_err(damaged)?;
-        hash.update(&text);
+    }
+}
+
+fn read_line(file: impl BufRead, text: &mut Vec<u8>) -> io::Result<usize> {
+    text.clear();
+    file.take(MAX_LINE_BYTES).read_until(b'\n', text)
+}
+
+fn parse_header(text: &[u8]) -> Result<Header, FormatError> {
+    match serde_json::from_slice(text) {
+        Ok(Line::Backup(header)) if header.version == VERSION => Ok(header),
+        Ok(Line::Backup(Header { version: found, .. })) => Err(FormatError::Version { found }),
+        _ => Err(FormatError::NoBackup),
     }
 }
 
@@ -192,7 +227,7 @@ mod tests {
             revision: 9,
         };
         service.add_counter(counter).unwrap();
-        write("c".to_owned(), 9, &service.contents())
+        write("c".to_owned(), 9, None, &service.contents())
             .flatten()
             .collect()
     }

@@ -1,44 +1,63 @@
 //! `quorate backup` and `quorate restore`: saves the keys and counters of a running cluster, and begins a new cluster with them.
 
+mod download;
 pub(crate) mod format;
+pub(crate) mod numbering;
 mod restore;
 mod save;
+mod source;
+mod target;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 pub use restore::restore;
 pub use save::save;
 
 use self::format::FormatError;
-use crate::terminal::{print, visible};
+use self::numbering::NumberingError;
+use crate::commands::{CommandError, say};
 
 /// Why there is no backup, or no new cluster.
 #[derive(Debug, thiserror::Error)]
 enum BackupError {
-    #[error("cannot get a backup: {what}")]
-    Server { what: String },
+    #[error("cannot get a backup: {0}")]
+    Cluster(#[from] CommandError),
+    #[error(
+        "cannot get a current backup: {0}. To save the state of a node without a leader, which may lack the newest writes, add --allow-stale"
+    )]
+    NotCurrent(CommandError),
+    #[error("cannot get a backup from {node}: {what}")]
+    Node { node: String, what: String },
     #[error("cannot write {}: {what}", path.display())]
     Write { path: PathBuf, what: String },
     #[error("cannot use {}: {source}", path.display())]
     File { path: PathBuf, source: FormatError },
-    #[error("{} is not empty. Restore into a new directory", path.display())]
-    NotEmpty { path: PathBuf },
-    #[error("interrupted. Nothing was written")]
-    Interrupted,
+    #[error(transparent)]
+    Numbering(#[from] NumberingError),
+    #[error("interrupted by signal {0}. The backup is not complete")]
+    Interrupted(i32),
 }
 
-/// Prints the result of a command.
-fn report(command: &str, result: Result<String, BackupError>) -> ExitCode {
-    match result {
-        Ok(done) => {
-            // The command has succeeded, even if nobody reads its output.
-            let _ = print(format!("{done}\n"));
-            ExitCode::SUCCESS
-        }
-        Err(error) => {
-            eprintln!("quorate {command}: {}", visible(&error.to_string()));
-            ExitCode::FAILURE
+impl BackupError {
+    fn write(path: &Path, error: impl ToString) -> Self {
+        Self::Write {
+            path: path.to_owned(),
+            what: error.to_string(),
         }
     }
+
+    /// Prints the error, and returns the exit code.
+    fn report(&self, command: &str) -> ExitCode {
+        say(command, self);
+        match self {
+            Self::Cluster(CommandError::Input(_)) => ExitCode::from(2),
+            _ => ExitCode::FAILURE,
+        }
+    }
+}
+
+/// Whether the argument FILE means standard input or output.
+fn is_dash(file: &Path) -> bool {
+    file.as_os_str() == "-"
 }

@@ -1,59 +1,74 @@
 //! `quorate restore`.
 
 use std::borrow::Cow;
-use std::error::Error;
-use std::fs::{self, File};
+use std::fs::File;
 use std::hash::{BuildHasher, Hasher, RandomState};
-use std::io::{self, BufReader};
+use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 use std::process::ExitCode;
+use std::time::SystemTime;
 
-use quorate_raft_core::{Index, Position, Term};
-use quorate_raft_log::files::sync_directory;
+use quorate_raft_core::Index;
 
 use super::format::{self, Entry, FormatError, Header};
-use super::save::directory_of;
-use super::{BackupError, report};
+use super::{BackupError, is_dash, numbering};
 use crate::cli::RestoreArgs;
-use crate::serve::{MAX_CLUSTER_BYTES, ServeOptions, found};
+use crate::commands::say;
+use crate::serve::{Founder, MAX_CLUSTER_BYTES, ServeOptions};
 use crate::service::Service;
-
-/// How far the revisions and fencing tokens of the new cluster are ahead of the backup.
-///
-/// The old cluster went on after the backup, so clients and fenced resources have seen later ones. None may mean something else now.
-const AHEAD: u64 = 1_000_000_000_000;
+use crate::terminal::print;
 
 /// Runs the command.
 pub fn restore(args: &RestoreArgs) -> ExitCode {
-    report("restore", run(args))
+    match run(args) {
+        Ok(done) => {
+            // The command has succeeded, even if nobody reads its output.
+            let _ = print(done);
+            ExitCode::SUCCESS
+        }
+        Err(error) => error.report("restore"),
+    }
 }
 
 fn run(args: &RestoreArgs) -> Result<String, BackupError> {
     let data = &args.data;
-    let unwritable = |error: Box<dyn Error>| BackupError::Write {
-        path: data.clone(),
-        what: error.to_string(),
+    let file = if is_dash(&args.file) {
+        Path::new("standard input")
+    } else {
+        &args.file
     };
-    if !is_unused(data).map_err(|error| unwritable(error.into()))? {
-        return Err(BackupError::NotEmpty { path: data.clone() });
+    let unwritable = |error| BackupError::write(data, error);
+    let mut options = ServeOptions::new(args.id, data);
+    if let Some(name) = &args.cluster {
+        options.cluster.clone_from(name);
     }
+    // Before the file is read: a pipe can be read only once, and no node must begin an empty cluster here meanwhile.
+    let founder = Founder::reserve(&options).map_err(unwritable)?;
     let (header, service) = read(&args.file).map_err(|source| BackupError::File {
-        path: args.file.clone(),
+        path: file.to_owned(),
         source,
     })?;
-    let cluster = match &args.cluster {
-        Some(name) => name.clone(),
-        None => new_name(&header.cluster),
-    };
-    create(args, &cluster, header.revision, &service).map_err(unwritable)?;
-    let cluster = quoted(&cluster);
+    if args.cluster.is_none() {
+        options.cluster = new_name(&header.cluster);
+    }
+    let newest = header.revision.max(header.token);
+    let start = numbering::start(newest, SystemTime::now(), args.after)?;
+    let service = service.continue_with(header.limits, start);
+    let founded = founder.found(&options, Index(start), service);
+    founded.map_err(unwritable)?;
+    if let Some(stale) = header.stale {
+        say("restore", format!("warning: the backup is {stale}"));
+    }
+    let cluster = quoted(&options.cluster);
     Ok(format!(
-        "{} has the data of {}. Start the first node of the new cluster with\n  \
+        "{} has the data of {}. New revisions and fencing tokens are above {start}.\n\
+         Start the first node of the new cluster with\n  \
          quorate serve --id {} --data {} --cluster {cluster} --listen ADDR --http ADDR\n\
          Start each other node with an empty directory and an id of its own:\n  \
-         quorate serve --id ID --data DIR --cluster {cluster} --listen ADDR --http ADDR --join ADDR",
+         quorate serve --id ID --data DIR --cluster {cluster} --listen ADDR --http ADDR --join ADDR\n\
+         No node may have --peer or QUORATE_PEER.\n",
         data.display(),
-        args.file.display(),
+        file.display(),
         args.id,
         quoted(&data.to_string_lossy()),
     ))
@@ -77,48 +92,16 @@ fn quoted(word: &str) -> Cow<'_, str> {
     shlex::try_quote(word).unwrap_or_default()
 }
 
-fn is_unused(directory: &Path) -> io::Result<bool> {
-    match fs::read_dir(directory) {
-        Ok(mut files) => Ok(files.next().is_none()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
-        Err(error) => Err(error),
-    }
-}
-
 fn read(path: &Path) -> Result<(Header, Service), FormatError> {
-    let file = BufReader::new(File::open(path)?);
+    let file: Box<dyn BufRead> = if is_dash(path) {
+        Box::new(io::stdin().lock())
+    } else {
+        Box::new(BufReader::new(File::open(path)?))
+    };
     let mut service = Service::new();
     let header = format::read(file, |entry| match entry {
         Entry::Key(entry) => service.add_key(entry),
         Entry::Counter(entry) => service.add_counter(entry),
     })?;
-    let last_token = header.token.saturating_add(AHEAD);
-    let service = service.continue_with(header.limits, last_token);
     Ok((header, service))
-}
-
-/// Writes the directory aside and renames it, so that a crash leaves no half of a node.
-fn create(
-    args: &RestoreArgs,
-    cluster: &str,
-    revision: u64,
-    service: &Service,
-) -> Result<(), Box<dyn Error>> {
-    let parent = directory_of(&args.data);
-    fs::create_dir_all(&parent)?;
-    let aside = tempfile::Builder::new()
-        .prefix(".restore-")
-        .tempdir_in(&parent)?;
-    let mut options = ServeOptions::new(args.id, aside.path());
-    cluster.clone_into(&mut options.cluster);
-    let position = Position {
-        term: Term(1),
-        index: Index(revision.saturating_add(AHEAD)),
-    };
-    found(&options, position, service)?;
-    fs::rename(aside.path(), &args.data)?;
-    // It has another name now.
-    let _ = aside.keep();
-    sync_directory(&parent)?;
-    Ok(())
 }

@@ -1,132 +1,126 @@
 //! `quorate backup`.
 
-use std::io::{BufReader, Seek, Write};
-use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Empty};
-use hyper::body::Incoming;
-use hyper::header::LOCATION;
-use hyper::{Response, StatusCode};
-use hyper_util::client::legacy::Client;
-use hyper_util::rt::TokioExecutor;
-use quorate_raft_log::files::sync_directory;
-use tempfile::NamedTempFile;
-
-use super::format::{self, Entry};
-use super::{BackupError, report};
-use crate::api::Problem;
+use super::download::{DownloadError, Downloaded, download};
+use super::source::{self, Source};
+use super::target::Target;
+use super::{BackupError, is_dash};
 use crate::cli::BackupArgs;
-use crate::client::cause;
+use crate::commands::{Session, say};
+use crate::interrupts::Interrupts;
 use crate::numbers::grouped;
-
-const MAX_REDIRECTS: usize = 4;
-/// How long the server may send nothing.
-const PATIENCE: Duration = Duration::from_secs(30);
+use crate::terminal::{note, print, visible};
 
 /// Runs the command.
 pub async fn save(args: BackupArgs) -> ExitCode {
-    let saved = tokio::select! {
-        saved = run(&args) => saved,
-        // Returns, so that the unfinished file is removed.
-        _ = tokio::signal::ctrl_c() => Err(BackupError::Interrupted),
-    };
-    report("backup", saved)
+    match until_signal(&args).await {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => error.report("backup"),
+    }
 }
 
-async fn run(args: &BackupArgs) -> Result<String, BackupError> {
-    let no_server = |what| BackupError::Server { what };
-    let path = &args.file;
-    let unwritable = |error: std::io::Error| BackupError::Write {
-        path: path.clone(),
-        what: error.to_string(),
+/// The signals are caught before the unfinished file exists. After a signal, the drop of [`run`] removes that file.
+async fn until_signal(args: &BackupArgs) -> Result<(), BackupError> {
+    let interrupts = Interrupts::new();
+    let mut interrupts = interrupts.map_err(|error| BackupError::write(&args.file, error))?;
+    tokio::select! {
+        saved = run(args) => saved,
+        signal = interrupts.next() => Err(BackupError::Interrupted(signal)),
+    }
+}
+
+async fn run(args: &BackupArgs) -> Result<(), BackupError> {
+    let unwritable = |error| BackupError::write(&args.file, error);
+    let mut session = Session::connect(&args.servers, args.timeout, &args.client)?;
+    let mut target = Target::of(&args.file).map_err(unwritable)?;
+    let mut sink = target.open().await.map_err(unwritable)?;
+    let mut attempts = 0;
+    loop {
+        let Source {
+            node,
+            body,
+            stale,
+            unapplied,
+        } = source::open(&mut session, args.allow_stale).await?;
+        let downloading = download(body, Duration::from_secs(args.timeout), sink);
+        let downloaded;
+        (sink, downloaded) = downloading.await.map_err(unwritable)?;
+        attempts += 1;
+        match downloaded {
+            Ok(mut downloaded) => {
+                downloaded.header.stale = stale;
+                return finish(args, target, &downloaded, unapplied);
+            }
+            Err(DownloadError::Write(error)) => return Err(unwritable(error)),
+            Err(DownloadError::Broken { what, has_written }) => {
+                // A stream cannot take back what it has got.
+                if attempts >= session.client.nodes() || (has_written && target.is_stream()) {
+                    return Err(BackupError::Node { node, what });
+                }
+                session.client.leave_node_at(&node);
+                target.begin_again().map_err(unwritable)?;
+            }
+        }
+    }
+}
+
+/// Replaces the file, and says what it has.
+fn finish(
+    args: &BackupArgs,
+    target: Target,
+    downloaded: &Downloaded,
+    unapplied: u64,
+) -> Result<(), BackupError> {
+    let header = &downloaded.header;
+    if header.stale.is_some()
+        && let Some(old) = target.replaced()
+        && old.cluster == header.cluster
+        && old.revision > header.revision
+    {
+        let what = format!(
+            "it has revision {}, and the stale backup only {}. Name another file",
+            old.revision, header.revision
+        );
+        return Err(BackupError::write(&args.file, what));
+    }
+    let is_stream = target.is_stream();
+    let finished = target.finish();
+    finished.map_err(|error| BackupError::write(&args.file, error))?;
+    let name = if is_dash(&args.file) {
+        "standard output".into()
+    } else {
+        args.file.to_string_lossy()
     };
-    let directory = directory_of(path);
-    // Only its owner can read it.
-    let mut file = NamedTempFile::new_in(&directory).map_err(unwritable)?;
-    let mut answer = Err("--server is empty".to_owned());
-    for server in &args.servers {
-        answer = open(server).await;
-        if answer.is_ok() {
-            break;
-        }
-    }
-    let mut body = answer.map_err(no_server)?.into_body();
-    while let Some(frame) = next(body.frame()).await.map_err(no_server)? {
-        let frame =
-            frame.map_err(|error| no_server(format!("the connection was lost: {error}")))?;
-        if let Some(data) = frame.data_ref() {
-            file.write_all(data).map_err(unwritable)?;
-        }
-    }
-    let (mut keys, mut counters) = (0_u64, 0_u64);
-    file.rewind().map_err(unwritable)?;
-    let header = format::read(BufReader::new(file.as_file()), |entry| {
-        match entry {
-            Entry::Key(_) => keys += 1,
-            Entry::Counter(_) => counters += 1,
-        }
-        Ok(())
-    });
-    let header =
-        header.map_err(|error| no_server(format!("what it has sent is no backup: {error}")))?;
-    file.as_file().sync_all().map_err(unwritable)?;
-    file.persist(path)
-        .map_err(|error| unwritable(error.error))?;
-    sync_directory(&directory).map_err(unwritable)?;
-    Ok(format!(
-        "{} has the cluster {:?} at revision {} (keys: {}, counters: {})",
-        path.display(),
+    let stale = header.stale.map(|stale| format!(". It is {stale}"));
+    let summary = format!(
+        "{name} has the cluster {:?} at revision {} (keys: {}, counters: {}){}",
         header.cluster,
         header.revision,
-        grouped(keys),
-        grouped(counters)
-    ))
-}
-
-/// The directory in which a file is, or will be.
-pub(super) fn directory_of(path: &Path) -> PathBuf {
-    match path.parent() {
-        Some(parent) if parent != Path::new("") => parent.to_owned(),
-        _ => PathBuf::from("."),
+        grouped(downloaded.keys),
+        grouped(downloaded.counters),
+        stale.unwrap_or_default()
+    );
+    if is_stream {
+        note(&summary);
+    } else {
+        // The command has succeeded, even if nobody reads its output.
+        let _ = print(format!("{}\n", visible(&summary)));
     }
-}
-
-/// Follows redirects to the leader.
-async fn open(server: &str) -> Result<Response<Incoming>, String> {
-    let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
-    let server = server.strip_prefix("http://").unwrap_or(server);
-    let mut url = format!("http://{}/v1/backup", server.trim_end_matches('/'));
-    for _ in 0..=MAX_REDIRECTS {
-        let target = url
-            .parse()
-            .map_err(|error| format!("{url} is no address: {error}"))?;
-        let response = next(client.get(target)).await?;
-        let response =
-            response.map_err(|error| format!("{url} does not answer: {}", cause(&error)))?;
-        if response.status() == StatusCode::TEMPORARY_REDIRECT {
-            let location = response.headers().get(LOCATION);
-            let location = location.and_then(|location| location.to_str().ok());
-            location.unwrap_or_default().clone_into(&mut url);
-            continue;
-        }
-        if response.status().is_success() {
-            return Ok(response);
-        }
-        let status = response.status();
-        let body = next(response.into_body().collect()).await?;
-        let body = body.map(|body| body.to_bytes()).unwrap_or_default();
-        return Err(match serde_json::from_slice::<Problem>(&body) {
-            Ok(problem) => problem.detail,
-            Err(_) => format!("it answered with status {status}"),
-        });
+    if header.stale.is_some() {
+        say("backup", warning(unapplied));
     }
-    Err("there were too many redirects. Retry when the cluster has a leader".to_owned())
+    Ok(())
 }
 
-async fn next<T>(waiting: impl Future<Output = T>) -> Result<T, String> {
-    let waited = tokio::time::timeout(PATIENCE, waiting).await;
-    waited.map_err(|_| format!("nothing arrived for {} s", PATIENCE.as_secs()))
+fn warning(unapplied: u64) -> String {
+    let stale = "warning: no leader has confirmed this backup, so it may lack acknowledged writes";
+    if unapplied == 0 {
+        return stale.to_owned();
+    }
+    format!(
+        "{stale}. The log of the node has {} later entries, which it applies only with a leader. `quorate members recover` keeps them",
+        grouped(unapplied)
+    )
 }

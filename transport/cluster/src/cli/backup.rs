@@ -2,6 +2,10 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
+use super::ClientArgs;
+use crate::backup::numbering::MAX_START;
+use crate::client::normalize;
+
 /// Save all keys and counters of a running cluster in a file.
 ///
 /// The file has the state at one moment, while clients go on writing. It has no leases and no idempotency keys. Each line is JSON.
@@ -10,25 +14,39 @@ use clap::Parser;
 #[command(
     name = "backup",
     after_help = "EXAMPLE:\n  \
-        quorate backup --server 127.0.0.1:8101 monday.jsonl\n\n\
+        quorate backup --server 127.0.0.1:8101 monday.jsonl\n  \
+        quorate backup - | gzip > monday.jsonl.gz\n\n\
         `quorate restore` begins a new cluster with the file.\n\n\
-        EXIT CODES: 0 done; 1 no complete backup (an older FILE is unchanged); 2 invalid option."
+        EXIT CODES: 0 done; 1 no complete backup (an older FILE is unchanged); 2 invalid option, or\naccess denied."
 )]
 #[non_exhaustive]
 pub struct BackupArgs {
-    /// The file to write. An existing file is replaced when the backup is complete.
+    /// The file to write, or - for standard output. An existing file, also behind a link, is replaced when the backup is complete and
+    /// checked. A pipe or a device gets the backup as it arrives, and the summary then goes to stderr.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// The HTTP address of any member. With several, separated by commas, the command works while one of them is down.
+    /// The HTTP address of any member: HOST:PORT, or a URL with http:// or https://. With several, separated by commas, the command
+    /// works while one of them is down.
     #[arg(
         long = "server",
         value_name = "ADDR",
         env = "QUORATE_SERVER",
         hide_env_values = true,
         value_delimiter = ',',
-        default_value = "127.0.0.1:8101"
+        default_value = "127.0.0.1:8101",
+        value_parser = normalize
     )]
     pub servers: Vec<String>,
+    #[command(flatten)]
+    pub(crate) client: ClientArgs,
+    /// How long to retry until a current backup begins, and how long it may then stand still, in seconds. Without this option, the
+    /// command ends after 2 s if no address has ever accepted a connection.
+    #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    pub timeout: u64,
+    /// If no leader confirms a backup within --timeout, save the newest state that a node of --server has. It may lack acknowledged
+    /// writes. The output and the file say how old it may be.
+    #[arg(long)]
+    pub allow_stale: bool,
 }
 
 /// Begin a new cluster with a backup.
@@ -36,7 +54,8 @@ pub struct BackupArgs {
 /// Makes the data directory of its first node. Start this node with `quorate serve`, and let the others join it with --join, empty
 /// directories and the same --cluster. Restore a backup only once for each cluster: two nodes with the same backup are two clusters.
 ///
-/// Nobody holds a lease in the new cluster. Its revisions and fencing tokens are larger than all of the old one.
+/// Nobody holds a lease in the new cluster. Its revisions and fencing tokens continue at the calendar time in microseconds. So with a
+/// correct clock, they are larger than all of the old cluster, and of earlier restores.
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "restore",
@@ -49,13 +68,14 @@ pub struct BackupArgs {
 )]
 #[non_exhaustive]
 pub struct RestoreArgs {
-    /// The file of `quorate backup`.
+    /// The file of `quorate backup`, or - for standard input.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// The --id of the first node.
     #[arg(long, value_name = "N")]
     pub id: u64,
-    /// The new data directory of this node.
+    /// The data directory of this node. It may exist, but must not have the data of a node. If root restores, the files get the owner
+    /// of the directory.
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
     /// The name of the new cluster, for --cluster of all its nodes. Default: the old name with a random suffix.
@@ -64,4 +84,8 @@ pub struct RestoreArgs {
     /// cluster. With TLS, the nodes need certificates with the new name.
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
+    /// Continue the revisions and fencing tokens above this number, if the clock is behind it. If it is ahead of the clock, later
+    /// restores need a larger one.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=MAX_START))]
+    pub after: Option<u64>,
 }

@@ -7,7 +7,7 @@ use std::ffi::OsString;
 
 use clap::{Args, CommandFactory, FromArgMatches};
 
-use super::variables::{name_variables, with_variable};
+use super::variables::{name_variables, prefer_join, with_variable};
 use super::{
     BackupArgs, CheckOptions, Cli, Command, CompletionsArgs, DemoArgs, KvArgs, LeaseArgs,
     MemberArgs, MembersArgs, PictureArgs, RestoreArgs, ServeArgs, SimArgs, SimOptions, StatusArgs,
@@ -46,7 +46,9 @@ impl Invocation {
         I: IntoIterator<Item = T>,
         T: Into<OsString> + Clone,
     {
+        let arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
         let matches = command()
+            .mut_subcommand("serve", |serve| prefer_join(serve, &arguments))
             .try_get_matches_from(arguments)
             .map_err(name_variables)?;
         Ok(match matches.subcommand() {

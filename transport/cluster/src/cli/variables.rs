@@ -1,16 +1,20 @@
 //! Options as environment variables.
 
 use std::env;
+use std::ffi::OsString;
 
 use clap::builder::BoolishValueParser;
 use clap::error::{ContextKind, ContextValue};
-use clap::{Arg, ArgAction};
+use clap::{Arg, ArgAction, Command};
 
-/// Also reads the option from its environment variable.
+/// Also reads the option from its environment variable, unless that is empty.
 pub(super) fn with_variable(option: Arg) -> Arg {
     let Some(name) = option.get_long().map(variable) else {
         return option;
     };
+    if env::var_os(&name).is_some_and(|value| value.is_empty()) {
+        return option;
+    }
     let option = match option.get_action() {
         ArgAction::SetTrue => option.value_parser(BoolishValueParser::new()),
         // Several values in one variable. They contain commas.
@@ -18,6 +22,18 @@ pub(super) fn with_variable(option: Arg) -> Arg {
         _ => option,
     };
     option.env(name).hide_env_values(true)
+}
+
+/// With `--join` among the arguments, ignores `QUORATE_PEER`, with which it would conflict.
+pub(super) fn prefer_join(serve: Command, arguments: &[OsString]) -> Command {
+    let mut options = arguments.iter().filter_map(|argument| argument.to_str());
+    if !options.any(|option| option == "--join" || option.starts_with("--join=")) {
+        return serve;
+    }
+    serve.mut_args(|option| match option.get_long() {
+        Some("peer") => option.env(None),
+        _ => option,
+    })
 }
 
 /// `--tls-cert` is `QUORATE_TLS_CERT`.

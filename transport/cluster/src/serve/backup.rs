@@ -2,10 +2,13 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State;
 use futures_util::stream;
+use quorate_consistency::Level;
+use quorate_raft_node::ReadLevel;
 
 use super::Failure;
 use super::answer::{Answered, typed};
@@ -13,8 +16,8 @@ use super::app::App;
 use super::read::read;
 use super::request::Head;
 use crate::api::ProblemKind;
-use crate::backup::format;
-use crate::service::Service;
+use crate::backup::format::{self, Stale};
+use crate::service::{Service, millis_up};
 
 pub(super) async fn get_backup(State(app): State<Arc<App>>, head: Head) -> Answered {
     // Each backup keeps the values in memory that are replaced meanwhile.
@@ -25,8 +28,18 @@ pub(super) async fn get_backup(State(app): State<Arc<App>>, head: Head) -> Answe
         )
     })?;
     let level = head.level()?;
-    let (contents, freshness) = read(&app, head, level, Service::contents).await?;
-    let pieces = format::write(app.cluster.clone(), freshness.applied.0, &contents);
+    let is_confirmed = level == Level::Linearizable && catch_up_as_follower(&app).await;
+    let level = if is_confirmed { Level::Eventual } else { level };
+    let (contents, mut freshness) = read(&app, head, level, Service::contents).await?;
+    if is_confirmed {
+        freshness.served = Level::Linearizable;
+        freshness.staleness = Some(Duration::ZERO);
+    }
+    let is_current = matches!(freshness.served, Level::Linearizable | Level::Lease);
+    let stale = (!is_current).then(|| Stale {
+        max_age_ms: freshness.staleness.map(millis_up),
+    });
+    let pieces = format::write(app.cluster.clone(), freshness.applied.0, stale, &contents);
     let pieces = pieces.map(move |piece| {
         let _until_the_last_piece = &turn;
         Ok::<_, Infallible>(piece)
@@ -34,4 +47,16 @@ pub(super) async fn get_backup(State(app): State<Arc<App>>, head: Head) -> Answe
     let mut response = typed("application/jsonl", Body::from_stream(stream::iter(pieces)));
     freshness.set(response.headers_mut());
     Ok(response)
+}
+
+/// Returns true when this follower has applied every write that was acknowledged before the call. It then needs no redirect, which a
+/// client behind a proxy may be unable to follow.
+async fn catch_up_as_follower(app: &App) -> bool {
+    let leader = app.node.status().raft.leader;
+    if leader.is_none_or(|leader| leader == app.id) {
+        return false;
+    }
+    let confirmed = app.node.read(ReadLevel::Anywhere, |_, _| ());
+    let confirmed = app.env.timeout(app.election_timeout, confirmed).await;
+    matches!(confirmed, Ok(Ok(())))
 }

@@ -251,7 +251,8 @@ impl ServeError {
             | Self::Identity(
                 IdentityError::Io { .. }
                 | IdentityError::Foreign { .. }
-                | IdentityError::LogLost { .. },
+                | IdentityError::LogLost { .. }
+                | IdentityError::UnfinishedRestore { .. },
             )
             | Self::Log {
                 source:

@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use quorate_clocks::Incarnation;
 use quorate_raft_log::files::{FileSystem, Mode};
 
-const FILE: &str = "identity";
+pub(super) const FILE: &str = "identity";
+/// The content of [`FILE`] while `quorate restore` writes the directory.
+pub(super) const UNFINISHED_RESTORE: &str = "quorate restore has not finished\n";
 /// Renamed to [`FILE`] when it is complete.
 const NEW_FILE: &str = "identity.new";
 const FIRST_LINE: &str = "quorate identity 1";
@@ -79,6 +81,11 @@ pub enum IdentityError {
         path.display()
     )]
     Newer { path: PathBuf, line: String },
+    #[error(
+        "a restore into {} has not finished. Nothing was changed. Wait for it, or run quorate restore again",
+        dir.display()
+    )]
+    UnfinishedRestore { dir: PathBuf },
 }
 
 impl Identity {
@@ -141,6 +148,10 @@ impl Identity {
                 });
             }
         };
+        if text == UNFINISHED_RESTORE {
+            let dir = dir.to_owned();
+            return Err(IdentityError::UnfinishedRestore { dir });
+        }
         if let Some(line) = newer_line(&text) {
             let line = line.to_owned();
             return Err(IdentityError::Newer { path, line });

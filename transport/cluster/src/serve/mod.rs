@@ -82,7 +82,7 @@ pub use server::Server;
 
 pub(crate) use any_transport::AnyTransport;
 use failure::Failure;
-pub(crate) use founder::found;
+pub(crate) use founder::Founder;
 pub(crate) use member::{Links, Member};
 pub(crate) use options::MAX_CLUSTER_BYTES;
 pub(crate) use start::Settings;

@@ -106,9 +106,9 @@ pub(super) fn log_time_now(app: &App, applied: Instant) -> Instant {
 pub(super) struct Freshness {
     /// The last entry of the log that the read has seen.
     pub(super) applied: Index,
-    served: Level,
+    pub(super) served: Level,
     /// `None` if unknown.
-    staleness: Option<Duration>,
+    pub(super) staleness: Option<Duration>,
     session: Session,
 }
 

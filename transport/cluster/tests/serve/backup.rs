@@ -1,5 +1,9 @@
 //! `quorate backup` and `quorate restore`.
 
+mod restores;
+mod sources;
+mod targets;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -10,6 +14,9 @@ use std::sync::Arc;
 use axum::http::Method;
 use quorate::api::{KeyEntry, LeaseGranted, List, ProblemKind};
 use quorate_test_kit::{eventually, soon};
+use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use super::processes::{self, Cluster, put, quorate};
@@ -35,6 +42,44 @@ pub(crate) fn restore(file: &Path, id: &str, data: &Path) -> (String, String) {
     let mut command = quorate(&["restore", "--id", id]);
     command.arg(file).arg("--data").arg(data);
     run(command)
+}
+
+/// A file as `quorate backup` writes it, with these values for the keys `0`, `1` and so on.
+fn file_of(revision: u64, token: u64, values: &[&str]) -> String {
+    let limits = json!({"bytes": 80_740_352, "leases": 500, "idempotency_keys": 6_000});
+    let header = json!({"version": 1, "cluster": "old", "revision": revision, "token": token, "limits": limits});
+    let mut text = format!("{}\n", json!({ "backup": header }));
+    for (key, value) in values.iter().enumerate() {
+        let entry = json!({"key": key.to_string(), "revision": revision, "value": value});
+        text += &format!("{}\n", json!({ "key": entry }));
+    }
+    let blake3 = blake3::hash(text.as_bytes()).to_string();
+    format!("{text}{}\n", json!({"end": {"blake3": blake3}}))
+}
+
+/// A server that answers each request with `body`, as a part of `bytes` bytes, and then is silent.
+async fn sending(body: String, bytes: usize) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let answer =
+        format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {bytes}\r\n\r\n{body}");
+    tokio::spawn(async move {
+        let mut open = Vec::new();
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let _ = stream.read(&mut [0; 4_096]).await;
+            let _ = stream.write_all(answer.as_bytes()).await;
+            open.push(stream);
+        }
+    });
+    address
+}
+
+fn names_in(directory: &Path) -> Vec<String> {
+    let files = fs::read_dir(directory).unwrap();
+    let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+    let mut names: Vec<_> = names.collect();
+    names.sort();
+    names
 }
 
 /// The name of the new cluster in the output of `quorate restore`.
@@ -67,7 +112,6 @@ async fn a_new_cluster_begins_with_the_backup_of_a_busy_one() {
     let has_keys = async || (keys(leader).await.len() >= 3).then_some(());
     eventually("the first keys", has_keys).await;
     let file = dir.path().join("backup.jsonl");
-    // A follower redirects the command.
     for server in old.servers() {
         let (said, _) = backup(&server, &file);
         assert!(
@@ -159,7 +203,7 @@ async fn a_bad_backup_or_directory_is_refused() {
 
     drop(node);
     let (_, error) = backup(&server, &file);
-    assert!(error.contains("does not answer"), "{error}");
+    assert!(error.contains("cannot connect"), "{error}");
     assert_eq!(fs::read(&file).unwrap(), good);
     let left = fs::read_dir(dir.path()).unwrap();
     assert_eq!(left.count(), 4, "an unfinished file is left");

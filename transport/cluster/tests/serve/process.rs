@@ -71,7 +71,8 @@ fn options_can_be_environment_variables() {
     assert_eq!(code, Some(2));
     assert!(said.contains("QUORATE_ID sets --id"), "{said}");
 
-    let mut command = quorate(&["serve", "--join", &nowhere()]);
+    let mut command = quorate(&["serve"]);
+    command.env("QUORATE_JOIN", nowhere());
     command.env("QUORATE_PEER", absent_peer(2));
     let (code, said) = failure(command);
     assert_eq!(code, Some(2));

@@ -1,0 +1,84 @@
+//! Which node sends the backup.
+
+use std::cmp::Reverse;
+
+use futures_util::future::join_all;
+use hyper::Response;
+use hyper::body::Incoming;
+
+use super::BackupError;
+use super::format::Stale;
+use crate::api::{ProblemKind, header as names};
+use crate::client::Route;
+use crate::commands::{CommandError, Session};
+
+/// A node that has begun to send a backup.
+pub(super) struct Source {
+    pub(super) node: String,
+    pub(super) body: Incoming,
+    /// `None` if the backup is current.
+    pub(super) stale: Option<Stale>,
+    /// The entries at the end of the node's log that a stale backup lacks. They may have been acknowledged.
+    pub(super) unapplied: u64,
+}
+
+/// Asks for a current backup for as long as the session retries, and only then for a stale one.
+pub(super) async fn open(session: &mut Session, allow_stale: bool) -> Result<Source, BackupError> {
+    let current = session.read(async |client| client.open("/v1/backup", Route::Leader).await);
+    match current.await {
+        Ok((node, answer)) => Ok(Source {
+            node,
+            body: answer.into_body(),
+            stale: None,
+            unapplied: 0,
+        }),
+        Err(error @ CommandError::NoAnswer { .. }) if allow_stale => {
+            newest(session).await.unwrap_or(Err(error.into()))
+        }
+        Err(error) if lacks_a_leader(&error) => Err(BackupError::NotCurrent(error)),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn lacks_a_leader(error: &CommandError) -> bool {
+    matches!(error, CommandError::NoAnswer { failure }
+        if matches!(failure.problem(), Some(ProblemKind::NoLeader | ProblemKind::ReadTimeout)))
+}
+
+/// Asks the node that has applied the most entries. `None` if no node answers.
+async fn newest(session: &mut Session) -> Option<Result<Source, BackupError>> {
+    let asked = (0..session.client.nodes()).map(|position| {
+        let mut client = session.client.clone();
+        async move { Some((position, client.status(position).await.ok()?)) }
+    });
+    let mut nodes: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+    nodes.sort_by_key(|(_, status)| Reverse(status.applied));
+    for (position, status) in nodes {
+        if status.applied == 0 {
+            return Some(Err(BackupError::Node {
+                node: format!("node {}", status.id),
+                what: "it has had no leader since its start, and has no snapshot, so its state is empty. Start a majority of the \
+                       nodes, or see `quorate members recover --help`"
+                    .to_owned(),
+            }));
+        }
+        let path = "/v1/backup?consistency=eventual";
+        let opened = session.client.open(path, Route::Only(position)).await;
+        if let Some((node, answer)) = opened.ok() {
+            return Some(Ok(Source {
+                node,
+                stale: Some(staleness(&answer)),
+                body: answer.into_body(),
+                unapplied: status.last.saturating_sub(status.applied),
+            }));
+        }
+    }
+    None
+}
+
+/// Older nodes tell the age only in this header.
+fn staleness(answer: &Response<Incoming>) -> Stale {
+    let header = answer.headers().get(names::STALENESS_MS);
+    let max_age_ms = header.and_then(|header| header.to_str().ok()?.parse().ok());
+    Stale { max_age_ms }
+}

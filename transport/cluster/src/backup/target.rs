@@ -1,0 +1,146 @@
+//! Where `quorate backup` writes: a file that is replaced at the end, or a stream.
+
+use std::fs::{self, File};
+use std::io::{self, BufReader, ErrorKind, Seek, Write};
+use std::path::{Path, PathBuf};
+
+use quorate_raft_log::files::sync_directory;
+use tempfile::NamedTempFile;
+
+use super::download::detached;
+use super::format::{self, Header};
+use super::is_dash;
+
+/// Maximum number of links in a row, as in Linux.
+const MAX_LINKS: usize = 40;
+
+pub(super) enum Target {
+    /// A regular file, which need not exist. `path` is no link. A drop removes `unfinished`.
+    File {
+        path: PathBuf,
+        unfinished: NamedTempFile,
+    },
+    /// A pipe, a device, or an open descriptor such as `/dev/fd/3`.
+    Stream(PathBuf),
+    Stdout,
+}
+
+/// Takes the bytes of the backup.
+pub(super) enum Sink {
+    File(File),
+    Stdout,
+}
+
+impl Target {
+    /// Decides by what `file` is. Follows links.
+    pub(super) fn of(file: &Path) -> io::Result<Self> {
+        if is_dash(file) || is_stdout(file) {
+            return Ok(Self::Stdout);
+        }
+        match file.metadata() {
+            Ok(found) if found.is_dir() => return Err(ErrorKind::IsADirectory.into()),
+            Ok(found) if !found.is_file() => return Ok(Self::Stream(file.to_owned())),
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+        let mut path = file.to_owned();
+        for _ in 0..=MAX_LINKS {
+            let directory = directory_of(&path).canonicalize()?;
+            // Whoever has opened the descriptor would keep the old file after a rename.
+            if directory.starts_with("/proc") || directory == Path::new("/dev/fd") {
+                return Ok(Self::Stream(path));
+            }
+            if !path.is_symlink() {
+                // Only its owner can read it.
+                let unfinished = NamedTempFile::new_in(directory)?;
+                return Ok(Self::File { path, unfinished });
+            }
+            path = directory.join(fs::read_link(&path)?);
+        }
+        Err(io::Error::other("its links form a loop"))
+    }
+
+    pub(super) fn is_stream(&self) -> bool {
+        !matches!(self, Self::File { .. })
+    }
+
+    /// A named pipe opens when it has a reader.
+    pub(super) async fn open(&self) -> io::Result<Sink> {
+        match self {
+            Self::File { unfinished, .. } => unfinished.as_file().try_clone().map(Sink::File),
+            Self::Stream(path) => {
+                let path = path.clone();
+                let opened = detached(|| File::options().append(true).open(path));
+                opened.await?.map(Sink::File)
+            }
+            Self::Stdout => Ok(Sink::Stdout),
+        }
+    }
+
+    /// Empties the unfinished file for another download. Its sink has the same position.
+    pub(super) fn begin_again(&mut self) -> io::Result<()> {
+        let Self::File { unfinished, .. } = self else {
+            return Ok(());
+        };
+        unfinished.as_file().set_len(0)?;
+        unfinished.rewind()
+    }
+
+    /// The first line of the backup that would be replaced.
+    pub(super) fn replaced(&self) -> Option<Header> {
+        let Self::File { path, .. } = self else {
+            return None;
+        };
+        format::read_header(BufReader::new(File::open(path).ok()?)).ok()
+    }
+
+    /// Puts a complete and synced file into its place.
+    pub(super) fn finish(self) -> io::Result<()> {
+        let Self::File { path, unfinished } = self else {
+            return Ok(());
+        };
+        unfinished.persist(&path).map_err(|error| error.error)?;
+        sync_directory(directory_of(&path))
+    }
+}
+
+impl Sink {
+    pub(super) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match self {
+            Self::File(file) => file.write_all(bytes),
+            Self::Stdout => crate::terminal::print(bytes),
+        }
+    }
+
+    pub(super) fn sync(&self) -> io::Result<()> {
+        match self {
+            // Pipes and most devices cannot be synced.
+            Self::File(file) if file.metadata()?.is_file() => file.sync_all(),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn directory_of(path: &Path) -> &Path {
+    let parent = path.parent().filter(|parent| *parent != Path::new(""));
+    parent.unwrap_or(Path::new("."))
+}
+
+/// Whether the path is a link to standard output. It may be a socket, or the pipe of another user, which cannot be opened again.
+#[cfg(unix)]
+fn is_stdout(path: &Path) -> bool {
+    use std::os::fd::AsFd;
+    use std::os::unix::fs::MetadataExt;
+
+    let own = io::stdout().as_fd().try_clone_to_owned();
+    let own = own.and_then(|own| File::from(own).metadata());
+    let (Ok(own), Ok(named)) = (own, path.metadata()) else {
+        return false;
+    };
+    path.is_symlink() && (own.dev(), own.ino()) == (named.dev(), named.ino())
+}
+
+#[cfg(not(unix))]
+fn is_stdout(_: &Path) -> bool {
+    false
+}

@@ -1,0 +1,190 @@
+//! The numbers after a restore, and the directories that it writes.
+
+use std::fs;
+use std::io::Write;
+use std::os::unix::fs::{MetadataExt, chown, symlink};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::SystemTime;
+
+use axum::http::Method;
+use quorate::api::{LeaseGranted, ProblemKind};
+use quorate_test_kit::{Process, until};
+
+use super::{file_of, names_in, run};
+use crate::serve::processes::{Cluster, Node, get, quorate, serve, start};
+use crate::serve::support::{directory, nowhere};
+
+const NEW: [&str; 2] = ["--cluster", "new"];
+
+fn restore(file: &Path, data: &Path, more: &[&str]) -> Command {
+    let mut command = quorate(&["restore", "--id", "1", "--cluster", "new"]);
+    command.arg(file).arg("--data").arg(data).args(more);
+    command
+}
+
+fn written(path: PathBuf, text: String) -> PathBuf {
+    fs::write(&path, text).unwrap();
+    path
+}
+
+fn micros() -> u64 {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap();
+    now.as_micros().try_into().unwrap()
+}
+
+async fn acquire(node: &Node) -> LeaseGranted {
+    node.http.ready().await;
+    let body = r#"{"owner":"ann","ttl_ms":600000}"#;
+    node.http.post("/v1/leases/disk", body).await.json()
+}
+
+async fn has_red(data: &Path) {
+    let node = start(data, &NEW);
+    assert_eq!(get(&[&node], "/v1/kv/0").await.text(), "red");
+}
+
+#[tokio::test]
+async fn each_restore_begins_beyond_the_earlier_ones_also_from_an_older_backup() {
+    let dir = directory();
+    let mut earlier: Option<(LeaseGranted, String)> = None;
+    // The first two are from a cluster whose numbers are 10¹² ahead of an older backup.
+    for (life, newest) in [1_000_000_000_010, 1_000_000_000_010, 10]
+        .iter()
+        .enumerate()
+    {
+        let file = written(dir.path().join("file"), file_of(*newest, *newest, &["red"]));
+        let (data, before) = (dir.path().join(life.to_string()), micros());
+        run(restore(&file, &data, &[]));
+        let node = start(&data, &NEW);
+        let lease = acquire(&node).await;
+        for number in [lease.token, lease.revision] {
+            assert!((before..micros()).contains(&number), "{number}");
+        }
+        let put = node.http.put("/v1/kv/0", "blue").await.ok();
+        if let Some((old, session)) = earlier {
+            assert!(lease.token > old.token && lease.revision > old.revision + 1);
+            let token = format!("disk:{}", old.token);
+            let headers = [("fencing-token", &token[..])];
+            let late = node.http.send(Method::PUT, "/v1/kv/0", &headers, "").await;
+            late.problem(ProblemKind::StaleToken);
+            let (path, headers) = (
+                "/v1/kv/0?consistency=session",
+                [("session-token", &session[..])],
+            );
+            node.http.send(Method::GET, path, &headers, "").await.ok();
+        }
+        earlier = Some((lease, put.header("session-token").to_owned()));
+    }
+}
+
+#[tokio::test]
+async fn a_backup_ahead_of_the_clock_needs_a_floor() {
+    let dir = directory();
+    let (data, ahead) = (dir.path().join("a/b"), micros() + 1_000_000_000_000);
+    let file = dir.path().join("file");
+    for (revision, token) in [(ahead, 1), (1, ahead)] {
+        fs::write(&file, file_of(revision, token, &["red"])).unwrap();
+        let (_, error) = run(restore(&file, &data, &[]));
+        assert!(error.contains("--after N"), "{error}");
+        assert_eq!(names_in(dir.path()), ["file"]);
+    }
+    let (_, error) = run(restore(&file, &data, &["--after", "9007199254740991"]));
+    assert!(error.contains("--after"), "{error}");
+    let floor = ahead + 1_000;
+    run(restore(&file, &data, &["--after", &floor.to_string()]));
+    let lease = acquire(&start(&data, &NEW)).await;
+    assert!(lease.token > floor && lease.revision > floor);
+}
+
+/// Only root can give a directory away. For other users, the owner stays the same.
+#[tokio::test]
+async fn a_restore_writes_inside_a_directory_that_exists_and_keeps_its_owner() {
+    let dir = directory();
+    let file = written(dir.path().join("file"), file_of(9, 1, &["red"]));
+    let (volume, link) = (dir.path().join("private/volume"), dir.path().join("link"));
+    fs::create_dir_all(volume.join("lost+found")).unwrap();
+    symlink("private/volume", &link).unwrap();
+    if rustix::process::geteuid().is_root() {
+        chown(&volume, Some(61_234), Some(61_235)).unwrap();
+    }
+    let identify = |path: &Path| {
+        let found = path.metadata().unwrap();
+        (found.ino(), found.uid(), found.gid())
+    };
+    let (before, parent) = (identify(&volume), dir.path().join("private"));
+    let changed = parent.metadata().unwrap().modified().unwrap();
+    assert_eq!(run(restore(&file, &link, &[])).1, "");
+    assert!(link.is_symlink() && identify(&volume) == before);
+    assert_eq!(parent.metadata().unwrap().modified().unwrap(), changed);
+    assert_eq!(names_in(&volume), ["identity", "log", "lost+found"]);
+    let of_log = names_in(&volume.join("log")).into_iter();
+    let of_log = of_log.map(|name| format!("log/{name}"));
+    for name in of_log.chain(["identity".into(), "log".into()]) {
+        let (_, user, group) = identify(&volume.join(&name));
+        assert_eq!((user, group), (before.1, before.2), "{name}");
+    }
+    has_red(&link).await;
+
+    // A log without its identity file is still the data of a node.
+    fs::remove_file(volume.join("identity")).unwrap();
+    let (_, error) = run(restore(&file, &link, &[]));
+    assert!(error.contains("is not empty"), "{error}");
+    assert_eq!(names_in(&volume), ["log", "lost+found"]);
+}
+
+#[tokio::test]
+async fn no_node_starts_on_an_unfinished_restore_and_the_next_restore_cleans_up() {
+    let dir = directory();
+    let (data, text) = (dir.path().join("data"), file_of(9, 1, &["red"]));
+    let piped = || Process::start(restore(Path::new("-"), &data, &[]).stdin(Stdio::piped()));
+    let mut first = piped();
+    until("the reservation", || data.join("log").exists()).await;
+    let file = written(dir.path().join("file"), text.clone());
+    let (_, error) = run(restore(&file, &data, &[]));
+    assert!(error.contains("another restore"), "{error}");
+    first.kill();
+    let half = data.join("log/segment-00000000000000000001.log");
+    fs::write(half, "half").unwrap();
+    for more in [&NEW[..], &["--join", &nowhere()]] {
+        let (_, error) = run(serve(&data, more));
+        assert!(error.contains("run quorate restore again"), "{error}");
+    }
+    let mut second = piped();
+    let mut input = second.child().stdin.take().unwrap();
+    input.write_all(text.as_bytes()).unwrap();
+    drop(input);
+    assert!(second.wait().success());
+    has_red(&data).await;
+}
+
+/// Followers refuse a large state that is in the record of a snapshot. Files have no limit.
+#[tokio::test]
+async fn a_large_state_is_restored_as_files_which_a_new_node_receives() {
+    let (cluster, value) = (Cluster::steady(), "x".repeat(600_000));
+    let file = written(
+        cluster.dir.path().join("file"),
+        file_of(9, 1, &[&value, &value]),
+    );
+    run(restore(&file, &cluster.data(1), &[]));
+    assert_eq!(names_in(&cluster.data(1).join("log/snapshots")).len(), 1);
+    let _first = cluster.start(1, &NEW);
+
+    // The variables of the old cluster may still be set.
+    let mut command = cluster.command(2, &["--cluster", "new", "--join", &cluster.http(1)]);
+    command.env("QUORATE_PEER", format!("3={}", nowhere()));
+    command.env("QUORATE_TLS_CERT", "");
+    let second = Node::start(command);
+    second.sees_voters(&[1, 2]).await;
+    let read = get(&[&second], "/v1/kv/1?consistency=eventual").await;
+    assert!(read.text() == value);
+    assert!(cluster.data(2).join("log/snapshots").exists());
+}
+
+#[tokio::test]
+async fn an_empty_list_of_peers_counts_as_unset() {
+    let dir = directory();
+    let mut command = serve(dir.path(), &[]);
+    command.env("QUORATE_PEER", "").env("QUORATE_JOIN", "");
+    Node::start(command).sees_voters(&[1]).await;
+}
