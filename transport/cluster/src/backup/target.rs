@@ -123,7 +123,7 @@ impl Sink {
 
 fn directory_of(path: &Path) -> &Path {
     let parent = path.parent().filter(|parent| *parent != Path::new(""));
-    parent.unwrap_or(Path::new("."))
+    parent.unwrap_or_else(|| Path::new("."))
 }
 
 /// Whether the path is a link to standard output. It may be a socket, or the pipe of another user, which cannot be opened again.
