@@ -90,6 +90,12 @@ pub(crate) fn command() -> clap::Command {
     let join = MemberArgs::augment_args(clap::Command::new("serve"));
     let pictures = PictureArgs::augment_args(clap::Command::new("demo"));
     Cli::command()
+        .version(concat!(
+            env!("CARGO_PKG_VERSION"),
+            " (build ",
+            env!("QUORATE_BUILD"),
+            ")"
+        ))
         .args(pictures.get_arguments())
         .mut_subcommand("serve", |serve| {
             serve.args(join.get_arguments()).mut_args(with_variable)

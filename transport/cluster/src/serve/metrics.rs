@@ -22,9 +22,10 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     let counters = node.counters;
     let mut text = Text::default();
     let name = "quorate_build_info";
-    text.head(name, "gauge", "The version of this node.");
-    let version = concat!("version=\"", env!("CARGO_PKG_VERSION"), "\"");
-    text.sample(name, version, 1);
+    let help = "The version of this node, and a hash of its sources.";
+    text.head(name, "gauge", help);
+    let (version, build) = (env!("CARGO_PKG_VERSION"), env!("QUORATE_BUILD"));
+    text.sample(name, &format!("version=\"{version}\",build=\"{build}\""), 1);
     for (name, help, value) in [
         ("quorate_term", "Raft term.", status.term),
         (

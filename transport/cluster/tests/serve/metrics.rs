@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate::api::ProblemKind;
 
+use super::processes::quorate;
 use super::support::{directory, single};
 
 #[tokio::test]
@@ -32,6 +33,8 @@ async fn requests_and_the_state_are_counted() {
         concat!(
             "quorate_build_info{version=\"",
             env!("CARGO_PKG_VERSION"),
+            "\",build=\"",
+            env!("QUORATE_BUILD"),
             "\"} 1"
         ),
     ] {
@@ -114,4 +117,12 @@ fn check_buckets(text: &str, samples: &BTreeMap<&str, f64>) {
         }
     }
     assert!(histograms >= 5, "{text}");
+}
+
+#[test]
+fn the_version_names_the_build() {
+    let output = quorate(&["--version"]).output().unwrap();
+    let (version, build) = (env!("CARGO_PKG_VERSION"), env!("QUORATE_BUILD"));
+    let expected = format!("quorate {version} (build {build})\n");
+    assert_eq!(String::from_utf8(output.stdout).unwrap(), expected);
 }
