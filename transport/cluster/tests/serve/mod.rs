@@ -25,4 +25,5 @@ pub(crate) mod processes;
 pub(crate) mod support;
 mod tls;
 mod unit;
+mod upgrade;
 mod watch;

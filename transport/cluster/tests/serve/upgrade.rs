@@ -1,0 +1,182 @@
+//! Follows `UPGRADING.md` with two programs: that of the last release, and this one. `.ci/long upgrade` runs these tests.
+
+mod load;
+mod nodes;
+
+use axum::http::{Method, StatusCode};
+use futures_util::future::join_all;
+use quorate::api::{LeaseGranted, Members};
+use quorate_test_kit::{Process, eventually};
+
+use self::load::Load;
+use self::nodes::Nodes;
+use self::nodes::Program::{New, Old};
+use super::support::{Http, fresh_key};
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+async fn a_cluster_is_upgraded_under_load() {
+    // Many snapshots, so that each program reads those of the other.
+    let options = &["--max-idempotency-keys", "3000", "--snapshot-every", "500"];
+    let mut nodes = Nodes::found_old(options).await;
+    Old.done(&["status", "--server", &nodes.servers()]);
+    let mut load = Load::start(&nodes.servers());
+    load.progresses().await;
+
+    for id in [1, 2] {
+        nodes.restart(id, New).await;
+        for leader in [New, Old] {
+            nodes.elect(leader).await;
+            load.progresses().await;
+            assert!(!has_queues(nodes.leader().await).await);
+        }
+    }
+
+    // The way back before the last node, from a log and a snapshot that the new program wrote as the leader.
+    nodes.elect(New).await;
+    write_many(nodes.leader().await, 512).await;
+    load.advance_watchers(nodes.leader().await).await;
+    nodes.restart(2, Old).await;
+    nodes.restart(1, Old).await;
+    load.progresses().await;
+    nodes.restart(1, New).await;
+    nodes.restart(2, New).await;
+
+    // The old `lease run` renews with idempotency keys, so it loses its lease beside a full table.
+    load.end_old_holder();
+    fill_table(nodes.leader().await).await;
+    load.advance_watchers(nodes.leader().await).await;
+    for leader in [Old, New] {
+        nodes.elect(leader).await;
+        write_many(nodes.leader().await, 512).await;
+        load.advance_watchers(nodes.leader().await).await;
+        assert!(!renews_with_key(nodes.leader().await).await);
+        for node in nodes.all() {
+            assert_eq!(cluster_id(node).await, None);
+        }
+    }
+
+    nodes.restart(3, New).await;
+    for node in nodes.all() {
+        eventually("the id of the cluster", async || cluster_id(node).await).await;
+    }
+    eventually("the new rules", async || {
+        let leader = nodes.leader().await;
+        (has_queues(leader).await && renews_with_key(leader).await).then_some(())
+    })
+    .await;
+    assert!(is_table_full(nodes.leader().await).await);
+    load.finish(nodes.leader().await).await;
+
+    // Only members of one version compare their states. An earlier difference would still be part of them.
+    eventually("a comparison of the states", async || {
+        let leader = nodes.leader().await;
+        write_many(leader, 256).await;
+        (metric(leader, "quorate_digests_compared_total").await >= 2).then_some(())
+    })
+    .await;
+    let diverged = metric(nodes.leader().await, "quorate_diverged_members");
+    assert_eq!(diverged.await, 0);
+    nodes.stop();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+async fn a_backup_leads_back_after_the_last_node() {
+    assert_ne!(Old.done(&["--version"]), New.done(&["--version"]));
+    let mut nodes = Nodes::found_old(&[]).await;
+    for id in 1..=3 {
+        nodes.restart(id, New).await;
+    }
+    for node in nodes.all() {
+        eventually("the id of the cluster", async || cluster_id(node).await).await;
+    }
+    New.done(&["kv", "put", "a", "red", "--server", &nodes.servers()]);
+    let mut token = acquire(nodes.leader().await, "job").await.token;
+
+    // Back, forward again, and back from numbers that follow the clock.
+    for (from, to) in [(New, Old), (Old, New), (New, Old)] {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let backup = file.path().to_str().unwrap();
+        from.done(&["backup", backup, "--server", &nodes.servers()]);
+        nodes.stop();
+        if to == Old {
+            let refused = Process::start(&mut nodes.command(1, Old)).wait();
+            assert_eq!(refused.code(), Some(4));
+        }
+        nodes = Nodes::restore(to, backup).await;
+        let value = to.done(&["kv", "get", "a", "--server", &nodes.servers()]);
+        assert_eq!(value, "red");
+        let next = acquire(nodes.leader().await, "job").await.token;
+        assert!(next > token, "{next} follows {token}");
+        token = next;
+    }
+    nodes.stop();
+}
+
+async fn cluster_id(node: &Http) -> Option<String> {
+    node.get("/v1/members").await.json::<Members>().cluster_id
+}
+
+async fn metric(node: &Http, name: &str) -> u64 {
+    let metrics = node.get("/metrics").await;
+    let mut lines = metrics.text().lines();
+    let value = lines.find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
+    value.expect(name)
+}
+
+/// Writes without idempotency keys.
+async fn write_many(leader: &Http, count: usize) {
+    for _ in 0..count / 32 {
+        join_all((0..32).map(|_| leader.put("/v1/kv/filler", ""))).await;
+    }
+}
+
+async fn with_key(leader: &Http, method: Method, path: &str, body: String) -> StatusCode {
+    let key = fresh_key();
+    let headers = [("idempotency-key", &key[..])];
+    leader.send(method, path, &headers, body).await.status
+}
+
+async fn is_table_full(leader: &Http) -> bool {
+    let key = fresh_key();
+    let headers = [("idempotency-key", &key[..])];
+    let answer = leader.send(Method::PUT, "/v1/kv/filler", &headers, "");
+    answer.await.text().contains("idempotency keys is reached")
+}
+
+async fn fill_table(leader: &Http) {
+    eventually("a full table of idempotency keys", async || {
+        let writes = join_all((0..32).map(|_| is_table_full(leader))).await;
+        writes.contains(&true).then_some(())
+    })
+    .await;
+}
+
+fn request(owner: &str) -> String {
+    format!("{{\"owner\":\"{owner}\",\"ttl_ms\":600000}}")
+}
+
+async fn acquire(leader: &Http, lease: &str) -> LeaseGranted {
+    let path = format!("/v1/leases/{lease}");
+    leader.post(&path, request("ann")).await.json()
+}
+
+/// Whether a released lease goes to its waiter, and not to the next request.
+async fn has_queues(leader: &Http) -> bool {
+    let held = acquire(leader, &fresh_key()).await;
+    let path = format!("/v1/leases/{}", held.name);
+    let queue = format!("{path}?queue=true");
+    with_key(leader, Method::POST, &queue, request("bob")).await;
+    let release = format!("{path}?token={}", held.token);
+    leader.send(Method::DELETE, &release, &[], "").await.ok();
+    leader.post(&path, request("eve")).await.status == StatusCode::CONFLICT
+}
+
+/// Whether a renewal with a new idempotency key succeeds.
+async fn renews_with_key(leader: &Http) -> bool {
+    let held = acquire(leader, &fresh_key()).await;
+    let path = format!("/v1/leases/{}", held.name);
+    let body = format!("{{\"token\":{},\"ttl_ms\":600000}}", held.token);
+    with_key(leader, Method::PUT, &path, body).await == StatusCode::OK
+}
