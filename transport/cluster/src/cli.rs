@@ -92,9 +92,9 @@ pub enum Command {
           --tls-cert node-1.pem --tls-key node-1.key --tls-ca ca.pem\n\n\
         EXIT CODES: 0 stopped by SIGTERM or SIGINT; 2 invalid option or certificate; 3 cannot use the\n\
         data directory; 4 the log is damaged (nothing was overwritten); 5 cannot listen on an address;\n\
-        6 the node failed while it ran, or cannot start a thread; 7 the cluster does not let this node\n\
-        take part: it cannot be joined, the --peer lists differ, the node lost its disk, or it was\n\
-        removed. Do not restart the node with the same data after 7.")]
+        6 the node failed while it ran, cannot start a thread, or got no answer to --join; 7 the cluster\n\
+        does not let this node take part: it refuses the join, the --peer lists differ, or the node lost\n\
+        its disk, is a copy, or was removed. Do not restart the node with the same data after 7.")]
     Serve(ServeArgs),
     /// Start a cluster, attack it while clients use it, and check what the clients saw.
     #[command(after_help = "EXAMPLES:\n  \

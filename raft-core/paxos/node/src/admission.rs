@@ -6,7 +6,8 @@
 //!    the disk still has the life that the node knows. Introductions pass on all known disks, so joiners learn them, too.
 //! 3. A voter on a new disk takes nothing from anybody until a quorum vouches for it, itself included. Then the disk is *admitted*.
 //!    One peer that knows another disk ends the node before that, and no peer ends it afterwards.
-//! 4. A voter abstains for the rest of its life if a peer remembers a life of this very disk that the disk has lost.
+//! 4. A voter abstains for the rest of its life if a peer remembers a life of this very disk that the disk has lost. So after each
+//!    start it waits a moment for all voters: the first one that vouches may have missed that life.
 //! 5. A disk is known for the epoch in which its voter joined. So a node that was removed can be added again with another disk.
 //!
 //! A peer without introductions vouches for everybody. It runs an older version, or another driver.
@@ -34,6 +35,8 @@ pub(crate) struct Admission {
     disks: Disks,
     /// Counts the changes of `disks`.
     changes: u64,
+    /// Some voters have not vouched since the start, and still have time to.
+    is_starting: bool,
     /// The epoch in which this node joined, if it is a voter. The following fields start over when it changes.
     joined: Option<u64>,
     vouchers: BTreeSet<NodeId>,
@@ -50,6 +53,7 @@ impl Admission {
             identity,
             disks,
             changes: 0,
+            is_starting: true,
             joined: None,
             vouchers: BTreeSet::new(),
             doubters: BTreeSet::new(),
@@ -65,9 +69,9 @@ impl Admission {
         self.changes
     }
 
-    /// Whether this node is a voter whose disk is not admitted.
+    /// Whether this node is a voter that has just started, or whose disk is not admitted.
     pub(crate) const fn is_waiting(&self) -> bool {
-        self.joined.is_some() && self.disks.is_new
+        self.joined.is_some() && (self.is_starting || self.disks.is_new)
     }
 
     /// Whether this node is a voter for which `peer` has not vouched.
@@ -91,23 +95,25 @@ impl Admission {
         }
     }
 
-    /// Admits a new disk if a quorum vouches for it. With `needs_all`, every voter must.
+    /// Ends the start, and admits a new disk if a quorum vouches for it. With `needs_all`, every voter must vouch for both.
     ///
     /// # Errors
     ///
     /// If the disk is new, and this node has had another one.
     pub(crate) fn decide(&mut self, members: &Members, needs_all: bool) -> Result<(), Fault> {
-        if !self.is_waiting() {
+        let vouches = |id| id == self.id || self.vouchers.contains(&id);
+        let waits_for_all = needs_all && !members.all().iter().copied().all(vouches);
+        self.is_starting &= waits_for_all && self.joined.is_some();
+        if self.joined.is_none() || !self.disks.is_new {
             return Ok(());
         }
         let earlier = self.disks.known.get(&self.id);
         if earlier.is_some_and(|earlier| Some(earlier.joined) == self.joined) {
             return Err(Fault::LostDisk { id: self.id });
         }
-        let vouches = |id| id == self.id || self.vouchers.contains(&id);
         let is_quorum = members.voters().is_quorum(vouches)
             && members.next().is_none_or(|next| next.is_quorum(vouches));
-        if is_quorum && (!needs_all || members.all().iter().copied().all(vouches)) {
+        if is_quorum && !waits_for_all {
             self.disks.is_new = false;
             self.changes += 1;
         }
@@ -218,7 +224,7 @@ impl Admission {
             ));
         }
         let waits = "has a new disk, and votes once a quorum remembers that disk";
-        self.is_waiting().then(|| waits.into())
+        (self.joined.is_some() && self.disks.is_new).then(|| waits.into())
     }
 }
 
@@ -238,4 +244,31 @@ fn is_current(known: &KnownDisk, members: &Members) -> bool {
 fn joined(members: &Members, id: NodeId) -> Option<u64> {
     let at = members.all().binary_search(&id).ok()?;
     members.joined().get(at).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_clocks::Incarnation;
+    use quorate_paxos::QuorumSet;
+
+    use super::*;
+
+    #[test]
+    fn after_a_start_one_voucher_is_enough_only_when_the_others_had_their_time() {
+        let voters = QuorumSet::majority([1, 2, 3].map(NodeId)).unwrap();
+        let members = Members::from_parts(1, voters, None, 0, vec![1; 3]).unwrap();
+        for third_answers in [false, true] {
+            let lives = vec![Incarnation(1)];
+            let mut one = Admission::new(NodeId(1), Identity { disk: 7, lives }, Disks::default());
+            one.follow(&members);
+            one.trust(NodeId(2));
+            one.decide(&members, true).unwrap();
+            assert!(!one.listens_to(NodeId(2)));
+            if third_answers {
+                one.trust(NodeId(3));
+            }
+            one.decide(&members, third_answers).unwrap();
+            assert!(one.listens_to(NodeId(2)));
+        }
+    }
 }

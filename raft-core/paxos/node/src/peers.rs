@@ -18,7 +18,7 @@ use quorate_transport::{Lane, Machine as _, Transmit};
 use crate::Fault;
 use crate::admission::{Admission, Disks};
 
-/// For this many retries, a new disk waits for all voters. A slow one may know an earlier disk.
+/// For this many retries, a voter that starts or has a new disk waits for all voters. A slow one may know what it has lost.
 const PATIENCE: u32 = 2;
 
 /// Marks the ballots of introductions and probes. No node has this life.

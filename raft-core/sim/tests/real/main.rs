@@ -193,14 +193,16 @@ fn twins_keep_their_distance() {
         "a cluster is recovered",
         "a lost majority gives way",
         "a member is removed and added again",
+        "a member meets a leader that has missed its return",
         "a member of another cluster is added",
         "a message reaches a stranger",
         "a recovery is refused while a majority runs",
         "a recovery names the newer survivor",
         "a running member is removed",
+        "a verdict arrives late",
         "an upgraded cluster gets an id",
     ];
-    sweep(twins, 0..60, &paths);
+    sweep(twins, 0..72, &paths);
 }
 
 /// In this run a founder returns as a witness, and then forgets in a power failure which memberships are committed.

@@ -51,3 +51,5 @@ pub const STALENESS_MS: &str = "staleness-ms";
 pub const SESSION_TOKEN: &str = "session-token";
 /// In an answer: the id of the node that answered.
 pub const NODE: &str = "quorate-node";
+/// In the answer of `/healthz`: the id of the cluster, once it has one.
+pub(crate) const CLUSTER_ID: &str = "quorate-cluster-id";

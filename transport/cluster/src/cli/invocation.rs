@@ -52,10 +52,13 @@ impl Invocation {
             .try_get_matches_from(arguments)
             .map_err(name_variables)?;
         Ok(match matches.subcommand() {
-            Some(("serve", serve)) => Self::Serve(
-                ServeArgs::from_arg_matches(serve)?,
-                MemberArgs::from_arg_matches(serve)?,
-            ),
+            Some(("serve", serve)) => {
+                let mut args = ServeArgs::from_arg_matches(serve)?;
+                if serve.value_source("cluster") == Some(clap::parser::ValueSource::DefaultValue) {
+                    args.cluster = crate::serve::cluster_in(&args.data).unwrap_or(args.cluster);
+                }
+                Self::Serve(args, MemberArgs::from_arg_matches(serve)?)
+            }
             Some(("members", members)) => Self::Members(MembersArgs::from_arg_matches(members)?),
             Some(("kv", kv)) => Self::Kv(KvArgs::from_arg_matches(kv)?),
             Some(("lease", lease)) => Self::Lease(LeaseArgs::from_arg_matches(lease)?),

@@ -25,7 +25,8 @@ pub struct ServeArgs {
     /// The address to listen on for clients.
     #[arg(long, value_name = "ADDR")]
     pub http: SocketAddr,
-    /// The cluster's name, the same on all nodes. Nodes refuse connections from clusters with another name.
+    /// The cluster's name, the same on all nodes. Nodes refuse connections from clusters with another name. Without this
+    /// option, a directory with data keeps its name.
     #[arg(long, value_name = "NAME", default_value = "quorate")]
     pub cluster: String,
     /// This node's certificate in PEM, for mutual TLS between the nodes. Its DNS name is node-ID.CLUSTER, for example

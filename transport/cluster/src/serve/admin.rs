@@ -12,7 +12,7 @@ use quorate_raft_node::{NodeStatus, ReadFailed, ReadLevel};
 use super::answer::{Answered, json, typed};
 use super::app::App;
 use super::{Failure, request};
-use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status};
+use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status, header as names};
 use crate::service::Sizes;
 
 pub(super) async fn status(State(app): State<Arc<App>>) -> Answered {
@@ -102,7 +102,12 @@ pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
 
 pub(super) async fn health(State(app): State<Arc<App>>) -> Answered {
     inspect(&app).await?;
-    Ok(typed("text/plain; charset=utf-8", "ok\n"))
+    let mut answer = typed("text/plain; charset=utf-8", "ok\n");
+    let cluster = app.node.status().raft.cluster;
+    if let Some(Ok(id)) = cluster.map(|id| id.to_string().try_into()) {
+        answer.headers_mut().insert(names::CLUSTER_ID, id);
+    }
+    Ok(answer)
 }
 
 /// Asks the leader how far the log is committed, and waits until this node has applied all of it.

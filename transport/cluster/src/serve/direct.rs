@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use axum::extract::State;
 use http_body_util::{BodyExt, Limited};
-use hyper::Response;
-use hyper::body::Incoming;
+use hyper::HeaderMap;
 use serde::{Deserialize, Serialize};
 
 use super::answer::{Answered, json};
@@ -71,12 +70,12 @@ pub(super) async fn find_leader(
         else {
             continue;
         };
-        // Another program may listen there, and must not get the token.
+        // Another program or cluster may listen there, and must not get the token.
         let health = probe.open("/healthz", Route::Only(0)).await.ok();
-        let Some(id) = health.and_then(|(_, answer)| node_id(&answer)) else {
+        let Some(id) = health.and_then(|(_, answer)| member_id(answer.headers(), members)) else {
             continue;
         };
-        // Another cluster may have the same name and ids, but not the same addresses.
+        // Two clusters without an id may have the same name and members, but not the same addresses.
         let told = node.members(Route::Only(0)).await.ok();
         let address_in = |members: &Members| {
             let mut members = members.members.iter();
@@ -106,12 +105,29 @@ async fn ask(member: &mut Client) -> Option<Vec<String>> {
     Some(candidates.addresses)
 }
 
-fn node_id(answer: &Response<Incoming>) -> Option<u64> {
-    answer
-        .headers()
-        .get(names::NODE)?
-        .to_str()
-        .ok()?
-        .parse()
-        .ok()
+/// The id of the node that has answered, unless it is of another cluster than `members`.
+fn member_id(headers: &HeaderMap, members: &Members) -> Option<u64> {
+    let header = |name| headers.get(name)?.to_str().ok();
+    let is_same = header(names::CLUSTER_ID) == members.cluster_id.as_deref();
+    header(names::NODE).filter(|_| is_same)?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper::header::HeaderValue;
+
+    use super::*;
+
+    #[test]
+    fn a_node_of_another_cluster_is_no_member() {
+        let json = r#"{"cluster":"c","cluster_id":"ours","leader":1,"last_entry":{"term":2,"index":9},"members":[]}"#;
+        let members = serde_json::from_str(json).unwrap();
+        let mut headers = HeaderMap::new();
+        headers.insert(names::NODE, 1.into());
+        assert_eq!(member_id(&headers, &members), None);
+        for (cluster, id) in [("theirs", None), ("ours", Some(1))] {
+            headers.insert(names::CLUSTER_ID, HeaderValue::from_static(cluster));
+            assert_eq!(member_id(&headers, &members), id);
+        }
+    }
 }

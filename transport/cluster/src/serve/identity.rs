@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use quorate_clocks::Incarnation;
-use quorate_raft_log::files::{FileSystem, Mode};
+use quorate_raft_log::files::{FileSystem, Mode, System};
 
 pub(super) const FILE: &str = "identity";
 /// The content of [`FILE`] while `quorate restore` writes the directory.
@@ -86,6 +86,11 @@ pub enum IdentityError {
         dir.display()
     )]
     UnfinishedRestore { dir: PathBuf },
+}
+
+/// The name of the cluster to which a data directory belongs. `None` also if the file is unreadable, which the start reports.
+pub(crate) fn cluster_in(dir: &Path) -> Option<String> {
+    Some(Identity::read(&System, dir).ok()??.cluster)
 }
 
 impl Identity {
@@ -228,8 +233,6 @@ fn newer_line(text: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use std::fs;
-
-    use quorate_raft_log::files::System;
 
     use super::*;
 

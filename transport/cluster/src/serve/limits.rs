@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_raft_node::{NodeStatus, ReadFailed, ReadLevel};
 
 use super::app::App;
-use super::members::all_read_v3;
+use super::members::all_read;
 use super::{Failure, MemberOptions};
 use crate::api::ProblemKind;
 use crate::numbers::grouped;
@@ -55,7 +55,7 @@ impl App {
         if limits == current {
             return;
         }
-        if !all_read_v3(node) {
+        if !all_read(3, node) {
             self.limits_wait.call_once(|| {
                 tracing::info!(
                     ?limits,

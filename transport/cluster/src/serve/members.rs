@@ -383,14 +383,14 @@ pub(super) fn all_read_v2(members: &Membership) -> bool {
     !members.contacts().is_empty() || members.members().len() == 1
 }
 
-/// Whether all members can read version 3 of [commands](crate::service::Command). A node that cannot read it stops at such a command.
-pub(super) fn all_read_v3(leader: &NodeStatus) -> bool {
+/// Whether all members can read this version of [commands](crate::service::Command). A node that cannot read it stops at such a command.
+pub(super) fn all_read(needed: u32, leader: &NodeStatus) -> bool {
     let told = &leader.state_versions;
     let reads = |id: &NodeId| {
         *id == leader.raft.id
             || told
                 .iter()
-                .any(|(member, version)| member == id && *version >= 3)
+                .any(|(member, version)| member == id && *version >= needed)
     };
     leader.raft.membership.members().iter().all(reads)
 }

@@ -76,6 +76,7 @@ pub use command::{run, run_member};
 pub use error::ServeError;
 pub use faults::{FaultSwitch, Faulty};
 pub use identity::IdentityError;
+pub(crate) use identity::cluster_in;
 pub use options::{MemberOptions, PeerAddresses, ServeOptions};
 pub use replica::Replica;
 pub use server::Server;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
-use quorate_clocks::NodeId;
+use quorate_clocks::{Instant, NodeId};
 use quorate_raft_node::{Position, RecoverError, RecoverFailed};
 
 use super::answer::{Answered, json};
@@ -12,6 +12,7 @@ use super::app::App;
 use super::members::{conflict, members};
 use super::{Failure, request};
 use crate::api::{LogEntry, ProblemKind, RecoverWithout, Recovery};
+use crate::service::{Command, Operation};
 
 /// The most election timeouts that the survivors take to answer and to vote.
 const SURVEY: u32 = 10;
@@ -27,7 +28,14 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
         ));
     }
     let lost = lost.map(|lost| lost.into_iter().map(NodeId).collect());
-    let recovered = app.node.recover_with(lost, None);
+    // The lost members may have granted leases. Like a restore, continue at the calendar time in microseconds.
+    let next = app.env.wall().as_nanos() / 1_000;
+    let raise = Command {
+        stamp: Instant::ORIGIN,
+        idempotency_key: None,
+        operation: Operation::RaiseTokens { next },
+    };
+    let recovered = app.node.recover_with(lost, Some(raise.encode()));
     let limit = app.election_timeout * SURVEY + app.request_timeout;
     let recovered = app.env.timeout(limit, recovered).await;
     let recovered = recovered

@@ -22,7 +22,7 @@ use crate::api::{ProblemKind, header as names};
 #[rustfmt::skip]
 fn routes() -> Vec<Route> {
     use Needs::{Admin, Data, Nothing};
-    use Query::{Parsed, Refused};
+    use Query::{Ignored, Parsed, Refused};
     vec![
         route(Method::GET,    "/v1/kv",               Data,    Parsed,  list::list_keys),
         route(Method::GET,    "/v1/kv/{*key}",        Data,    Parsed,  read::get_value),
@@ -37,25 +37,25 @@ fn routes() -> Vec<Route> {
         route(Method::POST,   "/v1/leases/{*name}",   Data,    Parsed,  write::acquire),
         route(Method::PUT,    "/v1/leases/{*name}",   Data,    Refused, write::renew),
         route(Method::DELETE, "/v1/leases/{*name}",   Data,    Parsed,  write::release),
-        route(Method::GET,    "/v1/status",           Data,    Refused, admin::status),
-        route(Method::GET,    "/v1/explain",          Data,    Refused, admin::explain),
-        route(Method::GET,    "/v1/live",             Data,    Refused, page::live),
-        route(Method::GET,    "/metrics",             Data,    Refused, metrics::metrics),
-        route(Method::GET,    "/v1/members",          Data,    Refused, members::list),
+        route(Method::GET,    "/v1/status",           Data,    Ignored, admin::status),
+        route(Method::GET,    "/v1/explain",          Data,    Ignored, admin::explain),
+        route(Method::GET,    "/v1/live",             Data,    Ignored, page::live),
+        route(Method::GET,    "/metrics",             Data,    Ignored, metrics::metrics),
+        route(Method::GET,    "/v1/members",          Data,    Ignored, members::list),
         route(Method::POST,   "/v1/members",          Admin,   Refused, members::add),
         route(Method::POST,   "/v1/members/{id}",     Admin,   Refused, members::promote),
         route(Method::DELETE, "/v1/members/{id}",     Admin,   Refused, members::remove),
-        route(Method::GET,    "/v1/direct",           Admin,   Refused, direct::candidates),
+        route(Method::GET,    "/v1/direct",           Admin,   Ignored, direct::candidates),
         route(Method::GET,    "/v1/backup",           Admin,   Parsed,  backup::get_backup),
         route(Method::POST,   "/v1/recover",          Admin,   Refused, recover::recover),
-        route(Method::GET,    "/v1/faults",           Admin,   Refused, admin::get_faults),
+        route(Method::GET,    "/v1/faults",           Admin,   Ignored, admin::get_faults),
         route(Method::PUT,    "/v1/faults",           Admin,   Refused, admin::put_faults),
         route(Method::PUT,    "/v1/faults/freeze",    Admin,   Refused, page::freeze),
-        route(Method::GET,    "/healthz",             Nothing, Refused, admin::health),
-        route(Method::GET,    "/readyz",              Nothing, Refused, admin::ready),
-        route(Method::GET,    "/",                    Nothing, Refused, page::page),
-        route(Method::GET,    "/page.css",            Nothing, Refused, page::style),
-        route(Method::GET,    "/page.js",             Nothing, Refused, page::script),
+        route(Method::GET,    "/healthz",             Nothing, Ignored, admin::health),
+        route(Method::GET,    "/readyz",              Nothing, Ignored, admin::ready),
+        route(Method::GET,    "/",                    Nothing, Ignored, page::page),
+        route(Method::GET,    "/page.css",            Nothing, Ignored, page::style),
+        route(Method::GET,    "/page.js",             Nothing, Ignored, page::script),
     ]
 }
 
@@ -87,7 +87,10 @@ struct Route {
 enum Query {
     /// The handler reads it, and refuses unknown parameters.
     Parsed,
+    /// For writes: the query may be a condition that the client relies on.
     Refused,
+    /// For reads without parameters. Probes and scrapers add their own.
+    Ignored,
 }
 
 fn route<T: 'static>(

@@ -9,7 +9,6 @@ use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::IntoResponse;
 use bytes::Bytes;
-use quorate_clocks::NodeId;
 use quorate_raft_core::Role;
 use quorate_raft_node::{NodeStatus, ProposeFailed, ReadFailed, ReadLevel};
 use serde::Deserialize;
@@ -17,7 +16,7 @@ use serde::Deserialize;
 use super::Failure;
 use super::answer::{Answered, to_outcome};
 use super::app::{App, SHARD, set_session};
-use super::members::all_read_v2;
+use super::members::{all_read, all_read_v2};
 use super::request::{self, Head, Name};
 use crate::api::{
     AcquireLease, Add, MAX_LEASE_TTL_MS, MAX_OWNER_BYTES, MIN_LEASE_TTL_MS, ProblemKind,
@@ -240,25 +239,13 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
 
 /// The newest version of commands that all members read.
 fn encoding(leader: &NodeStatus) -> fn(&Command) -> Bytes {
-    if all_read_v4(leader) {
+    if all_read(4, leader) {
         Command::encode_v4
     } else if all_read_v2(&leader.raft.membership) {
         Command::encode_v2
     } else {
         Command::encode
     }
-}
-
-/// Whether all members have told this leader that they read version 4 of commands.
-pub(super) fn all_read_v4(leader: &NodeStatus) -> bool {
-    let told = &leader.state_versions;
-    let reads = |id: &NodeId| {
-        *id == leader.raft.id
-            || told
-                .iter()
-                .any(|(member, version)| member == id && *version >= 4)
-    };
-    leader.raft.membership.members().iter().all(reads)
 }
 
 async fn has_seen_v4(app: &App, level: ReadLevel) -> Result<bool, ReadFailed> {
@@ -271,7 +258,7 @@ async fn has_seen_v4(app: &App, level: ReadLevel) -> Result<bool, ReadFailed> {
 /// Whether this node may propose an [`Operation::Queue`]. After an election, the leader may not know the versions of all members, but the
 /// state remembers that they were new enough.
 async fn has_queues(app: &App, head: &Head) -> Result<bool, Failure> {
-    if all_read_v4(&app.node.status())
+    if all_read(4, &app.node.status())
         || matches!(has_seen_v4(app, ReadLevel::Local).await, Ok(true))
     {
         return Ok(true);
@@ -330,7 +317,7 @@ pub(super) async fn tick(app: &App) {
         // The rules of version 4 must be switched on while all members answer. A later leader may never hear from one of them.
         let has_peers = node.raft.membership.members().len() > 1;
         let switches = has_peers
-            && all_read_v4(&node)
+            && all_read(4, &node)
             && matches!(has_seen_v4(app, ReadLevel::Local).await, Ok(false));
         if switches || app.log_clock.tick_by(term.0, || app.env.now()).is_some() {
             // If this tick is lost, the next one replaces it.

@@ -36,6 +36,21 @@ impl Route {
         let name = if self.pattern.ends_with('}') { "9" } else { "" };
         format!("{}{name}", self.prefix())
     }
+
+    fn ignores_queries(&self) -> bool {
+        self.method == Method::GET && self.parameters.is_empty()
+    }
+}
+
+/// Does not wait for the body, which may be a stream.
+async fn status_of(http: &Http, path: &str, headers: &[(&str, &str)]) -> u16 {
+    let mut request = Request::get(format!("http://{}{path}", http.address()));
+    for (name, value) in headers {
+        request = request.header(*name, *value);
+    }
+    let client = Client::builder(TokioExecutor::new()).build_http();
+    let answer = client.request(request.body(Full::<Bytes>::default()).unwrap());
+    soon(path, answer).await.unwrap().status().as_u16()
 }
 
 fn routes() -> Vec<Route> {
@@ -83,6 +98,13 @@ async fn each_route_refuses_unknown_queries_and_writes_of_other_sites() {
             .await
     };
     for route in routes() {
+        if route.ignores_queries() {
+            let path = route.path();
+            let plain = status_of(&node.http, &path, &[]).await;
+            let probed = status_of(&node.http, &format!("{path}?probe=1"), &[]).await;
+            assert_eq!(probed, plain, "{path}");
+            continue;
+        }
         for query in ["cas=0", "recurse"] {
             let problem = ask(&route, query, &[]).await;
             let detail = problem.problem(ProblemKind::MalformedRequest).detail;
@@ -135,6 +157,11 @@ async fn each_route_needs_the_token_that_the_page_names() {
                 let headers = if token.is_empty() { &[][..] } else { &headers };
                 // The query keeps a request that gets in from having an effect.
                 let path = format!("{}?unknown", route.path());
+                if route.ignores_queries() && expected == 0 {
+                    let status = status_of(&http, &path, headers).await;
+                    assert!(![400, 401].contains(&status), "{path}: {status}");
+                    continue;
+                }
                 let answer = http.send(route.method.clone(), &path, headers, "").await;
                 answer.problem(match expected {
                     401 => ProblemKind::Unauthorized,

@@ -196,7 +196,9 @@ async fn a_cluster_from_a_backup_ignores_old_nodes_that_start_later() {
     one.logs("the peer belongs to cluster").await;
     put(&[&two, &three], "old").await;
     put(&[&one], "newer").await;
-    assert_eq!(get(&[&one]).await, "newer");
+    // The directory knows its name.
+    drop(one);
+    assert_eq!(get(&[&cluster.start(1, &[])]).await, "newer");
 }
 
 #[tokio::test]
@@ -247,6 +249,35 @@ async fn the_last_node_recovers_a_cluster_without_a_majority() {
     assert_eq!(cluster.voters_after(3, &recover), [3]);
     assert_eq!(get(&[&three]).await, "1");
     put(&[&three], "2").await;
+}
+
+#[tokio::test]
+async fn a_recovery_does_not_repeat_the_tokens_of_the_lost_members() {
+    async fn token(nodes: &[&Node], lease: &str) -> u64 {
+        let granted = async || {
+            for node in nodes {
+                let body = r#"{"owner":"a","ttl_ms":60000}"#;
+                let answer = node.http.post(&format!("/v1/leases/{lease}"), body).await;
+                if answer.status.is_success() {
+                    return Some(answer.json::<quorate::api::LeaseGranted>().token);
+                }
+            }
+            None
+        };
+        quorate_test_kit::eventually("a lease", granted).await
+    }
+    let cluster = Cluster::new();
+    let ids = [1, 2, 3];
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    put(&[&one, &two, &three], "1").await;
+    three.has_applied("1").await;
+    drop(three);
+    put(&[&one, &two], "2").await;
+    let lost = token(&[&one, &two], "lost").await;
+    drop((one, two));
+    let three = cluster.start_founder(3, &ids, &[]);
+    cluster.members_after(3, &["recover", "--accept-data-loss"]);
+    assert!(token(&[&three], "new").await > lost);
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ mod program;
 mod recovery;
 mod strangers;
 mod switchboard;
+mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_raft_node::{
-    ClusterId, Membership, MembershipChange, Node, Position, ReadLevel, Role, Status,
+    ClusterId, Membership, MembershipChange, Message, Node, Position, ReadLevel, Role, Status,
 };
 use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{Lab, Report, lock};
@@ -29,6 +30,13 @@ struct Town {
     machines: BTreeMap<u64, Machine>,
     /// The addresses that lead to another computer than their own.
     crossed: BTreeMap<u64, u64>,
+    /// These computers reach only each other.
+    island: Vec<u64>,
+    /// This computer gets no message. Its verdicts are delayed.
+    deaf: Option<u64>,
+    /// The delayed verdicts by their senders, which send them when `are_verdicts_due`.
+    verdicts: BTreeMap<u64, Vec<Message>>,
+    are_verdicts_due: bool,
     election_delay: Duration,
     last_command: u64,
     acknowledged: Vec<Acknowledged>,
@@ -51,6 +59,8 @@ struct Machine {
     is_off: bool,
     /// Its connections have version 2 of the messages.
     is_old: bool,
+    /// It leads for a long time without a quorum.
+    is_patient: bool,
     may_end: bool,
     has_ended: bool,
     node: Option<Node<Commands>>,
@@ -80,9 +90,10 @@ pub(super) fn twins(
     let report = lab.run(|lab| {
         let (town, random) = (&town, SplitMix64::new(!seed));
         let mut operator = Operator { lab, town, random };
-        match seed % 5 {
+        match seed % 6 {
             0 | 1 => operator.cross_clusters(),
             2 => operator.upgrade(),
+            3 => operator.outdate_verdict(),
             _ => operator.lose_majority(),
         }
     });

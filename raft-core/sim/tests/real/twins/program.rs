@@ -91,7 +91,8 @@ impl Process {
         let (founders, backup) = settings.expect("it is installed");
         let mut raft = Config::joining(member(self.number()));
         raft.founders = founders.clone();
-        raft.election_timeout = Duration::from_millis(400);
+        let is_patient = self.machine(|machine| machine.is_patient) == Some(true);
+        raft.election_timeout = Duration::from_millis(if is_patient { 20_000 } else { 400 });
         raft.heartbeat_interval = Duration::from_millis(100);
         raft.election_delay = lock(&self.town).election_delay;
         let mut options = NodeOptions::new(raft);

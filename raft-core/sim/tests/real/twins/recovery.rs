@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft_node::{Index, RecoverError, RecoverFailed, Role, Status};
+use quorate_raft_sim::real::lock;
 use quorate_sim::Failure;
 
 use super::{Acknowledged, Operator, member};
@@ -75,7 +76,19 @@ impl Operator<'_> {
         down.push(running[0]);
         down.iter()
             .for_each(|computer| self.switch(*computer, false));
-        let node = self.node(running[1]).expect("it has settled");
+        if self.random.below(2) == 0 {
+            // After a restart, nobody remembers a leader.
+            running[1..]
+                .iter()
+                .for_each(|computer| self.switch(*computer, true));
+            let town = self.town;
+            self.lab.wait_for(|_| {
+                let is_down = |computer| lock(town).machines[computer].node.is_none();
+                let runs = !running[1..].iter().any(is_down);
+                runs.then_some(()).ok_or_else(|| "no start".to_owned())
+            })?;
+        }
+        let node = self.node(running[1]).expect("it runs");
         let recovered = self.begin(node.recover(&Vec::from_iter(down.iter().copied().map(member))));
         let recovered = self.finish(&recovered)?;
         let is_refused = matches!(

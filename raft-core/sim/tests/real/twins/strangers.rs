@@ -67,9 +67,20 @@ impl Operator<'_> {
             .iter()
             .try_for_each(|members| self.check_whole(members))?;
         if without_id.contains(&0) {
-            return Ok(());
+            return self.add_with_address(&sides[0]);
         }
         self.remove_running(&sides[0])
+    }
+
+    /// A founder has never answered, so it may be too old to read an address. Without one, nobody would reach a new member.
+    fn add_with_address(&mut self, members: &[u64]) -> Result<(), Failure> {
+        let new = NodeId(5);
+        self.change(members, |change| change.learner(new).at(new, "5"))?;
+        let mut statuses = members.iter().filter_map(|computer| self.status(*computer));
+        let is_unreachable = statuses.any(|status| {
+            status.membership.contains(new) && status.membership.contact(new).is_none()
+        });
+        self.check(!is_unreachable, || "no address: member 5".to_owned())
     }
 
     /// Does the next step of the founding. Returns whether both clusters are complete.

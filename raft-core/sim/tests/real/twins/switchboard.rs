@@ -5,6 +5,7 @@ use std::task::{Context, Poll};
 
 use bytes::BytesMut;
 use quorate_clocks::NodeId;
+use quorate_raft_core::Admission;
 use quorate_raft_node::{Message, Payload};
 use quorate_raft_sim::real::{Computer, Socket, lock};
 use quorate_transport::{Lane, Received, Refused, Transmit, Transport, Wire};
@@ -30,6 +31,32 @@ impl Switchboard {
             addresses: BTreeMap::new(),
             connected: BTreeMap::new(),
         }
+    }
+
+    /// Keeps the message from a deaf computer, and sends it the verdicts that are due.
+    fn delays(&mut self, target: u64, message: &Message) -> bool {
+        let mut town = lock(&self.town);
+        if town.deaf != Some(target) {
+            return false;
+        }
+        let are_due = town.are_verdicts_due;
+        let delayed = town.verdicts.entry(self.computer.id().0).or_default();
+        if matches!(message, Message::Greeting(said) if said.introduction.decision == Admission::Removed)
+        {
+            delayed.push(message.clone());
+        }
+        let due = if are_due {
+            std::mem::take(delayed)
+        } else {
+            Vec::new()
+        };
+        drop(town);
+        for message in due {
+            self.computer.count("a verdict arrives late");
+            let (to, lane) = (NodeId(target), Lane::Urgent);
+            drop(self.socket.send(Transmit { to, lane, message }));
+        }
+        true
     }
 
     /// The message as a node of version 2 gets it.
@@ -62,12 +89,16 @@ impl Transport for Switchboard {
         let is_old = [me, target]
             .iter()
             .any(|end| town.machines.get(end).is_some_and(|machine| machine.is_old));
+        let is_cut = town.island.contains(&me) != town.island.contains(&target);
         drop(town);
         if is_off || self.connected.get(&to) != Some(&target) {
             if lane != Lane::Bulk {
                 self.connected.insert(to, target);
             }
             return Err(Refused::Unreachable(transmit));
+        }
+        if is_cut || self.delays(target, &transmit.message) {
+            return Ok(());
         }
         let message = match &transmit.message {
             message if is_old && message.since() > 2 => return Err(Refused::Unsupported(transmit)),

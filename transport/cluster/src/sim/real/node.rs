@@ -20,7 +20,7 @@ use crate::serve::{AnyTransport, Links, Member, Replica, ServeError};
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 
 /// After these exit codes, the systemd unit in `OPERATIONS.md` does not restart the node.
-const FINAL_EXIT_CODES: [u8; 3] = [2, 4, 7];
+const FINAL_EXIT_CODES: [u8; 2] = [4, 7];
 
 pub(super) struct Nodes(pub(super) Arc<Cluster>);
 
