@@ -20,8 +20,18 @@ pub(crate) struct Interrupts {
 #[cfg(unix)]
 impl Interrupts {
     pub(crate) fn new() -> io::Result<Self> {
+        Self::except_ignored(&[Signal::HUP])
+    }
+
+    /// Also leaves an ignored SIGINT or SIGQUIT as it is, so that children inherit it. A shell ignores both for background commands.
+    pub(crate) fn unless_ignored() -> io::Result<Self> {
+        Self::except_ignored(&[Signal::HUP, Signal::INT, Signal::QUIT])
+    }
+
+    fn except_ignored(respected: &[Signal]) -> io::Result<Self> {
         let catch = |number| Ok((number, unix::signal(SignalKind::from_raw(number))?));
         let everywhere = [
+            Signal::HUP,
             Signal::INT,
             Signal::TERM,
             Signal::QUIT,
@@ -34,8 +44,8 @@ impl Interrupts {
             Signal::XCPU,
             Signal::XFSZ,
         ];
-        let hangup = (!is_hangup_ignored()).then_some(Signal::HUP);
-        let numbers = everywhere.into_iter().chain(hangup).map(Signal::as_raw);
+        let is_caught = |signal: &Signal| !(respected.contains(signal) && is_ignored(*signal));
+        let numbers = everywhere.into_iter().filter(is_caught).map(Signal::as_raw);
         let mut signals = numbers.map(catch).collect::<io::Result<Vec<_>>>()?;
         // The C library may reserve some of the real-time signals.
         signals.extend(only_on_linux().into_iter().flat_map(catch));
@@ -82,15 +92,18 @@ fn only_on_linux() -> Vec<i32> {
 }
 
 #[cfg(unix)]
-fn is_hangup_ignored() -> bool {
+fn is_ignored(signal: Signal) -> bool {
+    let number = signal.as_raw();
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     if let Some(mask) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) {
-        // SIGHUP is the lowest bit.
-        return u128::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask & 1 == 1);
+        return u128::from_str_radix(mask.trim(), 16)
+            .is_ok_and(|mask| (mask >> (number - 1)) & 1 == 1);
     }
-    // A child inherits ignored signals, so it survives its own SIGHUP.
+    // A child inherits ignored signals, so it survives its own.
     let mut shell = std::process::Command::new("/bin/sh");
-    let ended = shell.args(["-c", "kill -HUP $$"]).status();
+    let ended = shell
+        .args(["-c", &format!("ulimit -c 0; kill -{number} $$")])
+        .status();
     ended.is_ok_and(|ended| ended.success())
 }
 
@@ -126,6 +139,6 @@ mod tests {
             kill_process(getpid(), signal).unwrap();
             assert_eq!(soon("a signal", interrupts.next()).await, signal.as_raw());
         }
-        assert!(is_hangup_ignored());
+        assert!(is_ignored(Signal::HUP));
     }
 }

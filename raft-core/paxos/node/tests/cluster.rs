@@ -41,7 +41,9 @@ impl Cluster {
 
     pub(crate) async fn open_with(&self, config: Config) -> Node {
         let id = config.id.0;
-        let transport = TcpTransport::<Message>::bind(self.tcp(id)).await.unwrap();
+        // A child process of another test holds the sockets of this one until it has started.
+        let bind = async || TcpTransport::<Message>::bind(self.tcp(id)).await.ok();
+        let transport = quorate_test_kit::eventually("the port", bind).await;
         Node::open(&self.directory(id), config, transport).unwrap()
     }
 

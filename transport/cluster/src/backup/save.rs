@@ -75,7 +75,9 @@ fn finish(
 ) -> Result<(), BackupError> {
     let header = &downloaded.header;
     if header.stale.is_some()
-        && let Some(old) = target.replaced()
+        && let Some(old) = target
+            .replaced()
+            .map_err(|error| BackupError::write(&args.file, error))?
         && old.cluster == header.cluster
         && old.revision > header.revision
     {

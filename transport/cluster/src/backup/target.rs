@@ -87,11 +87,14 @@ impl Target {
     }
 
     /// The first line of the backup that would be replaced.
-    pub(super) fn replaced(&self) -> Option<Header> {
+    pub(super) fn replaced(&self) -> io::Result<Option<Header>> {
         let Self::File { path, .. } = self else {
-            return None;
+            return Ok(None);
         };
-        format::read_header(BufReader::new(File::open(path).ok()?)).ok()
+        match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            file => Ok(format::read_header(BufReader::new(file?)).ok()),
+        }
     }
 
     /// Puts a complete and synced file into its place.

@@ -44,7 +44,7 @@ pub struct BackupArgs {
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub timeout: u64,
     /// If no leader confirms a backup within --timeout, save the newest state that a node of --server has. It may lack acknowledged
-    /// writes. The output and the file say how old it may be.
+    /// writes. The output says how old it may be, and so does the file if the node's version knows this option.
     #[arg(long)]
     pub allow_stale: bool,
 }

@@ -90,8 +90,8 @@ pub enum LeaseCommand {
     ///
     /// The command can outlive its lease if `quorate` and lease-watchdog are both killed or stopped, if the machine is paused or sleeps,
     /// or if the kernel cannot end a process. Processes of other users (sudo), and work that a server does for the command (ssh,
-    /// docker), cannot be ended. Only Linux finds processes that leave the command's process group. Only the fencing
-    /// token protects data in all these cases.
+    /// docker), cannot be ended. Processes that leave the command's process group are found only on Linux, if /proc shows
+    /// them. Only the fencing token protects data in all these cases.
     #[command(
         after_help = "EXAMPLE: a cron job on several machines, which runs once if they start it within 5 minutes\n  \
         quorate lease run --hold 300 backup -- ./backup.sh\n\n\

@@ -70,7 +70,7 @@ async fn hold(
     args: &AcquireArgs,
     command: &[OsString],
 ) -> Exit {
-    let mut interrupts = match Interrupts::new() {
+    let mut interrupts = match Interrupts::unless_ignored() {
         Ok(interrupts) => interrupts,
         Err(error) => return Exit::saying(FAILED, format!("cannot catch signals: {error}")),
     };

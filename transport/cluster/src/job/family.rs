@@ -30,7 +30,9 @@ impl Family {
                     .into_iter()
                     .partition(|process| process.group == group);
                 // One call reaches a shell and its child together. The id of an empty group may belong to somebody else.
-                if let Some(group) = group.filter(|_| !inside.is_empty()) {
+                // `/proc` may hide a child, which `peek` still finds.
+                let is_own = |group: &Pid| !inside.is_empty() || Self::Group(*group).peek().is_ok();
+                if let Some(group) = group.filter(is_own) {
                     let _ = kill_process_group(group, signal);
                 }
                 for process in outside {

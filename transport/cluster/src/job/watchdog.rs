@@ -28,9 +28,14 @@ static HAS_ENTRY: AtomicBool = AtomicBool::new(false);
 /// Runs the watchdog of `quorate lease run`, if this process was started as one. Call this first in `main`.
 pub fn enter_watchdog() -> Option<ExitCode> {
     HAS_ENTRY.store(true, Ordering::Relaxed);
-    let mut arguments = std::env::args_os();
-    (arguments.next()? == NAME)
-        .then(|| run(arguments.collect()).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
+    let command = (0..).map_while(|at| std::env::var_os(word(at)));
+    (std::env::args_os().next()? == NAME)
+        .then(|| run(command.collect()).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
+}
+
+/// The variable with one word of the command. With the command in its arguments, `pkill -f COMMAND` would kill the watchdog, too.
+fn word(at: usize) -> String {
+    format!("QUORATE_JOB_WORD_{at}")
 }
 
 /// Whether [`spawn`] works in this program.
@@ -48,7 +53,8 @@ pub(super) fn spawn(socket: UnixStream, command: &[OsString]) -> io::Result<Chil
     };
     watchdog
         .arg0(NAME)
-        .args(command)
+        .envs((0..).map(word).zip(command))
+        .env_remove(word(command.len()))
         .stdin(OwnedFd::from(socket))
         .process_group(0)
         .spawn()
@@ -63,7 +69,7 @@ fn run(command: Vec<OsString>) -> io::Result<()> {
         .build()?;
     runtime.block_on(async {
         // A service manager signals all processes of a service. The watchdog must outlive the job, so it catches and ignores signals.
-        Interrupts::new()?;
+        Interrupts::unless_ignored()?;
         for stop in [Signal::TSTP, Signal::TTIN] {
             drop(signal(SignalKind::from_raw(stop.as_raw()))?);
         }
@@ -160,6 +166,9 @@ impl Watched {
             .args(command.iter().skip(1))
             .env("QUORATE_LEASE", lease)
             .stdin(stdin);
+        for at in 0..command.len() {
+            process.env_remove(word(at));
+        }
         if has_group {
             process.process_group(0);
         }

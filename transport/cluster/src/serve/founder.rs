@@ -42,6 +42,7 @@ impl Founder {
     ) -> Result<(), AnyError> {
         options.check()?;
         let directory = &mut self.0;
+        directory.check()?;
         // The caller may be inside a runtime, where no other one can run.
         let written = thread::scope(|scope| {
             let writer = thread::Builder::new().spawn_scoped(scope, || {

@@ -171,9 +171,12 @@ fn checked_ttl(ttl_ms: u64) -> Result<u64, Failure> {
 
 /// Proposes an operation, waits until this node has applied it, and answers with its outcome.
 async fn write(app: &App, head: Head, operation: Operation) -> Answered {
-    // The requests of other clients must not end a lease. The limit of connections bounds the renewals.
-    let is_renewal = matches!(operation, Operation::Renew { .. });
-    let _permit = (!is_renewal).then(|| app.admit()).transpose()?;
+    // The requests of other clients must not end a lease, or cost a waiter its place. The limit of connections bounds these.
+    let is_urgent = matches!(
+        operation,
+        Operation::Renew { .. } | Operation::Release { .. } | Operation::Queue { .. }
+    );
+    let _permit = (!is_urgent).then(|| app.admit()).transpose()?;
     let idempotency_key = head.idempotency_key()?;
     let node = app.node.status();
     let raft = &node.raft;

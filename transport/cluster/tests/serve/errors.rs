@@ -122,7 +122,7 @@ async fn bytes_that_are_not_http_do_not_disturb_other_clients() {
 }
 
 #[tokio::test]
-async fn operators_get_answers_from_an_overloaded_node() {
+async fn operators_and_waiters_get_answers_from_an_overloaded_node() {
     let dir = directory();
     let node = single_with(ServeOptions {
         max_requests: 2,
@@ -149,6 +149,13 @@ async fn operators_get_answers_from_an_overloaded_node() {
     for path in ["/healthz", "/metrics", "/v1/status"] {
         node.http.get(path).await.ok();
     }
+    let (path, body) = ("/v1/leases/a?queue=true", r#"{"owner":"a","ttl_ms":60000}"#);
+    let key = [("idempotency-key", "k")];
+    node.http.send(Method::POST, path, &key, body).await.ok();
+    node.http
+        .send(Method::DELETE, "/v1/leases/a?token=1", &[], "")
+        .await
+        .ok();
     for read in waiting {
         read.abort();
     }

@@ -13,7 +13,7 @@ use super::processes::{self, Cluster, Node, put, quorate, voters};
 
 impl Cluster {
     /// Runs `quorate members` at a node.
-    fn members(&self, id: u64, arguments: &[&str]) -> Output {
+    pub(super) fn members(&self, id: u64, arguments: &[&str]) -> Output {
         let mut command = quorate(&["members"]);
         command
             .args(arguments)

@@ -19,6 +19,8 @@ pub(super) struct Directory {
     path: PathBuf,
     /// The directories that the reservation has created, the innermost first.
     created: Vec<PathBuf>,
+    /// The file of the mark. Somebody may clear the directory and use it again while a restore waits for its input.
+    mark: same_file::Handle,
     is_kept: bool,
     /// Keeps other restores out.
     _lock: Box<dyn Debug + Send + Sync>,
@@ -43,6 +45,7 @@ impl Directory {
         let directory = Self {
             path: path.to_owned(),
             created,
+            mark: same_file::Handle::from_path(&mark)?,
             is_kept: false,
             _lock: lock,
         };
@@ -58,6 +61,16 @@ impl Directory {
             give_to_owner_of(path, &log)?;
         }
         Ok(directory)
+    }
+
+    /// Fails if the mark of this reservation is gone.
+    pub(super) fn check(&self) -> io::Result<()> {
+        if same_file::Handle::from_path(self.path.join(FILE)).is_ok_and(|mark| mark == self.mark) {
+            return Ok(());
+        }
+        Err(io::Error::other(
+            "another program has changed it during the restore",
+        ))
     }
 
     pub(super) fn log(&self) -> PathBuf {
@@ -98,7 +111,7 @@ impl Directory {
 impl Drop for Directory {
     fn drop(&mut self) {
         // The mark goes last, so that no node starts on a part of the log.
-        if self.is_kept || self.empty_log().is_err() {
+        if self.is_kept || self.check().is_err() || self.empty_log().is_err() {
             return;
         }
         let _ = fs::remove_file(self.path.join(FILE));

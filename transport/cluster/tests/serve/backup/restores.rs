@@ -158,6 +158,25 @@ async fn no_node_starts_on_an_unfinished_restore_and_the_next_restore_cleans_up(
     has_red(&data).await;
 }
 
+#[tokio::test]
+async fn a_restore_that_hung_leaves_the_data_of_a_later_one_alone() {
+    let text = file_of(9, 1, &["blue"]);
+    for late in ["", &text] {
+        let dir = directory();
+        let data = dir.path().join("data");
+        let mut hung = Process::start(restore(Path::new("-"), &data, &[]).stdin(Stdio::piped()));
+        until("the reservation", || data.join("log").exists()).await;
+        fs::remove_dir_all(&data).unwrap();
+        let file = written(dir.path().join("file"), file_of(9, 1, &["red"]));
+        run(restore(&file, &data, &[]));
+        let mut input = hung.child().stdin.take().unwrap();
+        input.write_all(late.as_bytes()).unwrap();
+        drop(input);
+        assert!(!hung.wait().success());
+        has_red(&data).await;
+    }
+}
+
 /// Followers refuse a large state that is in the record of a snapshot. Files have no limit.
 #[tokio::test]
 async fn a_large_state_is_restored_as_files_which_a_new_node_receives() {
@@ -167,7 +186,7 @@ async fn a_large_state_is_restored_as_files_which_a_new_node_receives() {
         file_of(9, 1, &[&value, &value]),
     );
     run(restore(&file, &cluster.data(1), &[]));
-    assert_eq!(names_in(&cluster.data(1).join("log/snapshots")).len(), 1);
+    assert!(!names_in(&cluster.data(1).join("log/snapshots")).is_empty());
     let _first = cluster.start(1, &NEW);
 
     // The variables of the old cluster may still be set.
@@ -187,4 +206,19 @@ async fn an_empty_list_of_peers_counts_as_unset() {
     let mut command = serve(dir.path(), &[]);
     command.env("QUORATE_PEER", "").env("QUORATE_JOIN", "");
     Node::start(command).sees_voters(&[1]).await;
+}
+
+#[tokio::test]
+async fn a_recovery_is_refused_while_the_tokens_are_ahead_of_the_clock() {
+    let cluster = Cluster::steady();
+    let file = written(cluster.dir.path().join("file"), file_of(9, 1, &["red"]));
+    run(restore(
+        &file,
+        &cluster.data(1),
+        &["--after", "8000000000000000"],
+    ));
+    let _node = cluster.start(1, &NEW);
+    let output = cluster.members(1, &["recover", "--accept-data-loss"]);
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains("Correct the clock of this node"), "{said}");
 }

@@ -18,6 +18,7 @@ use crate::serve::support::directory;
 const DAEMON: &str = "(setsid sh -c 'echo $$; exec sleep 100' &); sleep 100";
 
 fn lease(node: &Node, arguments: &[&str]) -> Command {
+    unignore_signals();
     let mut command = quorate(&["lease", "--timeout", "60", "--server", node.http.address()]);
     command
         .args(arguments)
@@ -152,6 +153,27 @@ fn the_lease_is_held_until_the_last_child_has_ended() {
 }
 
 #[test]
+fn the_watchdog_hides_the_command_and_passes_on_ignored_signals() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let script = "kill -INT $$; tr '\\0' ' ' </proc/$PPID/cmdline; env | grep -c QUORATE_JOB";
+    let job = job(&node, "ignored", "5", script);
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-c", "trap '' INT; exec \"$@\"", "sh"])
+        .arg(job.get_program())
+        .args(job.get_args());
+    shell.envs(
+        job.get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    assert_eq!(
+        String::from_utf8_lossy(&shell.output().unwrap().stdout),
+        "lease-watchdog 0\n"
+    );
+}
+
+#[test]
 fn a_signal_reaches_a_stopped_job() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -240,4 +262,17 @@ fn another_program_runs_a_job_without_a_watchdog_process() {
         output.status.success() && dir.path().join("ended").exists(),
         "{output:?}"
     );
+}
+
+/// Tests in the background of a shell ignore SIGINT and SIGQUIT, and so would their children. A handler is not inherited.
+fn unignore_signals() {
+    use tokio::signal::unix::{SignalKind, signal};
+    let status = Command::new("sh").args(["-c", "kill -INT $$"]).status();
+    if status.unwrap().success() {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let _inside = runtime.enter();
+        for kind in [SignalKind::interrupt(), SignalKind::quit()] {
+            drop(signal(kind).unwrap());
+        }
+    }
 }
