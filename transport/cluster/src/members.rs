@@ -96,6 +96,8 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
                 lost: args.lost,
             };
             let recover = async |client: &mut Client| client.recover_without(0, &request).await;
+            // The node may have been started a moment ago.
+            session.read(list).await?;
             session.send_once(timeout.max(RECOVERY), recover).await
         }
     };

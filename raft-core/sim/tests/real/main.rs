@@ -201,6 +201,7 @@ fn twins_keep_their_distance() {
         "a running member is removed",
         "a verdict arrives late",
         "an upgraded cluster gets an id",
+        "the logs of the survivors have forked",
     ];
     sweep(twins, 0..72, &paths);
 }

@@ -56,6 +56,8 @@ pub struct BackupArgs {
 ///
 /// Nobody holds a lease in the new cluster. Its revisions and fencing tokens continue at the calendar time in microseconds. So with a
 /// correct clock, they are larger than all of the old cluster, and of earlier restores.
+///
+/// If a signal ends the restore, no node starts on the directory. Run the restore again.
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "restore",

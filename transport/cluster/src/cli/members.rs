@@ -90,7 +90,8 @@ pub enum MembersCommand {
     /// Go on with the members that answer, when a majority is lost for good.
     ///
     /// Start all remaining nodes first. The command is refused if they are a majority, or if another one has newer data than the node at
-    /// --server. Without --lost, all members that do not answer count as lost.
+    /// --server, which must be one address. Without --lost, all members that do not answer count as lost. Once the node has answered, the
+    /// command waits for the result for at least 90 s.
     ///
     /// The revisions of lost writes are given to new ones. So watchers must list the keys again, and clients must read a key again before
     /// they send `If-Match`. New fencing tokens are larger than all earlier ones.

@@ -124,8 +124,7 @@ pub(super) async fn ready(State(app): State<Arc<App>>) -> Answered {
             None => "no leader is known. A majority of the voters must run and reach each other"
                 .to_owned(),
         })),
-        Ok(Err(ReadFailed::Stopped)) => Err(Failure::stopped()),
-        Ok(Err(failed)) => Err(Failure::new(ProblemKind::Overloaded, failed.to_string())),
+        Ok(Err(failed)) => Err(Failure::of_read(&failed)),
         Err(_) => {
             let node = app.node.status();
             Err(not_ready(format!(

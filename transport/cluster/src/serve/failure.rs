@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use quorate_raft_node::ReadFailed;
 
 use crate::api::{Problem, ProblemKind};
 
@@ -32,6 +33,15 @@ impl Failure {
             ProblemKind::Stopped,
             "this node is shutting down, or its disk has failed. Use another node",
         )
+    }
+
+    pub(super) fn of_read(failed: &ReadFailed) -> Self {
+        let detail = match failed {
+            ReadFailed::Stopped => return Self::stopped(),
+            ReadFailed::Overloaded => "too many reads wait on this node. Retry later".to_owned(),
+            other => other.to_string(),
+        };
+        Self::new(ProblemKind::Overloaded, detail)
     }
 
     pub(super) fn of(problem: Problem) -> Self {

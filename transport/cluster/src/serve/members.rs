@@ -93,7 +93,8 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
     let new = NodeId(id);
     change(&app, &uri, |raft| {
         if app.addresses.own.raft.is_empty() {
-            return Err(conflict(format!(
+            // The next leader may have one.
+            return Err(Failure::new(ProblemKind::NotApplied, format!(
                 "a new member cannot reach node {0}, which leads: it does not tell its address. Restart node {0} with \
                  --advertise HOST:PORT",
                 app.id.0

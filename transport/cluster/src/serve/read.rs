@@ -211,8 +211,7 @@ async fn read_here<R: Send + 'static>(
         .read(level, move |replica, at| (view(replica.service()), at));
     read.await.map_err(|failed| match failed {
         ReadFailed::NotLeader { leader } => app.redirect(leader, &head.uri),
-        ReadFailed::Stopped => Failure::stopped(),
-        other => Failure::new(ProblemKind::Overloaded, other.to_string()),
+        other => Failure::of_read(&other),
     })
 }
 

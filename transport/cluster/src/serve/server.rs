@@ -75,7 +75,7 @@ impl Server {
         })?;
         let settings = Settings::new(options, raft_address, http_address)?;
         warn_about_missing_addresses(&settings.options, &settings.own);
-        warn_about_missing_tls(&settings.options, settings.join.is_some());
+        warn_about_missing_tls(&settings.options);
         let credentials = settings.credentials.clone();
         if let Some(exposure) = credentials.exposure(http_address) {
             tracing::warn!("{exposure}");
@@ -220,9 +220,8 @@ fn warn_about_missing_addresses(options: &ServeOptions, own: &Advertised) {
     }
 }
 
-fn warn_about_missing_tls(options: &ServeOptions, is_joining: bool) {
-    let is_local = (options.peers.is_empty() && !is_joining) || options.listen.ip().is_loopback();
-    if options.tls.is_none() && !is_local {
+fn warn_about_missing_tls(options: &ServeOptions) {
+    if options.tls.is_none() && !options.listen.ip().is_loopback() {
         tracing::warn!(
             listen = %options.listen,
             "connections between nodes are not encrypted or authenticated. Use --tls-cert on all nodes, or let only \

@@ -88,6 +88,7 @@ pub(crate) use command::COMMAND_VERSION;
 pub use command::{Command, Condition, Guard, MAX_COMMAND_BYTES, MAX_REVISIONS, Operation};
 pub use leases::PLACE_TTL;
 pub use limits::Limits;
+pub(crate) use limits::MAX_WAITERS;
 pub use outcome::{Answer, Outcome};
 pub use snapshot::FrozenService;
 pub(crate) use state::millis_up;

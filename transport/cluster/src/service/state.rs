@@ -229,6 +229,10 @@ impl Service {
         self.leases.waiting(lease)
     }
 
+    pub(crate) fn all_waiters(&self) -> u64 {
+        self.leases.waiters().count() as u64
+    }
+
     /// How much the state holds.
     pub fn sizes(&self) -> Sizes {
         Sizes {

@@ -27,6 +27,7 @@ async fn requests_and_the_state_are_counted() {
         "quorate_keys 1",
         "quorate_max_state_bytes 536870912",
         "quorate_max_leases 100000",
+        "quorate_max_lease_waiters 10000",
         "quorate_max_idempotency_keys 1000000",
         "quorate_open_requests 0",
         "quorate_elections_won_total 1",

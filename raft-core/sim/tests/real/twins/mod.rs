@@ -32,6 +32,8 @@ struct Town {
     crossed: BTreeMap<u64, u64>,
     /// These computers reach only each other.
     island: Vec<u64>,
+    /// The appends to these computers are cut short before their first entry.
+    starved: Vec<u64>,
     /// This computer gets no message. Its verdicts are delayed.
     deaf: Option<u64>,
     /// The delayed verdicts by their senders, which send them when `are_verdicts_due`.
@@ -94,6 +96,7 @@ pub(super) fn twins(
             0 | 1 => operator.cross_clusters(),
             2 => operator.upgrade(),
             3 => operator.outdate_verdict(),
+            4 if seed.is_multiple_of(4) => operator.fork_logs(),
             _ => operator.lose_majority(),
         }
     });
@@ -205,6 +208,25 @@ impl Operator<'_> {
         Ok(self
             .finish(&changed)?
             .is_some_and(|changed| changed.is_ok()))
+    }
+
+    fn leads(&self, computer: u64) -> bool {
+        self.status(computer)
+            .is_some_and(|status| status.role == Role::Leader)
+    }
+
+    /// Hands the leadership to the first of the voters.
+    fn appoint(&mut self, voters: &[u64]) -> Result<(), Failure> {
+        for _ in 0..10 {
+            if self.leads(voters[0]) {
+                break;
+            }
+            for node in voters.iter().filter_map(|computer| self.node(*computer)) {
+                self.begin(node.transfer_leadership(member(voters[0])));
+            }
+            self.lab.pass(Duration::from_secs(1))?;
+        }
+        self.settle(voters).map(drop)
     }
 
     fn commands(&mut self, computer: u64) -> Result<Option<Vec<u64>>, Failure> {

@@ -63,16 +63,54 @@ impl Operator<'_> {
         self.bring_back(&lost, &survivors, have_id)
     }
 
+    /// One survivor has entries of the first term that the third has committed. The other has entries of the second in their place.
+    pub(super) fn fork_logs(&mut self) -> Result<(), Failure> {
+        let mut lost = vec![1, 2, 3, 4, 5];
+        for &computer in &lost {
+            self.install(computer, &lost);
+        }
+        self.machine(1, |machine| machine.is_patient = true);
+        self.lab.calm();
+        self.settle(&lost)?;
+        self.appoint(&lost)?;
+        self.town().island = vec![1, 4];
+        self.town().starved = vec![2, 3, 5];
+        self.lab.pass(Duration::from_secs(3))?;
+        let newer = [2, 3, 5].into_iter().find(|computer| self.leads(*computer));
+        let newer = newer.unwrap_or(5);
+        self.switch(newer, false);
+        self.machine(1, |machine| machine.is_patient = false);
+        self.switch(1, true);
+        self.town().island.clear();
+        self.town().starved = vec![1, 4];
+        self.lab.pass(Duration::from_secs(4))?;
+
+        let older = if self.leads(1) { 4 } else { 1 };
+        let committed = self.commands(older)?.unwrap_or_default();
+        lost.retain(|computer| ![older, newer].contains(computer));
+        for &computer in &lost {
+            self.switch(computer, false);
+        }
+        self.town().starved.clear();
+        self.switch(newer, true);
+        self.lab.pass(Duration::from_secs(1))?;
+        let last = |computer| self.status(computer).map(|status| status.last);
+        if last(newer) > last(older) {
+            self.count("the logs of the survivors have forked");
+        }
+        self.recover(&lost, &[older, newer])?;
+        let history = self.settle(&[older, newer])?;
+        self.check(history.starts_with(&committed), || {
+            format!("lost: a survivor had applied {committed:?}")
+        })
+    }
+
     /// Two members are down, one of them the leader. The others need no recovery, even if their election takes long.
     fn recover_too_early(&mut self, lost: &[u64], survivors: &[u64]) -> Result<(), Failure> {
         let all = [lost, survivors].concat();
         self.settle(&all)?;
-        let leads = |computer: &u64| {
-            self.status(*computer)
-                .is_some_and(|status| status.role == Role::Leader)
-        };
         let (mut down, running): (Vec<u64>, Vec<u64>) =
-            all.iter().partition(|computer| leads(computer));
+            all.iter().partition(|computer| self.leads(**computer));
         down.push(running[0]);
         down.iter()
             .for_each(|computer| self.switch(*computer, false));

@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 
 use bytes::BytesMut;
 use quorate_clocks::NodeId;
-use quorate_raft_core::Admission;
+use quorate_raft_core::{Admission, Append, Entries};
 use quorate_raft_node::{Message, Payload};
 use quorate_raft_sim::real::{Computer, Socket, lock};
 use quorate_transport::{Lane, Received, Refused, Transmit, Transport, Wire};
@@ -89,6 +89,7 @@ impl Transport for Switchboard {
         let is_old = [me, target]
             .iter()
             .any(|end| town.machines.get(end).is_some_and(|machine| machine.is_old));
+        let is_starved = town.starved.contains(&target);
         let is_cut = town.island.contains(&me) != town.island.contains(&target);
         drop(town);
         if is_off || self.connected.get(&to) != Some(&target) {
@@ -101,6 +102,10 @@ impl Transport for Switchboard {
             return Ok(());
         }
         let message = match &transmit.message {
+            Message::Append(append) if is_starved => Message::Append(Append {
+                entries: Entries::default(),
+                ..append.clone()
+            }),
             message if is_old && message.since() > 2 => return Err(Refused::Unsupported(transmit)),
             message if is_old => self.for_old_node(message),
             message => message.clone(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
-use quorate_raft_node::{MembershipChange, Role, Status};
+use quorate_raft_node::MembershipChange;
 use quorate_raft_sim::real::lock;
 use quorate_sim::Failure;
 
@@ -57,22 +57,12 @@ impl Operator<'_> {
     }
 
     fn meet_deposed_leader(&mut self) -> Result<(), Failure> {
-        let leads = |status: Status| status.role == Role::Leader;
-        for _ in 0..10 {
-            if self.status(1).is_some_and(leads) {
-                break;
-            }
-            for node in VOTERS.iter().filter_map(|computer| self.node(*computer)) {
-                self.begin(node.transfer_leadership(NodeId(1)));
-            }
-            self.lab.pass(Duration::from_secs(1))?;
-        }
-        self.settle(&VOTERS)?;
+        self.appoint(&VOTERS)?;
         self.town().island = vec![1, 4];
         self.insist(&[2, 3], |change| change.learner(LEARNER))?;
         self.switch(4, true);
         self.lab.pass(DOUBT)?;
-        if self.status(1).is_some_and(leads) {
+        if self.leads(1) {
             self.count("a member meets a leader that has missed its return");
         }
         self.town().island.clear();

@@ -6,13 +6,13 @@ use super::text::Text;
 use crate::serve::Failure;
 use crate::serve::app::App;
 use crate::serve::list::MAX_SENT_BYTES;
-use crate::service::Sizes;
+use crate::service::{MAX_WAITERS, Sizes};
 
 pub(super) async fn render(text: &mut Text, app: &App, sizes: &Sizes) -> Result<(), Failure> {
-    let limits = app
-        .node
-        .read(ReadLevel::Local, |replica, _| replica.service().limits());
-    let limits = limits.await.map_err(|_| Failure::stopped())?;
+    let limits = app.node.read(ReadLevel::Local, |replica, _| {
+        (replica.service().limits(), replica.service().all_waiters())
+    });
+    let (limits, waiters) = limits.await.map_err(|_| Failure::stopped())?;
     let mut pair = |name: &str, help: &str, used: u64, max: u64| {
         text.single(&format!("quorate_{name}"), "gauge", help, used);
         let help = format!("The limit of quorate_{name}.");
@@ -22,6 +22,8 @@ pub(super) async fn render(text: &mut Text, app: &App, sizes: &Sizes) -> Result<
     pair("state_bytes", help, sizes.held_bytes, limits.bytes);
     let help = "Leases that have not expired.";
     pair("leases", help, sizes.leases, limits.leases.into());
+    let help = "Clients in the queues of all leases.";
+    pair("lease_waiters", help, waiters, MAX_WAITERS.into());
     let (used, max) = (sizes.idempotency_keys, limits.idempotency_keys.into());
     pair(
         "idempotency_keys",

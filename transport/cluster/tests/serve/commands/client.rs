@@ -147,6 +147,16 @@ async fn commands_leave_a_server_that_is_down_or_hangs() {
         ends(&servers, &["members", "promote", "1"], 0),
         ends(&servers, &["kv", "put", "a", "1"], 0),
     );
+    let recover = ["members", "recover", "--accept-data-loss"];
+    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_quorate"));
+    command
+        .args(recover)
+        .args(["--timeout", "1", "--server", &hung.to_string()]);
+    let said = String::from_utf8(command.output().await.unwrap().stderr).unwrap();
+    assert!(
+        said.contains("no answer") && !said.contains("may have"),
+        "{said}"
+    );
 }
 
 #[tokio::test]
