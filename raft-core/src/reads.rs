@@ -19,6 +19,7 @@ impl Raft {
     ///
     /// The result is exactly one [`Event::ReadReady`] or [`Event::ReadLost`]. All reads before the next
     /// [`poll_transmit`](Self::poll_transmit) share one heartbeat round.
+    #[inline]
     pub fn read(&mut self, now: Instant) -> Result<ReadTicket, ReadError> {
         self.advance(now);
         if self.role != Role::Leader {
@@ -76,6 +77,7 @@ impl Raft {
         self.reads.confirmed_sent_at
     }
 
+    #[inline]
     pub(crate) fn next_read_ticket(&mut self) -> Result<ReadTicket, ReadError> {
         if !self.has_room_to_read() {
             let limit = self.reads.max_waiting;
@@ -100,6 +102,7 @@ impl Raft {
         has_room
     }
 
+    #[inline]
     fn register_read(&mut self, reader: Reader) {
         self.reads.wait(reader);
         if self.others.is_empty() {
