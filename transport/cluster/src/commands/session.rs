@@ -22,7 +22,7 @@ const FIRST_ATTEMPT: Duration = Duration::from_secs(3);
 /// The last attempt may take this long. A write that is cut off at once would have an unknown outcome.
 const LAST_ATTEMPT: Duration = Duration::from_secs(1);
 
-/// Repeats requests, at one node after the other, until they are answered or the time is over.
+/// Retries a request on each node in turn, until one answers or the timeout expires.
 pub(crate) struct Session {
     pub(crate) client: Client,
     /// How long each request is retried.

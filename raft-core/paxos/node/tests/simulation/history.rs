@@ -167,7 +167,7 @@ impl History {
         })
     }
 
-    /// Checks each expiry as a deletion with an unknown outcome. The deletion begins when the value's time to live is over.
+    /// Checks each expiry as a deletion with an unknown outcome. The deletion begins when the value expires.
     fn check_with(&self, share: f64) -> Result<bool, String> {
         let mut operations = self.operations.clone();
         for Expiry {

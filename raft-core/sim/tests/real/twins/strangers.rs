@@ -47,7 +47,7 @@ impl Operator<'_> {
         }
         let mut is_ready = false;
         let mut slips = 0;
-        // A new disk takes the word of any node, so the slips begin when there is none.
+        // A new disk trusts any node. So operators make mistakes only after all disks are admitted.
         for step in 0..200 {
             if step == 16 {
                 self.lab.calm();
