@@ -3,8 +3,9 @@
 use std::fs::File;
 use std::io;
 
+use nix::unistd::{getpgid, getsid};
 use rustix::fs::{FileType, fstat};
-use rustix::process::{Pid, getpgrp, getpid, setpgid};
+use rustix::process::{Pid, getpid, setpgid};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
 pub(super) struct Terminal(File);
@@ -17,7 +18,7 @@ impl Terminal {
 
     /// Passes the foreground on, if this process has it. Returns whether `group` has it.
     pub(super) fn give_to(&self, group: Pid) -> bool {
-        if self.is_with(getpgrp()) {
+        if group_of(getpid()).is_some_and(|own| self.is_with(own)) {
             let _ = tcsetpgrp(&self.0, group);
         }
         self.is_with(group)
@@ -42,5 +43,17 @@ impl Terminal {
 /// Whether this process is a whole job of its shell, and no part of a script or a pipeline.
 pub(super) fn is_alone() -> bool {
     let output = fstat(io::stdout()).map(|stat| FileType::from_raw_mode(stat.st_mode));
-    getpgrp() == getpid() && output != Ok(FileType::Fifo)
+    group_of(getpid()) == Some(getpid()) && output != Ok(FileType::Fifo)
+}
+
+/// Whether a shell would continue this process after a stop. No shell controls the process group that leads the session.
+pub(super) fn has_shell() -> bool {
+    let group = group_of(getpid());
+    group.is_some_and(|group| getsid(None).is_ok_and(|id| id.as_raw() != group.as_raw_pid()))
+}
+
+/// `None` if the leader of the group is outside of this container. The system then reports the id 0, on which rustix panics.
+pub(super) fn group_of(process: Pid) -> Option<Pid> {
+    let process = nix::unistd::Pid::from_raw(process.as_raw_pid());
+    Pid::from_raw(getpgid(Some(process)).ok()?.as_raw())
 }

@@ -25,7 +25,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use rustix::process::{Pid, Signal, getpgrp, getpid, getsid, kill_process};
+use rustix::process::{Pid, Signal, getpid, kill_process};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::signal::unix::{self, SignalKind};
 use tokio::time::sleep;
@@ -183,10 +183,8 @@ impl Job {
         {
             return self.signal(Signal::CONT.as_raw());
         }
-        // No shell controls the process group that leads the session. Nobody would continue it.
-        let has_shell = getsid(None).is_ok_and(|session| session != getpgrp());
         let is_by_terminal = is_suspended || needs_terminal;
-        if is_by_terminal && has_shell && self.watchdog.is_some() {
+        if is_by_terminal && foreground::has_shell() && self.watchdog.is_some() {
             // The shell sees only the wrapper. This call returns after `fg` or `bg`.
             let _ = kill_process(getpid(), Signal::STOP);
         } else if !is_suspended {

@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use rustix::process::{Pid, Signal, WaitStatus, getpgid, getppid};
+use rustix::process::{Pid, Signal, WaitStatus, getppid};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 use super::family::{Family, adopt_orphans};
-use super::foreground::Terminal;
+use super::foreground::{Terminal, group_of};
 use super::link::{End, Link, Order, Report, receive_stdin};
 use super::{TICK, now};
 use crate::interrupts::Interrupts;
@@ -159,7 +159,9 @@ impl Watched {
         // A task cannot take the terminal back from another process group.
         let has_group = is_process || terminal.is_none();
         let is_adopting = is_process && adopt_orphans();
-        let terminal = terminal.filter(|_| is_process).zip(getpgid(getppid()).ok());
+        let terminal = terminal
+            .filter(|_| is_process)
+            .zip(getppid().and_then(group_of));
         let program = command.first().cloned().unwrap_or_default();
         let mut process = Command::new(&program);
         process

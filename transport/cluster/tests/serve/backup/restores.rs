@@ -158,18 +158,25 @@ async fn no_node_starts_on_an_unfinished_restore_and_the_next_restore_cleans_up(
     has_red(&data).await;
 }
 
+#[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_restore_that_hung_leaves_the_data_of_a_later_one_alone() {
     let text = file_of(9, 1, &["blue"]);
-    for late in ["", &text] {
+    let (first, rest) = text.split_at(1);
+    for late in ["", rest] {
         let dir = directory();
         let data = dir.path().join("data");
         let mut hung = Process::start(restore(Path::new("-"), &data, &[]).stdin(Stdio::piped()));
-        until("the reservation", || data.join("log").exists()).await;
+        let mut input = hung.child().stdin.take().unwrap();
+        // The command reads only after it has reserved the directory.
+        input.write_all(first.as_bytes()).unwrap();
+        until("the first read", || {
+            rustix::io::ioctl_fionread(&input) == Ok(0)
+        })
+        .await;
         fs::remove_dir_all(&data).unwrap();
         let file = written(dir.path().join("file"), file_of(9, 1, &["red"]));
         run(restore(&file, &data, &[]));
-        let mut input = hung.child().stdin.take().unwrap();
         input.write_all(late.as_bytes()).unwrap();
         drop(input);
         assert!(!hung.wait().success());

@@ -188,6 +188,28 @@ fn a_signal_reaches_a_stopped_job() {
     assert_eq!(wrapper.wait().code(), Some(9));
 }
 
+/// In a container, the leaders of the session and of the process group may be outside.
+#[test]
+fn a_stopped_job_ends_in_a_container() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let job = job(&node, "job", "3", "kill -STOP $$");
+    let in_container = |program: &Command| {
+        let mut unshare = Command::new("unshare");
+        unshare.args(["--map-root-user", "--pid", "--fork", "--mount-proc"]);
+        unshare.arg(program.get_program()).args(program.get_args());
+        unshare.status().ok()?.code()
+    };
+    if in_container(&Command::new("true")) != Some(0) {
+        let _ = writeln!(
+            std::io::stderr(),
+            "NOT TESTED: `unshare` cannot create a container here"
+        );
+        return;
+    }
+    assert_eq!(in_container(&job), Some(124));
+}
+
 fn fill(pipe: &mut PipeWriter) {
     rustix::io::ioctl_fionbio(&*pipe, true).unwrap();
     while pipe.write(&[0; 4_096]).is_ok() {}
