@@ -16,6 +16,11 @@ use crate::Membership;
 /// assert_eq!(Term(3).to_string(), "t3");
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
 pub struct Term(pub u64);
 
 /// The index of an entry in the log. The first entry is at 1.
@@ -27,6 +32,11 @@ pub struct Term(pub u64);
 /// assert_eq!(Index::ZERO.prev(), Index::ZERO);
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
 pub struct Index(pub u64);
 
 impl Term {
@@ -80,6 +90,7 @@ impl fmt::Display for Index {
 /// assert_eq!(new.to_string(), "5/t3");
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]
 pub struct Position {
     pub term: Term,

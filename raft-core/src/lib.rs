@@ -70,6 +70,7 @@
 //! | find out why nothing moves | [`Raft::explain`] |
 //! | run thousands of groups on the same nodes | [`MultiRaft`] |
 //! | send messages as bytes | [`wire`] |
+//! | put an [`Index`], a [`Term`], a [`Position`] or a group's id into your own messages | the feature `serde` |
 //! | reproduce what a member did | [`recording`] |
 //!
 //! # Limits

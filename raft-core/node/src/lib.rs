@@ -163,6 +163,8 @@
 //!
 //! # Features
 //!
+//! `serde` implements `Serialize` and `Deserialize` for `Index`, `Term`, `Position`, `GroupId` and `NodeId`. It is off by default.
+//!
 //! `metrics` reports each published [`NodeStatus`] through the facade [`metrics`](https://docs.rs/metrics/0.25), for example to Prometheus.
 //! It is off by default. The exporter must use the same version of the facade, such as `metrics-exporter-prometheus` 0.19. All metrics have
 //! the label `node` with the id of the node, so nodes with equal ids in one process share them.

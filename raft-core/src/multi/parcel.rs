@@ -14,6 +14,11 @@ use crate::{Heartbeat, HeartbeatReply, Message, Term};
 /// assert_eq!(GroupId(7).to_string(), "g7");
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
 pub struct GroupId(pub u64);
 
 impl fmt::Display for GroupId {

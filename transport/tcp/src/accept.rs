@@ -18,7 +18,8 @@ use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
 use crate::caller::Caller;
-use crate::handshake::HandshakeError;
+use crate::calls::CallHello;
+use crate::handshake::{HandshakeError, read_hello};
 use crate::inbox::{Arrivals, Arrived};
 use crate::peers::Known;
 use crate::registry::{Admission, NotAdmitted};
@@ -112,7 +113,8 @@ impl<M: Wire + Send + 'static> Acceptor<M> {
                     .unwrap_or(Err(HandshakeError::Timeout(limit)));
                 drop(permit);
                 match greeted {
-                    Ok(greeted) => inbound.serve(address, greeted).await,
+                    Ok(Some(greeted)) => inbound.serve(address, greeted).await,
+                    Ok(None) => {}
                     Err(error) => {
                         count(&inbound.setup.counters.connections_refused, 1);
                         warn!(%address, %error, "refused a connection");
@@ -132,12 +134,19 @@ struct Greeted {
 }
 
 impl<M: Wire> Inbound<M> {
-    async fn greet(&self, stream: TcpStream) -> Result<Greeted, HandshakeError> {
+    /// Returns `None` for a connection for calls, which runs elsewhere.
+    async fn greet(&self, stream: TcpStream) -> Result<Option<Greeted>, HandshakeError> {
         let setup = &*self.setup;
         // This side sends nothing after its hello, so only the kernel can notice that a silent peer is gone.
         socket::prepare(&stream, setup.write_timeout).map_err(HandshakeError::Io)?;
         let mut stream = setup.security.accept(stream).await?;
-        let hello = setup.identity.listen(&mut stream).await?;
+        let bytes = read_hello(&mut stream).await?;
+        if let Some(hello) = CallHello::decode(&bytes) {
+            setup.reception.admit(setup, stream, hello).await?;
+            return Ok(None);
+        }
+        let hello = Hello::decode(&bytes)?;
+        setup.identity.check(&mut stream, &hello).await?;
         let (node, found) = (hello.node, hello.incarnation);
         // Before anything about the claimed node is stored.
         setup.security.prove(&stream, node)?;
@@ -151,12 +160,12 @@ impl<M: Wire> Inbound<M> {
         setup.identity.answer(&mut stream, &hello).await?;
         count(&setup.counters.connections_accepted, 1);
         caller.presence.greeted(found);
-        Ok(Greeted {
+        Ok(Some(Greeted {
             stream,
             hello,
             caller,
             admission,
-        })
+        }))
     }
 
     async fn serve(

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_transport::{Backoff, LaneGroup};
 use tokio::net::TcpStream;
@@ -125,12 +126,7 @@ impl Dialer {
         let attempt = async {
             // The host may have moved since the last attempt.
             let (address, attempts) = self.peer.address_for(self.backoff.attempts());
-            let found = lookup_host(address).await;
-            let addresses = found.map_err(HandshakeError::Io)?.collect();
-            let stream = reach(addresses, attempts)
-                .await
-                .map_err(HandshakeError::Io)?;
-            socket::prepare(&stream, setup.write_timeout).map_err(HandshakeError::Io)?;
+            let stream = open(address, attempts, setup.write_timeout).await?;
             let mut stream = setup.security.dial(stream, peer).await?;
             let (version, incarnation) = setup
                 .identity
@@ -148,6 +144,21 @@ impl Dialer {
     }
 }
 
+/// Looks up `address`, and connects to it.
+pub(crate) async fn open(
+    address: &str,
+    attempts: u32,
+    write_timeout: Duration,
+) -> Result<TcpStream, HandshakeError> {
+    let found = lookup_host(address).await;
+    let addresses = found.map_err(HandshakeError::Io)?.collect();
+    let stream = reach(addresses, attempts)
+        .await
+        .map_err(HandshakeError::Io)?;
+    socket::prepare(&stream, write_timeout).map_err(HandshakeError::Io)?;
+    Ok(stream)
+}
+
 /// Connects to one of the addresses of a host.
 ///
 /// Each attempt starts with the next address. If a firewall drops the packets to the first one, the attempt times out before
@@ -161,7 +172,6 @@ async fn reach(mut addresses: Vec<SocketAddr>, attempts: u32) -> io::Result<TcpS
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
-    use std::time::Duration;
     use std::vec;
 
     use quorate_clocks::NodeId;

@@ -47,21 +47,24 @@ impl Identity {
         peer: NodeId,
         group: LaneGroup,
     ) -> Result<(u8, Incarnation), HandshakeError> {
-        say(stream, &self.hello(peer, group)).await?;
-        let answer = read_hello(stream).await?;
+        say(stream, &self.hello(peer, group).encode()).await?;
+        let answer = Hello::decode(&read_hello(stream).await?)?;
         let version = answer.verify(&self.expected(Some(peer)))?;
         Ok((version, answer.incarnation))
     }
 
-    /// For the dialed side. Reads the hello of the dialing node. Call [`answer`](Self::answer) next.
-    pub(crate) async fn listen(&self, stream: &mut Stream) -> Result<Hello, HandshakeError> {
-        let hello = read_hello(stream).await?;
+    /// For the dialed side. Checks the hello of the dialing node. Call [`answer`](Self::answer) next.
+    pub(crate) async fn check(
+        &self,
+        stream: &mut Stream,
+        hello: &Hello,
+    ) -> Result<(), HandshakeError> {
         if let Err(error) = hello.verify(&self.expected(None)) {
             // With this node's hello, the peer finds the same mismatch and logs it too.
-            let _ = self.answer(stream, &hello).await;
+            let _ = self.answer(stream, hello).await;
             return Err(error.into());
         }
-        Ok(hello)
+        Ok(())
     }
 
     /// For the dialed side. Accepts the connection.
@@ -70,7 +73,7 @@ impl Identity {
         stream: &mut Stream,
         hello: &Hello,
     ) -> Result<(), HandshakeError> {
-        say(stream, &self.hello(hello.node, hello.group)).await
+        say(stream, &self.hello(hello.node, hello.group).encode()).await
     }
 }
 
@@ -119,6 +122,11 @@ pub(crate) enum HandshakeError {
     #[error("{0}")]
     Tls(String),
     #[cfg(feature = "tls")]
+    #[error(
+        "the peer closed the connection during the TLS handshake; see its log, or check that a node with TLS runs there"
+    )]
+    TlsClosed,
+    #[cfg(feature = "tls")]
     #[error("the peer claims to be {node}, but does not prove it: {reason}")]
     Impostor { node: NodeId, reason: String },
     #[error("no handshake within {0:?}; check the network, and whether the peer is overloaded")]
@@ -147,8 +155,11 @@ impl HandshakeError {
     }
 }
 
-async fn say(stream: &mut Stream, hello: &Hello) -> Result<(), HandshakeError> {
-    let written = stream.write_all(&hello.encode()).await;
+pub(crate) async fn say(
+    stream: &mut Stream,
+    hello: &[u8; HELLO_BYTES],
+) -> Result<(), HandshakeError> {
+    let written = stream.write_all(hello).await;
     written.map_err(HandshakeError::of)?;
     stream.flush().await.map_err(HandshakeError::of)
 }
@@ -156,7 +167,7 @@ async fn say(stream: &mut Stream, hello: &Hello) -> Result<(), HandshakeError> {
 /// The first bytes of TLS: a handshake record, or an alert in answer to a plain hello.
 const TLS_RECORDS: [[u8; 2]; 2] = [[0x16, 3], [0x15, 3]];
 
-async fn read_hello(stream: &mut Stream) -> Result<Hello, HandshakeError> {
+pub(crate) async fn read_hello(stream: &mut Stream) -> Result<[u8; HELLO_BYTES], HandshakeError> {
     let mut bytes = [0; HELLO_BYTES];
     let mut filled = 0;
     while let Some(rest) = bytes.get_mut(filled..)
@@ -177,5 +188,5 @@ async fn read_hello(stream: &mut Stream) -> Result<Hello, HandshakeError> {
             return Err(error.into());
         }
     }
-    Ok(Hello::decode(&bytes)?)
+    Ok(bytes)
 }

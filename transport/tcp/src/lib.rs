@@ -18,10 +18,13 @@
 
 mod accept;
 mod caller;
+mod calls;
 mod connection;
 mod dial;
 mod handshake;
 mod inbox;
+#[cfg(feature = "tls")]
+mod names;
 mod options;
 mod outbox;
 mod peer;
@@ -40,6 +43,7 @@ mod tls;
 mod transport;
 mod twin;
 
+pub use calls::{CallError, Origin, TcpCalls};
 pub use options::{BindError, TcpOptions};
 pub use peers::{PeerError, TcpPeers};
 pub use peers_file::PeersFileError;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate_clocks::NodeId;
 use tokio::net::TcpStream;
 
+use crate::Origin;
 use crate::handshake::HandshakeError;
 use crate::stream::Stream;
 
@@ -32,7 +33,16 @@ impl Security {
         Ok(Stream::Plain(stream))
     }
 
-    /// For the dialed side. Checks that a node of the cluster dials. Its id is not known yet.
+    /// For a caller. Checks that some node of the domain answers.
+    pub(crate) async fn dial_any(&self, stream: TcpStream) -> Result<Stream, HandshakeError> {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = &self.tls {
+            return tls.dial_any(stream).await;
+        }
+        Ok(Stream::Plain(stream))
+    }
+
+    /// For the dialed side. Checks that a trusted authority has signed the certificate. Its name is checked after the hello.
     pub(crate) async fn accept(&self, stream: TcpStream) -> Result<Stream, HandshakeError> {
         #[cfg(feature = "tls")]
         if let Some(tls) = &self.tls {
@@ -49,5 +59,15 @@ impl Security {
         }
         let _ = (stream, node);
         Ok(())
+    }
+
+    /// For the dialed side. Returns what a caller has proved to be, or `None` without TLS.
+    pub(crate) fn origin(&self, stream: &Stream) -> Result<Option<Origin>, HandshakeError> {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = &self.tls {
+            return tls.origin(stream).map(Some);
+        }
+        let _ = stream;
+        Ok(None)
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_clocks::NodeId;
 use tokio::sync::watch;
 
+use crate::calls::Reception;
 use crate::handshake::Identity;
 use crate::security::Security;
 use crate::stats::Counters;
@@ -19,6 +20,7 @@ pub(crate) struct Setup {
     pub(crate) closing: watch::Receiver<bool>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) strangers: Strangers,
+    pub(crate) reception: Reception,
     pub(crate) max_frame_bytes: usize,
     pub(crate) queue_frames: usize,
     pub(crate) receive_bytes: usize,
@@ -56,6 +58,7 @@ impl Setup {
             closing,
             counters: Arc::default(),
             strangers: Strangers::default(),
+            reception: Reception::default(),
             max_frame_bytes: 1,
             queue_frames: 1,
             receive_bytes: 1,

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Buf;
+use rustix::fd::AsFd;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -19,6 +20,20 @@ pub(crate) enum Stream {
 }
 
 impl Stream {
+    /// Makes the current runtime watch the socket, in place of the runtime that accepted it.
+    pub(crate) fn move_to_this_runtime(&mut self) -> io::Result<()> {
+        let socket = match self {
+            Self::Plain(socket) => socket,
+            #[cfg(feature = "tls")]
+            Self::Tls(stream) => stream.get_mut().0,
+        };
+        // A TLS stream only lends its socket, so a duplicate replaces it.
+        let duplicate = std::net::TcpStream::from(socket.as_fd().try_clone_to_owned()?);
+        duplicate.set_nonblocking(true)?;
+        *socket = TcpStream::from_std(duplicate)?;
+        Ok(())
+    }
+
     /// Writes a part of `batch`, and returns its length. Does not copy payloads.
     pub(crate) fn poll_write_some(
         &mut self,

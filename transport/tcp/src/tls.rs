@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_clocks::NodeId;
 use tokio::net::TcpStream;
+use tokio::task::spawn_blocking;
 use tokio_rustls::rustls::client::danger::ServerCertVerifier;
 use tokio_rustls::rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
@@ -17,14 +18,18 @@ use tokio_rustls::rustls::server::{
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tracing::warn;
 
+use crate::Origin;
 use crate::handshake::HandshakeError;
+use crate::names::{self, AnyNode, SOME_NODE};
 use crate::stream::Stream;
 
 /// The certificates of a node, as PEM files. Set them in [`TcpOptions::tls`](crate::TcpOptions::tls).
 ///
 /// Every connection uses TLS 1.3, and each node checks the certificate of the other. In the domain `prod.example`, node 7
-/// needs a certificate for the DNS name `node-7.prod.example`. The name need not exist in any DNS.
+/// needs a certificate for the DNS name `node-7.prod.example`. The name need not exist in any DNS. A process that
+/// only makes [calls](crate::TcpCalls) needs one for `client.prod.example`.
 ///
 /// The [crate's front page](crate#certificates) shows how to make them.
 ///
@@ -65,10 +70,14 @@ impl TlsOptions {
     ///
     /// The first problem, with its file.
     pub fn check(&self, node: NodeId) -> Result<(), TlsError> {
-        Ends::read(node, self).map(drop)
+        Ends::read(Some(node), self).map(drop)
     }
 
-    fn server_name(&self, node: NodeId) -> Result<ServerName<'static>, TlsError> {
+    pub(crate) fn client_name(&self) -> String {
+        format!("client.{}", self.domain)
+    }
+
+    pub(crate) fn server_name(&self, node: NodeId) -> Result<ServerName<'static>, TlsError> {
         let name = self.name_of(node);
         match ServerName::try_from(name) {
             Ok(name @ ServerName::DnsName(_)) => Ok(name),
@@ -153,7 +162,8 @@ impl Certificates {
 
 /// The certificates in use, and the files that they came from.
 pub(crate) struct Current {
-    id: NodeId,
+    /// `None` in a process that only makes calls.
+    id: Option<NodeId>,
     options: TlsOptions,
     ends: Mutex<Ends>,
 }
@@ -161,6 +171,7 @@ pub(crate) struct Current {
 #[derive(Clone)]
 struct Ends {
     dialing: TlsConnector,
+    calling: TlsConnector,
     dialed: TlsAcceptor,
 }
 
@@ -171,7 +182,7 @@ impl std::fmt::Debug for Current {
 }
 
 impl Current {
-    pub(crate) fn read(id: NodeId, options: TlsOptions) -> Result<Self, TlsError> {
+    pub(crate) fn read(id: Option<NodeId>, options: TlsOptions) -> Result<Self, TlsError> {
         let ends = Mutex::new(Ends::read(id, &options)?);
         Ok(Self { id, options, ends })
     }
@@ -186,12 +197,35 @@ impl Current {
         stream: TcpStream,
         peer: NodeId,
     ) -> Result<Stream, HandshakeError> {
+        self.connect(self.ends().dialing, stream, peer).await
+    }
+
+    pub(crate) async fn dial_any(
+        self: &Arc<Self>,
+        stream: TcpStream,
+    ) -> Result<Stream, HandshakeError> {
+        // A node reloads its certificates through its transport. A client has none.
+        if self.id.is_none() {
+            let certificates = Certificates(Arc::clone(self));
+            if let Ok(Err(error)) = spawn_blocking(move || certificates.reload()).await {
+                warn!(%error, "cannot reload the certificates, using the earlier ones");
+            }
+        }
+        self.connect(self.ends().calling, stream, SOME_NODE).await
+    }
+
+    async fn connect(
+        &self,
+        connector: TlsConnector,
+        stream: TcpStream,
+        peer: NodeId,
+    ) -> Result<Stream, HandshakeError> {
         // `Ends::read` has checked the domain.
         let name = self
             .options
             .server_name(peer)
             .map_err(|error| HandshakeError::Tls(error.to_string()))?;
-        let connected = self.ends().dialing.connect(name, stream).await;
+        let connected = connector.connect(name, stream).await;
         let stream = connected.map_err(cut_short)?;
         Ok(Stream::Tls(Box::new(stream.into())))
     }
@@ -203,12 +237,7 @@ impl Current {
     }
 
     pub(crate) fn prove(&self, stream: &Stream, node: NodeId) -> Result<(), HandshakeError> {
-        let certificates = match stream {
-            Stream::Tls(stream) => stream.get_ref().1.peer_certificates(),
-            Stream::Plain(_) => None,
-        };
-        let shown = certificates
-            .and_then(|chain| chain.first())
+        let shown = shown(stream)
             .ok_or(Error::NoCertificatesPresented)
             .and_then(ParsedCertificate::try_from);
         let proved = self
@@ -224,11 +253,29 @@ impl Current {
             Err(error) => Err(HandshakeError::Tls(error.to_string())),
         }
     }
+
+    pub(crate) fn origin(&self, stream: &Stream) -> Result<Origin, HandshakeError> {
+        let origin = shown(stream).and_then(|shown| names::origin(&self.options, shown));
+        origin.ok_or_else(|| HandshakeError::Tls(nameless(&self.options)))
+    }
+}
+
+/// The certificate of the peer.
+fn shown(stream: &Stream) -> Option<&CertificateDer<'static>> {
+    match stream {
+        Stream::Tls(stream) => stream.get_ref().1.peer_certificates()?.first(),
+        Stream::Plain(_) => None,
+    }
+}
+
+fn nameless(options: &TlsOptions) -> String {
+    let (client, domain) = (options.client_name(), &options.domain);
+    format!("a caller's certificate needs the name {client} or node-<id>.{domain}, and has neither")
 }
 
 impl Ends {
-    fn read(id: NodeId, options: &TlsOptions) -> Result<Self, TlsError> {
-        let name = options.server_name(id)?;
+    fn read(id: Option<NodeId>, options: &TlsOptions) -> Result<Self, TlsError> {
+        let name = options.server_name(id.unwrap_or(SOME_NODE))?;
         let TlsOptions {
             certificate,
             key,
@@ -252,7 +299,7 @@ impl Ends {
         let unproved = |reason: String| TlsError::Certificate {
             certificate: certificate.clone(),
             authorities: authorities.clone(),
-            name: options.name_of(id),
+            name: id.map_or_else(|| options.client_name(), |id| options.name_of(id)),
             reason,
         };
         let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone())
@@ -265,15 +312,16 @@ impl Ends {
         // Every node both dials and is dialed.
         if let Some((own, intermediates)) = chain.split_first() {
             let now = UnixTime::now();
-            servers
-                .verify_server_cert(own, intermediates, &name, &[], now)
-                .map(drop)
-                .and_then(|()| {
-                    clients
-                        .verify_client_cert(own, intermediates, now)
-                        .map(drop)
-                })
-                .map_err(|error| unproved(explain(&error)))?;
+            let refused = |error| unproved(explain(&error));
+            if id.is_some() {
+                servers
+                    .verify_server_cert(own, intermediates, &name, &[], now)
+                    .map_err(refused)?;
+            }
+            clients
+                .verify_client_cert(own, intermediates, now)
+                .map_err(refused)?;
+            names::origin(options, own).ok_or_else(|| unproved(nameless(options)))?;
         }
 
         let mismatch = |error: Error| TlsError::Key {
@@ -285,10 +333,18 @@ impl Ends {
         let mut dialing = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&TLS13])
             .map_err(mismatch)?
-            .with_webpki_verifier(servers)
+            .with_webpki_verifier(servers.clone())
             .with_client_auth_cert(chain.clone(), private.clone_key())
             .map_err(mismatch)?;
         dialing.resumption = Resumption::disabled();
+        let mut calling = dialing.clone();
+        calling.enable_sni = false;
+        calling
+            .dangerous()
+            .set_certificate_verifier(Arc::new(AnyNode {
+                options: options.clone(),
+                verifier: servers,
+            }));
         let mut dialed = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
             .map_err(mismatch)?
@@ -299,6 +355,7 @@ impl Ends {
         dialed.send_tls13_tickets = 0;
         Ok(Self {
             dialing: TlsConnector::from(Arc::new(dialing)),
+            calling: TlsConnector::from(Arc::new(calling)),
             dialed: TlsAcceptor::from(Arc::new(dialed)),
         })
     }
@@ -337,10 +394,7 @@ fn unreadable(what: &'static str, path: &Path, error: &pem::Error) -> TlsError {
 /// Explains a connection that ends during the TLS handshake, for example because the peer does not use TLS.
 fn cut_short(error: io::Error) -> HandshakeError {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => HandshakeError::Tls(
-            "the peer closed the connection during the TLS handshake; see its log, or check that a node with TLS runs there"
-                .to_owned(),
-        ),
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => HandshakeError::TlsClosed,
         _ => HandshakeError::of(error),
     }
 }

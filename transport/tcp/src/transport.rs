@@ -18,6 +18,7 @@ use tokio::time::{Sleep, sleep};
 use tracing::warn;
 
 use crate::accept::{Acceptor, Inbound};
+use crate::calls::{Limits, Reception};
 use crate::handshake::Identity;
 use crate::inbox::{Inbox, inbox};
 use crate::peer::Peer;
@@ -29,7 +30,7 @@ use crate::stats::count;
 use crate::strangers::Strangers;
 #[cfg(feature = "tls")]
 use crate::tls::{Certificates, Current};
-use crate::{BindError, PeerError, TcpOptions, TcpPeers, TcpStats};
+use crate::{BindError, PeerError, TcpCalls, TcpOptions, TcpPeers, TcpStats};
 
 /// After this many messages of the prompt lanes in a row, a bulk message has its turn.
 const PROMPT_RUN: u32 = 32;
@@ -49,6 +50,7 @@ pub struct TcpTransport<M> {
     local_addr: SocketAddr,
     setup: Arc<Setup>,
     peers: TcpPeers,
+    calls: TcpCalls,
     /// A copy of the peers, which saves `send` one pointer for each message.
     known: BTreeMap<NodeId, Arc<Peer>>,
     changes: watch::Receiver<Known>,
@@ -101,7 +103,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
         let peers_file = peers_file.map(PeersFile::open).transpose()?;
         #[cfg(feature = "tls")]
         let tls = match tls {
-            Some(options) => Some(Arc::new(Current::read(id, options)?)),
+            Some(options) => Some(Arc::new(Current::read(Some(id), options)?)),
             None => None,
         };
 
@@ -133,6 +135,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             closing: watch_closing,
             counters: Arc::default(),
             strangers: Strangers::default(),
+            reception: Reception::default(),
             max_frame_bytes,
             queue_frames,
             receive_bytes,
@@ -158,8 +161,14 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
         let mut tasks = JoinSet::new();
         tasks.spawn(acceptor.run());
 
+        let limits = Limits {
+            handshake_timeout,
+            write_timeout,
+            ..Limits::DEFAULT
+        };
         Ok(Self {
             local_addr,
+            calls: TcpCalls::of(&setup, limits),
             setup,
             changes: known.subscribe(),
             known: BTreeMap::clone(&known.known()),
@@ -199,6 +208,12 @@ impl<M> TcpTransport<M> {
     /// Returns a handle to the peers. Keep it when the transport moves into its driver.
     pub fn peers(&self) -> TcpPeers {
         self.peers.clone()
+    }
+
+    /// Returns a handle that calls other nodes, and answers calls on this port. Keep it when the transport moves into its
+    /// driver.
+    pub fn calls(&self) -> TcpCalls {
+        self.calls.clone()
     }
 
     /// Returns a handle to the certificates, or `None` without [`TcpOptions::tls`]. Keep it when the transport moves into

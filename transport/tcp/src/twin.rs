@@ -28,7 +28,7 @@ impl TcpOptions {
         let tls = self
             .tls
             .clone()
-            .map(|tls| crate::tls::Current::read(self.id, tls).map(Arc::new));
+            .map(|tls| crate::tls::Current::read(Some(self.id), tls).map(Arc::new));
         let security = Security {
             #[cfg(feature = "tls")]
             tls: tls.transpose().ok()?,

@@ -1,0 +1,110 @@
+//! The first bytes that each side of a connection for calls sends.
+//!
+//! ```text
+//!  0       8        9     10    11          12        28       29        30      52     56
+//!  | magic | layout | min | max | group = 2 | cluster | client | verdict | zeros | crc32 |
+//! ```
+//!
+//! The first 28 bytes and the checksum are those of a [`Hello`]. So a node without calls refuses the unknown group, and logs
+//! that it needs an upgrade.
+
+use bytes::{Buf, BufMut};
+use quorate_transport::{HELLO_BYTES, Hello, HelloError};
+
+use super::Origin;
+
+const MAGIC_AND_LAYOUT: &[u8; 9] = b"quorate\n\x01";
+const GROUP: u8 = 2;
+/// The version of the messages after the hello.
+const VERSION: u8 = 1;
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) struct CallHello {
+    versions: (u8, u8),
+    cluster: u128,
+    /// What the sender claims to be. With TLS, only its certificate counts.
+    pub(super) claim: Origin,
+    /// Only the node's hello has another verdict than `Accepted`.
+    pub(super) verdict: Verdict,
+}
+
+/// Whether the node takes a connection.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Verdict {
+    Accepted = 0,
+    NotServing = 1,
+    Full = 2,
+    /// Also stands for the verdicts of later versions.
+    Forbidden = 3,
+}
+
+impl CallHello {
+    pub(super) const fn new(cluster: u128, claim: Origin) -> Self {
+        Self {
+            versions: (VERSION, VERSION),
+            cluster,
+            claim,
+            verdict: Verdict::Accepted,
+        }
+    }
+
+    /// The hello with which a node answers.
+    pub(super) const fn answer(cluster: u128, verdict: Verdict) -> Self {
+        let mut hello = Self::new(cluster, Origin::Node);
+        hello.verdict = verdict;
+        hello
+    }
+
+    pub(super) fn encode(&self) -> [u8; HELLO_BYTES] {
+        let mut hello = [0; HELLO_BYTES];
+        let (covered, mut checksum) = hello.split_at_mut(HELLO_BYTES - 4);
+        let mut fields = &mut *covered;
+        fields.put_slice(MAGIC_AND_LAYOUT);
+        fields.put_slice(&[self.versions.0, self.versions.1, GROUP]);
+        fields.put_u128_le(self.cluster);
+        fields.put_u8(u8::from(self.claim == Origin::Client));
+        fields.put_u8(self.verdict as u8);
+        checksum.put_u32_le(crc32fast::hash(covered));
+        hello
+    }
+
+    /// Returns `None` for all bytes but an intact hello for calls.
+    pub(crate) fn decode(bytes: &[u8; HELLO_BYTES]) -> Option<Self> {
+        // `Hello` checks the group after the magic number, the layout and the checksum.
+        if Hello::decode(bytes) != Err(HelloError::UnknownGroup { group: GROUP }) {
+            return None;
+        }
+        let mut fields = bytes.get(MAGIC_AND_LAYOUT.len()..)?;
+        let (min, max, _group) = (fields.get_u8(), fields.get_u8(), fields.get_u8());
+        Some(Self {
+            versions: (min, max),
+            cluster: fields.get_u128_le(),
+            claim: match fields.get_u8() {
+                0 => Origin::Node,
+                _ => Origin::Client,
+            },
+            verdict: match fields.get_u8() {
+                0 => Verdict::Accepted,
+                1 => Verdict::NotServing,
+                2 => Verdict::Full,
+                _ => Verdict::Forbidden,
+            },
+        })
+    }
+
+    /// Checks that the sender has the cluster of `own`, and a version in common with it.
+    pub(super) fn verify(&self, own: &Self) -> Result<(), HelloError> {
+        if self.cluster != own.cluster {
+            return Err(HelloError::WrongCluster {
+                expected: own.cluster,
+                found: self.cluster,
+            });
+        }
+        let theirs = self.versions.0..=self.versions.1;
+        if !theirs.contains(&VERSION) {
+            let ours = VERSION..=VERSION;
+            return Err(HelloError::NoCommonVersion { ours, theirs });
+        }
+        Ok(())
+    }
+}

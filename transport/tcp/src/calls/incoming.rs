@@ -1,0 +1,297 @@
+//! The node's side: the transport admits a connection, and the runtime of `serve` runs it.
+
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::{JoinSet, yield_now};
+use tokio::time::timeout;
+use tracing::debug;
+
+use super::Origin;
+use super::hello::{CallHello, Verdict};
+use super::limits::{Budget, CALL_BYTES, Charge, Limits, MESSAGE_BYTES};
+use super::message::{self, End, Kind, Reader, Writer};
+use crate::handshake::{HandshakeError, say};
+use crate::setup::{Setup, closed};
+use crate::stats::count;
+use crate::stream::Stream;
+
+/// How many refusals may wait to be written. After that, the connection is not read.
+const REFUSALS: usize = 256;
+
+/// Passes connections from the transport to the latest call of `serve`.
+#[derive(Default)]
+pub(crate) struct Reception(Mutex<Option<Arc<Server>>>);
+
+struct Server {
+    /// The seats of the rooms limit its length.
+    guests: mpsc::UnboundedSender<Guest>,
+    nodes: Room,
+    clients: Room,
+}
+
+/// The limits that one kind of callers shares.
+struct Room {
+    seats: Arc<Semaphore>,
+    bytes: Arc<Semaphore>,
+}
+
+/// An admitted connection, which waits for the node's hello.
+struct Guest {
+    stream: Stream,
+    origin: Origin,
+    /// The bytes of its room.
+    bytes: Arc<Semaphore>,
+    seat: OwnedSemaphorePermit,
+}
+
+impl Reception {
+    /// Passes the connection on, or tells the caller why not. Fails if the caller is set up wrongly.
+    pub(crate) async fn admit(
+        &self,
+        setup: &Setup,
+        mut stream: Stream,
+        hello: CallHello,
+    ) -> Result<(), HandshakeError> {
+        let answer = |verdict| CallHello::answer(setup.identity.cluster, verdict);
+        let proved = hello
+            .verify(&answer(Verdict::Accepted))
+            .map_err(HandshakeError::from)
+            .and_then(|()| setup.security.origin(&stream));
+        let proved = match proved {
+            Ok(proved) => proved,
+            Err(error) => {
+                let _ = say(&mut stream, &answer(Verdict::Forbidden).encode()).await;
+                return Err(error);
+            }
+        };
+        match self.seat(proved.unwrap_or(hello.claim)) {
+            Ok((server, bytes, seat)) => {
+                count(&setup.counters.connections_accepted, 1);
+                let _ = server.guests.send(Guest {
+                    stream,
+                    origin: proved.unwrap_or(Origin::Node),
+                    bytes,
+                    seat,
+                });
+            }
+            // The caller reports it. A warning here could flood the log.
+            Err(verdict) => {
+                count(&setup.counters.connections_refused, 1);
+                let _ = say(&mut stream, &answer(verdict).encode()).await;
+            }
+        }
+        Ok(())
+    }
+
+    fn seat(
+        &self,
+        kind: Origin,
+    ) -> Result<(Arc<Server>, Arc<Semaphore>, OwnedSemaphorePermit), Verdict> {
+        let server = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let server = server.as_ref().filter(|server| !server.guests.is_closed());
+        let server = server.ok_or(Verdict::NotServing)?;
+        let room = match kind {
+            Origin::Node => &server.nodes,
+            Origin::Client => &server.clients,
+        };
+        let seat = Arc::clone(&room.seats).try_acquire_owned();
+        let seat = seat.or(Err(Verdict::Full))?;
+        Ok((Arc::clone(server), Arc::clone(&room.bytes), seat))
+    }
+}
+
+/// Makes the transport admit connections at once, and returns the future that runs them.
+pub(super) fn serve<F, A>(
+    setup: &Setup,
+    limits: Limits,
+    answer: A,
+) -> impl Future<Output = ()> + Send + use<F, A>
+where
+    F: Future<Output = Bytes> + Send + 'static,
+    A: Fn(Origin, Bytes) -> F + Send + Sync + 'static,
+{
+    let room = || Room {
+        seats: Arc::new(Semaphore::new(limits.connections)),
+        bytes: Arc::new(Semaphore::new(limits.total_bytes)),
+    };
+    let (guests, mut admitted) = mpsc::unbounded_channel();
+    let server = Server {
+        guests,
+        nodes: room(),
+        clients: room(),
+    };
+    let reception = &setup.reception.0;
+    *reception.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(server));
+
+    let hello = CallHello::answer(setup.identity.cluster, Verdict::Accepted);
+    let mut closing = setup.closing.clone();
+    let answer = Arc::new(answer);
+    async move {
+        // Dropping this ends all connections.
+        let mut connections = JoinSet::new();
+        loop {
+            let guest = tokio::select! {
+                biased;
+                () = closed(&mut closing) => None,
+                Some(_) = connections.join_next() => continue,
+                guest = admitted.recv() => guest,
+            };
+            let Some(guest) = guest else { return };
+            let answer = Arc::clone(&answer);
+            connections.spawn(async move {
+                let Err(end) = guest.run(hello, limits, answer).await;
+                debug!("an incoming connection for calls ended: {end}");
+            });
+        }
+    }
+}
+
+impl Guest {
+    async fn run<F: Future<Output = Bytes> + Send + 'static>(
+        self,
+        hello: CallHello,
+        limits: Limits,
+        answer: Arc<impl Fn(Origin, Bytes) -> F + Send + Sync + 'static>,
+    ) -> Result<Infallible, End> {
+        let Self {
+            mut stream,
+            origin,
+            bytes,
+            seat: _seat,
+        } = self;
+        stream.move_to_this_runtime()?;
+        // The send buffer is empty, so this does not wait for the caller.
+        let said = say(&mut stream, &hello.encode()).await;
+        said.or(Err(End::Closed))?;
+
+        let (reader, writer) = message::split(stream, limits.write_timeout);
+        let (replies, ready) = mpsc::channel(limits.connection_bytes / CALL_BYTES + REFUSALS);
+        let budget = Budget::new(limits.connection_bytes, &bytes);
+        let handle = |request, reply: Reply| {
+            let answer = Arc::clone(&answer);
+            async move { reply.send(answer(origin, request).await) }
+        };
+        tokio::select! {
+            biased;
+            end = write_replies(writer, ready) => end,
+            end = read_requests(reader, limits, budget, replies, handle) => end,
+        }
+    }
+}
+
+/// Starts a task for each request that has room, and refuses the others.
+async fn read_requests<F: Future<Output = ()> + Send + 'static>(
+    mut reader: Reader,
+    limits: Limits,
+    budget: Budget,
+    replies: mpsc::Sender<Ready>,
+    handle: impl Fn(Bytes, Reply) -> F,
+) -> Result<Infallible, End> {
+    // Dropping this aborts the open calls.
+    let mut calls = JoinSet::new();
+    loop {
+        // A period only counts as idle if no call was open at its start.
+        loop {
+            let was_idle = !budget.has_open_calls();
+            match timeout(limits.idle, reader.arrival()).await {
+                Ok(arrived) => break arrived?,
+                Err(_) if was_idle => return Err(End::Idle),
+                Err(_) => {}
+            }
+        }
+        let place = replies.clone().reserve_owned().await;
+        let place = place.or(Err(End::Closed))?;
+        let header = reader.header().await?;
+        if header.kind != Kind::Request {
+            return Err(End::Unexpected(header.kind as u8));
+        }
+        let call = header.call;
+        if let Some(charge) = budget.charge(header.length) {
+            let request = reader.body(&header).await?;
+            let open = Some((place, charge));
+            while calls.try_join_next().is_some() {}
+            calls.spawn(handle(request, Reply { call, open }));
+        } else {
+            reader.skip(&header).await?;
+            place.send(Ready {
+                call,
+                kind: Kind::Busy,
+                body: Bytes::new(),
+                charge: None,
+            });
+        }
+    }
+}
+
+/// The duty to reply to one call. If its task panics, the drop tells the caller.
+struct Reply {
+    call: u64,
+    open: Option<(mpsc::OwnedPermit<Ready>, Charge)>,
+}
+
+/// A reply that waits to be written.
+struct Ready {
+    call: u64,
+    kind: Kind,
+    body: Bytes,
+    charge: Option<Charge>,
+}
+
+impl Reply {
+    fn send(mut self, answer: Bytes) {
+        let bytes = answer.len();
+        let fits = |(_, charge): &mut (_, Charge)| charge.grow_to(bytes);
+        if bytes > MESSAGE_BYTES {
+            let reason = format!("the answer has {bytes} bytes, the limit is {MESSAGE_BYTES}");
+            self.finish(Kind::Lost, reason.into());
+        } else if self.open.as_mut().is_some_and(fits) {
+            self.finish(Kind::Answer, answer);
+        } else {
+            let reason = format!(
+                "the node is busy, and dropped the answer of {bytes} bytes; make fewer calls at once"
+            );
+            self.finish(Kind::Lost, reason.into());
+        }
+    }
+
+    fn finish(&mut self, kind: Kind, body: Bytes) {
+        if let Some((place, charge)) = self.open.take() {
+            place.send(Ready {
+                call: self.call,
+                kind,
+                body,
+                charge: Some(charge),
+            });
+        }
+    }
+}
+
+impl Drop for Reply {
+    fn drop(&mut self) {
+        let reason = "the node's task for the call panicked or was stopped; see the node's log";
+        self.finish(Kind::Lost, reason.into());
+    }
+}
+
+async fn write_replies(
+    mut writer: Writer,
+    mut ready: mpsc::Receiver<Ready>,
+) -> Result<Infallible, End> {
+    // A reply holds its memory until it is written.
+    let mut charges = Vec::new();
+    loop {
+        let mut next = Some(ready.recv().await.ok_or(End::Closed)?);
+        // Other calls finish first, so that their replies share this write.
+        yield_now().await;
+        while let Some(reply) = next {
+            writer.put(reply.call, reply.kind, &reply.body);
+            charges.extend(reply.charge);
+            next = writer.has_room().then(|| ready.try_recv().ok()).flatten();
+        }
+        writer.write().await?;
+        charges.clear();
+    }
+}

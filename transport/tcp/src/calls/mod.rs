@@ -1,0 +1,158 @@
+//! Requests with answers, on the port of a transport.
+
+mod hello;
+mod incoming;
+mod limits;
+mod message;
+mod outgoing;
+
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::security::Security;
+use crate::setup::Setup;
+pub(crate) use hello::CallHello;
+pub(crate) use incoming::Reception;
+pub(crate) use limits::Limits;
+use outgoing::{Dialer, Pool};
+
+/// Sends requests to nodes, and answers those that arrive on the port of a transport. Cheap to clone.
+///
+/// A node gets it from [`TcpTransport::calls`](crate::TcpTransport::calls). The [crate's front page](crate#calls) lists the
+/// limits.
+///
+/// ```
+/// use quorate_tcp::{TcpCalls, TcpOptions, TcpTransport};
+/// # use quorate_transport::bulk::BulkMessage;
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let options = TcpOptions::new(quorate_clocks::NodeId(1), 77, "127.0.0.1:0".parse()?, [].into());
+/// let node = TcpTransport::<BulkMessage>::bind(options).await?;
+/// tokio::spawn(node.calls().serve(|_, request| async move { request.to_ascii_uppercase().into() }));
+///
+/// let client = TcpCalls::new(77);
+/// assert_eq!(client.call(&node.local_addr().to_string(), "hello".into()).await?, "HELLO");
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct TcpCalls {
+    pool: Arc<Pool>,
+    /// `None` in a process that is no node.
+    transport: Option<Arc<Setup>>,
+}
+
+impl TcpCalls {
+    /// For a process that is no node, and calls the nodes of `cluster` without TLS. Works outside of a runtime.
+    pub fn new(cluster: u128) -> Self {
+        Self::client(cluster, Security::default(), Limits::DEFAULT)
+    }
+
+    /// Like [`new`](Self::new), with TLS. The certificate is for the name `client.<domain>`, or it is a node's.
+    ///
+    /// The files are read again for each connection, so renewed certificates apply without a restart.
+    ///
+    /// # Errors
+    ///
+    /// A file cannot be used, or the nodes would refuse the certificate.
+    #[cfg(feature = "tls")]
+    pub fn with_tls(cluster: u128, tls: crate::TlsOptions) -> Result<Self, crate::TlsError> {
+        let tls = Some(Arc::new(crate::tls::Current::read(None, tls)?));
+        Ok(Self::client(cluster, Security { tls }, Limits::DEFAULT))
+    }
+
+    fn client(cluster: u128, security: Security, limits: Limits) -> Self {
+        let dialer = Dialer {
+            hello: CallHello::new(cluster, Origin::Client),
+            security,
+            limits,
+        };
+        Self {
+            pool: Arc::new(Pool::new(dialer)),
+            transport: None,
+        }
+    }
+
+    pub(crate) fn of(setup: &Arc<Setup>, limits: Limits) -> Self {
+        let dialer = Dialer {
+            hello: CallHello::new(setup.identity.cluster, Origin::Node),
+            security: setup.security.clone(),
+            limits,
+        };
+        Self {
+            pool: Arc::new(Pool::new(dialer)),
+            transport: Some(Arc::clone(setup)),
+        }
+    }
+
+    /// Sends `request` at most once to the node at `address`, which is `host:port`, and returns the answer.
+    ///
+    /// All calls to one address share a connection. It runs on the tokio runtime of the call that opened it.
+    ///
+    /// Only the handshake has a time limit, so set your own. If you drop the future, the node may still handle the request.
+    ///
+    /// # Errors
+    ///
+    /// Each [`CallError`] says whether the node may have handled the request.
+    pub async fn call(&self, address: &str, request: Bytes) -> Result<Bytes, CallError> {
+        self.pool.call(address, request).await
+    }
+
+    /// Answers the calls that arrive on the transport's port. The transport refuses calls until you call this.
+    ///
+    /// The connections run on the runtime that polls the future, and each call is a task there. So a flood of calls does not
+    /// delay a transport on another runtime. The task of a call is aborted when its connection ends.
+    ///
+    /// The future ends when the transport closes, or when `serve` is called again. Without a transport, it ends at once.
+    /// Dropping it ends the connections.
+    pub fn serve<F, A>(&self, answer: A) -> impl Future<Output = ()> + Send + 'static + use<F, A>
+    where
+        F: Future<Output = Bytes> + Send + 'static,
+        A: Fn(Origin, Bytes) -> F + Send + Sync + 'static,
+    {
+        let limits = self.pool.limits();
+        let transport = self.transport.as_deref();
+        let serving = transport.map(|setup| incoming::serve(setup, limits, answer));
+        async move {
+            if let Some(serving) = serving {
+                serving.await;
+            }
+        }
+    }
+}
+
+impl fmt::Debug for TcpCalls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TcpCalls").finish_non_exhaustive()
+    }
+}
+
+/// Who sent a request.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum Origin {
+    /// The caller has the certificate of a node. Without TLS, every caller counts as a node.
+    Node,
+    /// The caller has the certificate `client.<domain>`.
+    Client,
+}
+
+/// Why a call has no answer. Each variant has the whole message.
+#[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
+#[non_exhaustive]
+pub enum CallError {
+    /// The node did not handle the request, and never will. A retry may help: the node is unreachable or busy, or does not
+    /// serve calls.
+    #[error("{0}")]
+    NotSent(String),
+    /// The node did not handle the request, and never will. A retry does not help: the request is too large, or the
+    /// certificate or the cluster is wrong.
+    #[error("{0}")]
+    Refused(String),
+    /// The node may have handled the request.
+    #[error("{0}")]
+    Unanswered(String),
+}
