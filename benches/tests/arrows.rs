@@ -133,6 +133,17 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-clocks",
         ],
     ),
+    (
+        "quorate-raft",
+        &[
+            "quorate-clocks",
+            "quorate-idempotency",
+            "quorate-raft-log",
+            "quorate-raft-node",
+            "quorate-tcp",
+            "quorate-transport",
+        ],
+    ),
     ("quorate-redb-state", &["quorate-raft-node"]),
     ("quorate-sqlite-state", &["quorate-raft-node"]),
     (

@@ -271,7 +271,7 @@ impl<D: DurableStateMachine> Running for OnDisk<D> {
     }
 }
 
-fn failed(doing: &'static str) -> impl FnOnce(StoreError) -> Fault {
+pub(crate) fn failed(doing: &'static str) -> impl FnOnce(StoreError) -> Fault {
     move |error| Fault::State {
         doing,
         error: Arc::new(error),

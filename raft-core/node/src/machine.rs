@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use bytes::Bytes;
 use quorate_raft_core::Index;
 
-use crate::{Batch, Frozen};
+use crate::{Batch, Frozen, StoreError};
 
 /// Your application's state. Every member applies the same commands in the same order.
 ///
@@ -78,6 +78,12 @@ pub trait StateMachine: Send + 'static {
         commands
             .map(|(index, command)| self.apply(index, command))
             .collect()
+    }
+
+    /// Like [`apply_batch`](Self::apply_batch), but an error stops the node.
+    #[doc(hidden)]
+    fn try_apply_batch(&mut self, batch: Batch<'_>) -> Result<Vec<Self::Response>, StoreError> {
+        Ok(self.apply_batch(batch))
     }
 
     /// Returns an unchanging view of the whole state, which is written on another thread. Calls [`snapshot`](Self::snapshot) by default.

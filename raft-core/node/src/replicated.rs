@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_raft_core::{Position, Snapshot};
 
+use crate::durable::failed;
 use crate::env::Env;
 use crate::snapshots::{Folder, SaveWhat};
 use crate::{Batch, Fault, StartError, StateMachine};
@@ -102,7 +103,8 @@ impl<S: StateMachine> Running for Volatile<S> {
     fn apply(&mut self, batch: Batch<'_>) -> Result<(usize, Vec<Self::Response>), Fault> {
         let batch = batch.first(self.at_once);
         let begin = self.env.now();
-        let responses = self.state.apply_batch(batch);
+        let responses = self.state.try_apply_batch(batch);
+        let responses = responses.map_err(failed("apply commands"))?;
         if self.env.now().since(begin) < BATCH_TIME {
             self.at_once = self.at_once.saturating_mul(2);
         } else {

@@ -1,0 +1,44 @@
+//! Addresses that a member tells the others, and the number of a cluster's name.
+
+use std::net::SocketAddr;
+
+/// A membership records no longer address.
+const MAX_BYTES: usize = 255;
+
+/// Checks a `host:port` that others shall use. The error continues a sentence that begins with the name of the setting.
+pub fn host_and_port(text: &str) -> Result<String, String> {
+    let port = match text.rsplit_once(':') {
+        Some((host, port)) if !host.is_empty() && !host.contains(['/', '@', ' ']) => port.parse(),
+        _ => return Err(format!("{text:?} is not HOST:PORT")),
+    };
+    if !port.is_ok_and(|port: u16| port > 0) {
+        return Err(format!("{text:?} needs a port from 1 to 65535"));
+    }
+    let address: Option<SocketAddr> = text.parse().ok();
+    if address.is_some_and(|address| address.ip().is_unspecified()) {
+        return Err(format!(
+            "{text} is an address to listen on. Use one that others can reach"
+        ));
+    }
+    within_limit(text.to_owned())
+}
+
+/// Fails if a membership cannot record the address.
+pub fn within_limit(address: String) -> Result<String, String> {
+    if address.len() > MAX_BYTES {
+        return Err(format!(
+            "has {} bytes; the limit is {MAX_BYTES}",
+            address.len()
+        ));
+    }
+    Ok(address)
+}
+
+/// The FNV-1a hash (128 bits) of a cluster's name. Processes compare it when they connect.
+pub fn cluster_number(name: &str) -> u128 {
+    const OFFSET: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
+    const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
+    name.bytes().fold(OFFSET, |hash, byte| {
+        (hash ^ u128::from(byte)).wrapping_mul(PRIME)
+    })
+}

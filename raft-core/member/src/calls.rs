@@ -1,0 +1,150 @@
+//! Calls to another process, on the port that also carries Raft.
+//!
+//! ```text
+//! request: format u8 = 1, topic u8, 0u8 or (1u8, group u64), body
+//! answer:  0u8 and a body, or a text after 1u8 (retry), 2u8 (refused) or 3u8 (outcome unknown)
+//! ```
+//!
+//! A body is [MessagePack](crate::codec).
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_clocks::codec::{Reader, Truncated};
+use quorate_raft_node::GroupId;
+use quorate_raft_node::env::Env;
+use quorate_tcp::{CallError, Origin, TcpCalls};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec;
+
+const FORMAT: u8 = 1;
+/// The requests of this crate are flat.
+const MAX_DEPTH: usize = 16;
+
+/// A future on the heap.
+pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// The seam between a member and its connections for calls.
+pub trait Calls: Send + Sync {
+    /// The process at `address` handles the request at most once.
+    fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>>;
+}
+
+impl Calls for TcpCalls {
+    fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(Self::call(self, address, request))
+    }
+}
+
+/// How a process reaches the members of one cluster or group.
+#[derive(Clone)]
+#[allow(missing_docs)]
+pub struct Link {
+    pub env: Arc<dyn Env>,
+    pub calls: Arc<dyn Calls>,
+    pub group: Option<GroupId>,
+    /// How long a call of the public API retries.
+    pub timeout: Duration,
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Topic {
+    Commands = 0,
+    Members = 1,
+    Groups = 2,
+}
+
+impl Link {
+    /// Calls once, and waits for the answer for at most `patience`.
+    pub(crate) fn ask<'a, Q: Serialize, R: DeserializeOwned>(
+        &'a self,
+        address: &'a str,
+        topic: Topic,
+        request: &Q,
+        patience: Duration,
+    ) -> impl Future<Output = Result<R, CallError>> + Send + use<'a, Q, R> {
+        let mut head = vec![FORMAT, topic as u8, self.group.is_some().into()];
+        head.extend(self.group.iter().flat_map(|group| group.0.to_le_bytes()));
+        let request = codec::write_own(head, request).into();
+        async move {
+            let answer = self.calls.call(address, request);
+            let answer = self.env.timeout(patience, answer).await.map_err(|_| {
+                CallError::Unanswered(format!("{address} did not answer within {patience:.1?}"))
+            })??;
+            let text = |text| format!("{address}: {}", String::from_utf8_lossy(text));
+            match &answer[..] {
+                [0, body @ ..] => codec::read(body).map_err(|error| {
+                    CallError::Unanswered(format!("cannot read the answer of {address}: {error}"))
+                }),
+                [1, why @ ..] => Err(CallError::NotSent(text(why))),
+                [2, why @ ..] => Err(CallError::Refused(text(why))),
+                why => Err(CallError::Unanswered(text(why.get(1..).unwrap_or(why)))),
+            }
+        }
+    }
+}
+
+/// A request whose caller has the right to make it.
+pub(crate) struct Request {
+    pub(crate) group: Option<GroupId>,
+    pub(crate) topic: Topic,
+    body: Bytes,
+}
+
+impl Request {
+    pub(crate) fn body<T: DeserializeOwned>(&self) -> Result<T, CallError> {
+        codec::read_all(&self.body, MAX_DEPTH).map_err(is_newer)
+    }
+
+    fn decode(origin: Origin, bytes: &Bytes) -> Result<Self, CallError> {
+        let short = |_: Truncated| CallError::Refused("the request is too short".to_owned());
+        let mut reader = Reader::new(bytes);
+        let (topic, has_group) = match reader.array().map_err(short)? {
+            [FORMAT, 0, has_group] => (Topic::Commands, has_group),
+            [FORMAT, 1, has_group] => (Topic::Members, has_group),
+            [FORMAT, 2, has_group] => (Topic::Groups, has_group),
+            [format, topic, _] => return Err(is_newer(format!("format {format}, topic {topic}"))),
+        };
+        if topic != Topic::Commands && origin != Origin::Node {
+            return Err(CallError::Refused(
+                "changes of members and groups need the certificate of a node".to_owned(),
+            ));
+        }
+        let group = (has_group != 0).then(|| reader.u64()).transpose();
+        Ok(Self {
+            group: group.map_err(short)?.map(GroupId),
+            topic,
+            body: bytes.slice(reader.position()..),
+        })
+    }
+}
+
+fn is_newer(what: String) -> CallError {
+    CallError::Refused(format!(
+        "cannot read the request ({what}). Upgrade quorate-raft on this member"
+    ))
+}
+
+/// Lets `handle` answer a request. Its success comes from [`reply`].
+pub(crate) async fn answer<F: Future<Output = Result<Bytes, CallError>>>(
+    origin: Origin,
+    bytes: Bytes,
+    handle: impl FnOnce(Request) -> F,
+) -> Bytes {
+    let answer = async { handle(Request::decode(origin, &bytes)?).await };
+    let (tag, why) = match answer.await {
+        Ok(answer) => return answer,
+        Err(CallError::NotSent(why)) => (1, why),
+        Err(CallError::Refused(why)) => (2, why),
+        Err(other) => (3, other.to_string()),
+    };
+    [&[tag], why.as_bytes()].concat().into()
+}
+
+pub(crate) fn reply(body: &impl Serialize) -> Result<Bytes, CallError> {
+    Ok(codec::write_own(vec![0], body).into())
+}

@@ -1,0 +1,65 @@
+use std::fmt;
+
+use quorate_raft_node::{Fault, NodeId, StartError};
+
+/// Why a call has failed. A business error, such as an empty account, is a [`Response`](crate::App::Response) instead.
+///
+/// | error | has the command run? | what to do |
+/// |---|---|---|
+/// | [`NotDone`](Self::NotDone) | no, and it never will | retry later, or on another member |
+/// | [`Refused`](Self::Refused) | no, and it never will | remove the cause that the text names |
+/// | [`NeedsUpgrade`](Self::NeedsUpgrade) | no, and it never will | upgrade or remove the members that it names |
+/// | [`Removed`](Self::Removed), [`Start`](Self::Start), [`Fault`](Self::Fault) | no, and it never will | use another member |
+/// | [`ResponseLost`](Self::ResponseLost) | yes, once | read the state |
+/// | [`Unknown`](Self::Unknown) | at most once, maybe later | repeat it only if it has a [number](crate::App::number), or if that is harmless |
+///
+/// `Debug` prints the same text as `Display`, so that `main` can return the error.
+#[derive(Clone, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The call had no effect. The timeout has passed, too many calls wait, or the member was shut down.
+    #[error("not done: {0}")]
+    NotDone(String),
+    /// The call may have had its effect, or may have it later.
+    #[error("the outcome is unknown: {0}")]
+    Unknown(String),
+    /// The command has run, but its response is not available.
+    #[error("the command has run, but its response is lost: {0}")]
+    ResponseLost(String),
+    /// The call had no effect, and a retry does not help.
+    #[error("refused: {0}")]
+    Refused(String),
+    /// These members have not announced the [version](crate::App::since) that the command needs.
+    #[error("the command needs a newer `App::VERSION` on {}. Start, upgrade or remove them first", list(.0))]
+    NeedsUpgrade(Vec<NodeId>),
+    /// The member was removed from its cluster.
+    #[error(
+        "this member was removed from its cluster. To take part again, join with an empty directory"
+    )]
+    Removed,
+    /// The member cannot start or join.
+    #[error("cannot start the member: {0}")]
+    Start(String),
+    /// A failure has ended the member. Remove the cause, and start it again.
+    #[error("the member has stopped: {0}")]
+    Fault(Fault),
+}
+
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl Error {
+    pub(crate) fn of_start(error: StartError) -> Self {
+        match error {
+            StartError::Removed { .. } => Self::Removed,
+            error => Self::Start(error.to_string()),
+        }
+    }
+}
+
+fn list(ids: &[NodeId]) -> String {
+    Vec::from_iter(ids.iter().map(NodeId::to_string)).join(", ")
+}

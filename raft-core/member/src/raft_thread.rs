@@ -1,0 +1,53 @@
+//! The thread of the Raft node and its connections.
+
+use std::convert::Infallible;
+use std::io;
+use std::thread;
+
+use quorate_raft_node::StartError;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+
+/// A thread with a tokio runtime of its own, for the Raft node and its connections. So the program's other work cannot delay
+/// heartbeats, and a write needs fewer thread switches.
+#[derive(Debug)]
+pub struct RaftThread {
+    runtime: Handle,
+    /// The thread ends when this is dropped.
+    alive: oneshot::Sender<Infallible>,
+}
+
+impl RaftThread {
+    /// Starts the thread.
+    pub fn start() -> Result<Self, StartError> {
+        let name = "Raft";
+        Self::spawn().map_err(|source| StartError::Thread { name, source })
+    }
+
+    #[allow(clippy::disallowed_types, reason = "the simulator does not use this thread")]
+    fn spawn() -> io::Result<Self> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let handle = runtime.handle().clone();
+        let (alive, ended) = oneshot::channel();
+        thread::Builder::new()
+            .name("quorate-raft".into())
+            .spawn(move || runtime.block_on(ended))?;
+        Ok(Self {
+            runtime: handle,
+            alive,
+        })
+    }
+
+    /// The runtime of the thread.
+    pub fn runtime(&self) -> &Handle {
+        &self.runtime
+    }
+
+    /// Ends the thread after `end`.
+    pub fn end_with(self, end: impl Future + Send + 'static) {
+        self.runtime.spawn(async {
+            end.await;
+            drop(self.alive);
+        });
+    }
+}
