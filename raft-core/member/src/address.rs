@@ -42,3 +42,14 @@ pub fn cluster_number(name: &str) -> u128 {
         (hash ^ u128::from(byte)).wrapping_mul(PRIME)
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_number_is_the_published_hash() {
+        let of_a = 0xd228_cb69_6f1a_8caf_7891_2b70_4e4a_8964;
+        assert_eq!(cluster_number("a"), of_a);
+    }
+}

@@ -240,6 +240,8 @@ pub use machine::{RestoreError, StateMachine};
 pub use node::{Applied, Node};
 pub use options::NodeOptions;
 pub use quorate_clocks::NodeId;
+#[doc(hidden)]
+pub use quorate_raft_core::DiskState;
 /// The id of a group of a [`Host`], and the messages between hosts.
 pub use quorate_raft_core::multi::{GroupId, Parcel};
 /// Types from the Raft core, so that you need not depend on it.

@@ -1,5 +1,5 @@
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Index, Status};
+use quorate_raft_core::{DiskId, DiskState, Index, Status};
 
 use crate::Histogram;
 
@@ -45,6 +45,9 @@ pub struct NodeStatus {
     pub times: Times,
     /// Whether the node has stopped. Then this is the last status.
     pub stopped: bool,
+    /// This member's disk, and whether it is admitted.
+    #[doc(hidden)]
+    pub disk: Option<(DiskId, DiskState)>,
 }
 
 /// Counters of a node since it started.

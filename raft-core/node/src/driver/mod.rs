@@ -166,6 +166,7 @@ where
             counters,
             times: Times::default(),
             stopped: false,
+            disk: raft.disk_record().map(|own| (own.disk, own.state)),
         });
         let sizes = Sizes::new(parts.options.snapshot_every_bytes, limits.purge_step_bytes);
         let mut driver = Self {

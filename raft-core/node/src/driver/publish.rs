@@ -88,6 +88,7 @@ where
             diverged: self.diverged(),
             state_versions: self.digests.versions(),
             stopped: false,
+            disk: self.raft.disk_record().map(|own| (own.disk, own.state)),
         }
     }
 

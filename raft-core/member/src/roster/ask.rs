@@ -1,0 +1,142 @@
+//! Bringing a wish to the leader, from any member or from one that joins.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use quorate_clocks::Instant;
+use quorate_raft_node::{Role, Status};
+use quorate_tcp::CallError;
+
+use super::wish::{Content, Letter, Reply, TURN, Wish};
+use super::{PAUSE, Roster};
+use crate::Error;
+use crate::calls::Topic;
+
+/// How long a call may take in addition to the leader's work.
+const TRAVEL: Duration = Duration::from_secs(2);
+
+impl Roster {
+    /// Repeats a wish until it is fulfilled or refused, or until the deadline.
+    pub(super) async fn insist(&self, wish: &Wish, deadline: Instant) -> Result<(), Error> {
+        let env = &self.link.env;
+        let mut may_have_happened = false;
+        loop {
+            let why = match self.ask(wish, deadline).await {
+                Err(Error::NotDone(why)) => why,
+                Err(Error::Unknown(why)) => {
+                    may_have_happened = true;
+                    why
+                }
+                ended => return ended,
+            };
+            env.sleep(PAUSE).await;
+            if env.now() >= deadline {
+                let timeout = self.link.timeout;
+                let why = format!("the change is not complete after {timeout:.1?}: {why}");
+                return Err(if may_have_happened {
+                    Error::Unknown(why)
+                } else {
+                    Error::NotDone(why)
+                });
+            }
+        }
+    }
+
+    /// Asks each known address at most once, until a leader answers. Fails with `NotDone`, `Unknown` or `Refused`.
+    pub(super) async fn ask(&self, wish: &Wish, deadline: Instant) -> Result<(), Error> {
+        // Even the last attempt gets the time for a commit.
+        let wait = || deadline.since(self.link.env.now()).clamp(TURN / 4, TURN);
+        let raft = self.status().raft;
+        let mut addresses = VecDeque::from(self.addresses(&raft));
+        let mut asked = BTreeSet::new();
+        let mut search = Search::default();
+        let mut reply = None;
+        if raft.role == Role::Leader {
+            reply = Some(self.fulfil(wish, wait()).await);
+        }
+        loop {
+            match reply.take() {
+                Some(Reply::Done) => return Ok(()),
+                Some(Reply::Refused(why)) => return Err(Error::Refused(why)),
+                Some(Reply::Unknown(why)) => return Err(Error::Unknown(why)),
+                Some(Reply::Later(why)) if search.is_unknown => return Err(Error::Unknown(why)),
+                Some(Reply::Later(why)) => return Err(Error::NotDone(why)),
+                Some(Reply::Elsewhere(others)) => {
+                    search.may_succeed = true;
+                    addresses = others.into_iter().chain(addresses).collect();
+                }
+                None => {}
+            }
+            let is_late = !asked.is_empty() && self.link.env.now() >= deadline;
+            let Some(address) = addresses.pop_front().filter(|_| !is_late) else {
+                search.may_succeed |= is_late || raft.is_admitted;
+                return Err(search.into_error());
+            };
+            if asked.insert(address.clone()) {
+                let (wish, wait) = (wish.clone(), wait());
+                let wait_ms = wait.as_millis() as u64;
+                let content = Content::Wish { wish, wait_ms };
+                match self.call(&address, content, wait + TRAVEL).await {
+                    Ok(answer) => reply = Some(answer),
+                    Err(error) => search.note(error),
+                }
+            }
+        }
+    }
+
+    pub(super) async fn call(
+        &self,
+        address: &str,
+        content: Content,
+        patience: Duration,
+    ) -> Result<Reply, CallError> {
+        let cluster = self.status().raft.cluster.map(|id| id.0);
+        let letter = Letter { cluster, content };
+        let answer = self.link.ask(address, Topic::Members, &letter, patience);
+        answer.await
+    }
+
+    /// The addresses at which the leader may be, the most likely one first.
+    pub(super) fn addresses(&self, raft: &Status) -> Vec<String> {
+        let mut members = Vec::from_iter(raft.membership.contacts());
+        members.retain(|(id, contact)| *id != raft.id && !contact.address.is_empty());
+        members.sort_by_key(|(id, _)| Some(*id) != raft.leader);
+        let recorded = members.into_iter().map(|(_, contact)| &contact.address);
+        recorded.chain(&self.contacts).cloned().collect()
+    }
+}
+
+/// The calls that found no leader.
+#[derive(Default)]
+struct Search {
+    failures: Vec<String>,
+    /// A leader may have handled one of the calls.
+    is_unknown: bool,
+    /// False while all calls were refused, for example for their certificate.
+    may_succeed: bool,
+}
+
+impl Search {
+    fn note(&mut self, error: CallError) {
+        self.may_succeed |= !matches!(error, CallError::Refused(_));
+        self.is_unknown |= !matches!(error, CallError::Refused(_) | CallError::NotSent(_));
+        self.failures.push(error.to_string());
+    }
+
+    fn into_error(self) -> Error {
+        let failures = self.failures.join("; ");
+        if !self.may_succeed && !failures.is_empty() {
+            return Error::Refused(failures);
+        }
+        let mut why =
+            "no leader answers. A majority of the voters must run and reach each other".to_owned();
+        if !failures.is_empty() {
+            why = format!("{why} ({failures})");
+        }
+        if self.is_unknown {
+            Error::Unknown(why)
+        } else {
+            Error::NotDone(why)
+        }
+    }
+}

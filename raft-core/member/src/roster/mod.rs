@@ -1,0 +1,204 @@
+//! The members of a cluster, and the life of one of them.
+
+mod ask;
+pub mod handle;
+mod join;
+pub mod steps;
+mod wish;
+
+use std::fmt;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use quorate_raft_node::{Fault, Node, NodeId, NodeStatus, RecoverFailed, Rejection, Replicated};
+
+use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
+pub(crate) use self::join::Gate;
+use self::steps::Obstacle;
+use self::wish::Wish;
+use crate::Error;
+use crate::address::host_and_port;
+use crate::calls::Link;
+
+/// The time between two attempts.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// The part of a member that does not depend on your application: its status, its end, and changes of the members.
+pub struct Roster {
+    node: Box<dyn Handle>,
+    link: Link,
+    /// Addresses of other members, from the settings.
+    contacts: Vec<String>,
+    /// Why the cluster has refused to add this member.
+    refusal: OnceLock<String>,
+}
+
+impl Roster {
+    pub(crate) fn new<S: Replicated>(node: &Node<S>, link: Link, contacts: Vec<String>) -> Self {
+        Self {
+            node: Box::new(node.clone()),
+            link,
+            contacts,
+            refusal: OnceLock::new(),
+        }
+    }
+
+    /// The id of this member.
+    pub fn id(&self) -> NodeId {
+        self.node.id()
+    }
+
+    /// The role, the leader, the members and the progress, as this member knew them at most 50 ms ago.
+    pub fn status(&self) -> NodeStatus {
+        self.node.subscribe().borrow().clone()
+    }
+
+    /// Waits until this member has applied all that was committed before the call. Fails with [`Error::NotDone`] at the timeout.
+    ///
+    /// A member that joins can be ready shortly before it votes.
+    pub async fn ready(&self) -> Result<(), Error> {
+        let (env, timeout) = (&*self.link.env, self.link.timeout);
+        let deadline = env.now().saturating_add(timeout);
+        let attempts = async {
+            loop {
+                let limit = deadline.since(env.now()).max(PAUSE);
+                let Err(why) = catch_up(&*self.node, env, limit).await else {
+                    return Ok(());
+                };
+                env.sleep(PAUSE).await;
+                if env.now() >= deadline {
+                    let why = format!("the member is not ready after {timeout:.1?}: {why}");
+                    return Err(Error::NotDone(why));
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            end = self.end() => Err(end),
+            ready = attempts => ready,
+        }
+    }
+
+    /// Adds, removes or replaces a member, and returns when the change is committed. Works on any member, and can be repeated.
+    ///
+    /// `add` is an id and its `host:port`. That member gets the log as a learner, and votes when it has caught up. `remove` leaves in the
+    /// same step, so a replacement never changes the number of voters. To leave the cluster, remove your own id.
+    ///
+    /// A member that starts with `join` or `replaces` in its settings makes this call itself.
+    ///
+    /// The call retries until the timeout. A removal waits while the remaining voters that answer are no majority. After
+    /// [`Error::Unknown`], the new member may be left as a learner: repeat the call, or remove the learner.
+    pub async fn change(
+        &self,
+        add: Option<(NodeId, &str)>,
+        remove: Option<NodeId>,
+    ) -> Result<(), Error> {
+        if self.status().stopped {
+            return match self.end().await {
+                Error::Removed if add.is_none() && remove == Some(self.id()) => Ok(()),
+                end => Err(end),
+            };
+        }
+        let deadline = self.link.env.now().saturating_add(self.link.timeout);
+        let Some((id, address)) = add else {
+            return match remove {
+                Some(id) => self.insist(&Wish::Remove(id), deadline).await,
+                None => Ok(()),
+            };
+        };
+        let address = host_and_port(address)
+            .map_err(|what| Error::Refused(format!("the address of node {}: {what}", id.0)))?;
+        if remove == Some(id) {
+            return Err(Error::Refused(format!(
+                "node {0} cannot replace itself in one step. Start it with an empty directory, and with `replaces` set to {0}",
+                id.0
+            )));
+        }
+        let (disk, replaces) = (None, remove);
+        let add = Wish::Add {
+            id,
+            address,
+            disk,
+            replaces,
+        };
+        self.insist(&add, deadline).await?;
+        let promote = Wish::Promote { id, disk, replaces };
+        match self.insist(&promote, deadline).await {
+            Err(Error::NotDone(why) | Error::Unknown(why) | Error::Refused(why)) => Err(
+                Error::Unknown(format!("node {} was added as a learner, but {why}", id.0)),
+            ),
+            ended => ended,
+        }
+    }
+
+    /// Continues the cluster **without a majority**, after the `lost` members are gone for good. Call it on one survivor, while all
+    /// survivors run. It takes about five election timeouts.
+    ///
+    /// **Commands that only the lost members had are lost.** The call refuses to lose more: its error names the survivor with newer
+    /// entries, or the members that really do not answer.
+    pub async fn recover(&self, lost: &[NodeId]) -> Result<(), Error> {
+        let recovery = self.node.recover(lost);
+        let recovered = self.link.env.timeout(self.link.timeout, recovery).await;
+        match recovered.unwrap_or(Err(RecoverFailed::Unknown)) {
+            Ok(_) => Ok(()),
+            Err(RecoverFailed::Refused(why)) => Err(Error::Refused(why.to_string())),
+            Err(RecoverFailed::Stopped) => Err(self.end().await),
+            Err(unknown) => Err(Error::Unknown(unknown.to_string())),
+        }
+    }
+
+    /// Stops this member, and unlocks its directory. A leader first hands over to another voter. The member stays in the cluster.
+    ///
+    /// Fails if a fault or a refused join had already ended the member.
+    pub async fn shutdown(&self) -> Result<(), Error> {
+        let _ = self.node.shutdown().await;
+        match self.end().await {
+            Error::NotDone(_) | Error::Removed => Ok(()),
+            error => Err(error),
+        }
+    }
+
+    /// Waits for `stop`, such as `tokio::signal::ctrl_c()`, and then [shuts down](Self::shutdown).
+    ///
+    /// Returns earlier if the member ends: with [`Error::Removed`], with [`Error::Fault`], with [`Error::Start`] if the cluster refuses
+    /// its join, or with `Ok` after a shutdown through another handle.
+    pub async fn run_until(&self, stop: impl Future) -> Result<(), Error> {
+        tokio::select! {
+            biased;
+            end = self.end() => return match end {
+                Error::NotDone(_) => Ok(()),
+                error => Err(error),
+            },
+            _ = stop => {}
+        }
+        hand_over(&*self.node).await;
+        self.shutdown().await
+    }
+
+    /// Waits until the node has ended, and returns the cause: `Removed`, `Fault`, `Start`, or `NotDone` after a shutdown.
+    pub(crate) async fn end(&self) -> Error {
+        let fault = tokio::select! {
+            biased;
+            fault = self.node.failed() => fault,
+            // Only a leader would end the node, and it may never reach one.
+            () = removed(&*self.node) => self.node.shutdown().await.err(),
+        };
+        match (fault, self.refusal.get()) {
+            (_, Some(why)) => Error::Start(why.clone()),
+            (Some(Fault::Rejected(Rejection::Removed { .. })), _) => Error::Removed,
+            (Some(Fault::Rejected(Rejection::OtherDisk { .. })), _) => {
+                Error::Start(Obstacle::Taken(self.id()).to_string())
+            }
+            (Some(fault), _) => Error::Fault(fault),
+            (None, _) if is_removed(&self.status()) => Error::Removed,
+            (None, _) => Error::NotDone("the member was shut down".to_owned()),
+        }
+    }
+}
+
+impl fmt::Debug for Roster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut roster = f.debug_struct("Roster");
+        roster.field("id", &self.id()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,264 @@
+//! The leader's side of a change of members. A plan looks at the leader's status and names the next step; [`change`] takes it.
+//!
+//! A plan depends on the status alone. So a request can be repeated, also at the next leader.
+
+use quorate_clocks::Instant;
+use quorate_raft_node::env::Env;
+use quorate_raft_node::{
+    ChangeError, ChangeFailed, Index, Membership, MembershipChange, NodeId, NodeStatus, Role,
+    Status,
+};
+
+use super::Handle;
+
+/// What [`change`] does next.
+#[derive(Debug)]
+pub enum Next {
+    /// Make this change, which completes the plan.
+    Change(MembershipChange),
+    /// The members are as requested.
+    Done,
+    /// Try again when the status has changed. At the deadline, this is the error.
+    Wait(Obstacle),
+}
+
+/// Why a change is not complete. The service replaces the texts that name settings.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs)]
+pub enum Obstacle {
+    #[error("this node is not the leader")]
+    NotLeader(Option<NodeId>),
+    #[error("no majority has confirmed the change")]
+    Unconfirmed,
+    #[error("node {} is not a member. The members are {}", id.0, numbers(members))]
+    NeverMember { id: NodeId, members: Vec<NodeId> },
+    #[error("node {} is not a member", .0.0)]
+    NotAdded(NodeId),
+    #[error(
+        "node {id} is a member already, on another disk. Use another id. If node {id} has lost its data, set `replaces` to {id}",
+        id = .0.0
+    )]
+    Taken(NodeId),
+    #[error("node {} is a member already, at {address}. Use another id", id.0)]
+    OtherAddress { id: NodeId, address: String },
+    #[error("node {} still answers on its old disk. Stop it before you replace it, or use another id", .0.0)]
+    Answers(NodeId),
+    #[error("node {} is the only voter. Add another member first", .0.0)]
+    OnlyVoter(NodeId),
+    #[error(
+        "without node {}, the cluster would stop, because these voters do not answer: {}. Start or remove them first",
+        id.0, numbers(silent)
+    )]
+    WouldStop { id: NodeId, silent: Vec<NodeId> },
+    #[error(
+        "node {} has {} of {} entries of the log{}. Retry later",
+        id.0, matched.0, last.0, if *answers { "" } else { ", and does not answer" }
+    )]
+    Behind {
+        id: NodeId,
+        matched: Index,
+        last: Index,
+        answers: bool,
+    },
+    #[error("another change of the members is not complete yet. Retry later")]
+    Busy,
+    #[error(transparent)]
+    Failed(ChangeFailed),
+}
+
+fn numbers(ids: &[NodeId]) -> String {
+    Vec::from_iter(ids.iter().map(|id| id.0.to_string())).join(", ")
+}
+
+/// Follows a plan on the leader, and returns when the change is complete.
+pub async fn change(
+    node: &dyn Handle,
+    env: &(dyn Env + 'static),
+    deadline: Instant,
+    plan: impl Fn(&Status) -> Result<Next, Obstacle>,
+) -> Result<(), Obstacle> {
+    const STOPPED: Obstacle = Obstacle::Failed(ChangeFailed::Stopped);
+    let mut reason = None;
+    let changes = async {
+        let mut statuses = node.subscribe();
+        loop {
+            let raft = node.fresh_status().await.map_err(|_| STOPPED)?.raft;
+            if raft.role != Role::Leader {
+                return Err(Obstacle::NotLeader(raft.leader));
+            }
+            // The status has the newest members in the log. Until they are committed, another leader can replace them.
+            let is_complete = raft.membership_index <= raft.commit && !raft.membership.is_joint();
+            reason = None;
+            reason = match plan(&raft)? {
+                Next::Done if is_complete => return Ok(()),
+                Next::Done => None,
+                Next::Wait(why) => Some(why),
+                Next::Change(change) => match node.change(change).await {
+                    Ok(_) => return Ok(()),
+                    Err(ChangeFailed::Refused(ChangeError::NothingChanges)) if is_complete => {
+                        return Ok(());
+                    }
+                    Err(ChangeFailed::Refused(ChangeError::NothingChanges)) => None,
+                    Err(failed) => Some(temporary(failed).map_err(Obstacle::Failed)?),
+                },
+            };
+            // The progress of the members and of earlier changes is in the status.
+            statuses.changed().await.map_err(|_| STOPPED)?;
+        }
+    };
+    match env.timeout_at(deadline, changes).await {
+        Ok(changed) => changed,
+        Err(_) => Err(reason.unwrap_or(Obstacle::Unconfirmed)),
+    }
+}
+
+/// The reason to wait, if this leader can make the change later.
+fn temporary(failed: ChangeFailed) -> Result<Obstacle, ChangeFailed> {
+    match failed {
+        ChangeFailed::Refused(
+            ChangeError::NotReady
+            | ChangeError::Pending { .. }
+            | ChangeError::Stale { .. }
+            | ChangeError::Joint,
+        ) => Ok(Obstacle::Busy),
+        ChangeFailed::Refused(ChangeError::NotCaughtUp { id, matched, last }) => {
+            Ok(Obstacle::Behind {
+                id,
+                matched,
+                last,
+                answers: true,
+            })
+        }
+        ChangeFailed::Refused(ChangeError::AddressNotRecorded { .. }) => {
+            Ok(Obstacle::Failed(failed))
+        }
+        failed => Err(failed),
+    }
+}
+
+/// The plan that adds a learner, or gives it new addresses. An empty address stays as it is.
+pub fn add(raft: &Status, id: NodeId, address: &str, for_clients: &str) -> Result<Next, Obstacle> {
+    if raft.membership.is_voter(id) {
+        return Err(Obstacle::Taken(id));
+    }
+    let change = unchanged(raft).learner(id).at(id, address);
+    Ok(Next::Change(change.clients_at(id, for_clients)))
+}
+
+/// The plan that makes a learner a voter when it has caught up. `replaced` leaves in the same step.
+pub fn promote(raft: &Status, id: NodeId, replaced: Option<NodeId>) -> Result<Next, Obstacle> {
+    let members = &raft.membership;
+    // The node may have been started a moment ago.
+    if !members.contains(id) {
+        return Ok(Next::Wait(Obstacle::NotAdded(id)));
+    }
+    let leaves = match replaced {
+        Some(old) => still_member(members, old)?.then_some(old),
+        None => None,
+    };
+    if members.is_voter(id) && leaves.is_none() {
+        return Ok(Next::Done);
+    }
+    if let Some(behind) = behind(raft, id) {
+        return Ok(Next::Wait(behind));
+    }
+    let change = unchanged(raft).voter(id);
+    match leaves {
+        Some(old) => without(raft, change, old),
+        None => Ok(Next::Change(change)),
+    }
+}
+
+/// The plan that removes a member.
+pub fn remove(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
+    if still_member(&raft.membership, id)? {
+        without(raft, unchanged(raft), id)
+    } else {
+        Ok(Next::Done)
+    }
+}
+
+fn unchanged(raft: &Status) -> MembershipChange {
+    MembershipChange::of(raft.membership_index, &raft.membership)
+}
+
+/// Fails if the node has never been a member, which is probably a typing error.
+pub(super) fn still_member(members: &Membership, id: NodeId) -> Result<bool, Obstacle> {
+    if members.contains(id) || members.removed().contains(&id) {
+        return Ok(members.contains(id));
+    }
+    let members = members.members().to_vec();
+    Err(Obstacle::NeverMember { id, members })
+}
+
+/// Whether the leader has heard from a member within an election timeout.
+pub(super) fn answers(raft: &Status, id: NodeId) -> bool {
+    id == raft.id || raft.peers.iter().any(|peer| peer.id == id && peer.active)
+}
+
+/// Removes a member, unless the others could not continue without it.
+fn without(raft: &Status, change: MembershipChange, id: NodeId) -> Result<Next, Obstacle> {
+    let change = change.remove(id);
+    let invalid = |error| Obstacle::Failed(ChangeError::Invalid(error).into());
+    let target = change.target().map_err(invalid)?;
+    if target.voters().is_empty() {
+        return Err(Obstacle::OnlyVoter(id));
+    }
+    if target.is_quorum(|voter| answers(raft, voter)) {
+        return Ok(Next::Change(change));
+    }
+    let mut silent = target.voters().members();
+    silent.retain(|voter| !answers(raft, *voter));
+    Err(Obstacle::WouldStop { id, silent })
+}
+
+/// Whether a member still lacks entries that it needs before it may vote.
+fn behind(raft: &Status, id: NodeId) -> Option<Obstacle> {
+    if raft.membership.is_voter(id) {
+        return None;
+    }
+    let peer = raft.peers.iter().find(|peer| peer.id == id)?;
+    // A member that has the entry that added it can be reached in both directions. The core limits how many of the
+    // newest entries it may lack.
+    let has_caught_up = peer.active && peer.matched >= raft.membership_index;
+    (!has_caught_up).then_some(Obstacle::Behind {
+        id,
+        matched: peer.matched,
+        last: raft.last.index,
+        answers: peer.active,
+    })
+}
+
+/// While the node leads, lets all learners vote when they have caught up. Ends with the node.
+///
+/// A `Member` does not run this: a replacement would become a further voter before its predecessor leaves.
+pub async fn promote_learners(node: &dyn Handle) {
+    let mut statuses = node.subscribe();
+    loop {
+        let raft = statuses.borrow().raft.clone();
+        let mut learners = raft.membership.learners().iter();
+        if raft.role == Role::Leader
+            && let Some(&id) = learners.find(|id| behind(&raft, **id).is_none())
+        {
+            match node.change(unchanged(&raft).voter(id)).await {
+                Ok(_) => tracing::info!(id = id.0, "a new member has caught up, and votes now"),
+                Err(error) => tracing::debug!(id = id.0, %error, "a new member cannot vote yet"),
+            }
+        }
+        if statuses.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Whether all other members have told the leader a state version of at least `needed`.
+pub fn all_read(needed: u32, leader: &NodeStatus) -> bool {
+    let told = &leader.state_versions;
+    let reads = |id: &NodeId| {
+        *id == leader.raft.id
+            || told
+                .iter()
+                .any(|(member, version)| member == id && *version >= needed)
+    };
+    leader.raft.membership.members().iter().all(reads)
+}

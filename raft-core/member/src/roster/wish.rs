@@ -1,0 +1,239 @@
+//! Requests about members, and how a member answers them.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_clocks::Instant;
+use quorate_raft_node::{ChangeError, ChangeFailed, Membership, NodeId, Role, Status};
+use quorate_tcp::CallError;
+use serde::{Deserialize, Serialize};
+
+use super::Roster;
+use super::handle::catch_up;
+use super::steps::{self, Next, Obstacle, answers, still_member};
+use crate::address::host_and_port;
+use crate::calls::{Request, reply};
+
+/// The longest time that a leader works on one request. The caller then repeats it.
+pub(super) const TURN: Duration = Duration::from_secs(2);
+
+/// The body of a call with [`Topic::Members`](crate::calls::Topic::Members).
+#[derive(Deserialize, Serialize)]
+pub(super) struct Letter {
+    /// The caller's cluster, if it knows the id. An address can lead to another cluster with the same name.
+    pub(super) cluster: Option<u128>,
+    pub(super) content: Content,
+}
+
+#[derive(Deserialize, Serialize)]
+pub(super) enum Content {
+    /// For the leader, which may work on the wish for this long.
+    Wish { wish: Wish, wait_ms: u64 },
+    /// A member that takes part with this id on another disk refuses it.
+    Probe { id: NodeId, disk: u128 },
+}
+
+/// `disk` is that of `id`. Only a member that joins by itself knows it.
+#[derive(Clone, Deserialize, Serialize)]
+pub(super) enum Wish {
+    /// Adds a learner. If it replaces its own id, the member on the old disk is removed first.
+    Add {
+        id: NodeId,
+        address: String,
+        disk: Option<u128>,
+        replaces: Option<NodeId>,
+    },
+    /// Makes a learner a voter, and removes `replaces` in the same step.
+    Promote {
+        id: NodeId,
+        disk: Option<u128>,
+        replaces: Option<NodeId>,
+    },
+    Remove(NodeId),
+}
+
+#[derive(Deserialize, Serialize)]
+pub(super) enum Reply {
+    Done,
+    /// This member does not lead. The leader may be at one of these addresses.
+    Elsewhere(Vec<String>),
+    /// Nothing has changed, and a retry may help.
+    Later(String),
+    /// The members may have changed.
+    Unknown(String),
+    Refused(String),
+}
+
+impl Roster {
+    /// Answers a call about members.
+    pub(crate) async fn answer(&self, request: &Request) -> Result<Bytes, CallError> {
+        let letter: Letter = request.body()?;
+        let node = self.status();
+        if let (Some(ours), Some(theirs)) = (node.raft.cluster, letter.cluster)
+            && ours.0 != theirs
+        {
+            let why = format!("this member belongs to another cluster, {ours}");
+            return Err(CallError::NotSent(why));
+        }
+        reply(&match letter.content {
+            Content::Wish { wish, wait_ms } => {
+                let wait = TURN.min(Duration::from_millis(wait_ms));
+                self.fulfil(&wish, wait).await
+            }
+            Content::Probe { id, disk } => {
+                let is_other = node.disk.is_some_and(|(own, _)| own.0 != disk);
+                if id == self.id() && node.raft.is_admitted && is_other {
+                    Reply::Refused(Obstacle::Answers(id).to_string())
+                } else {
+                    Reply::Done
+                }
+            }
+        })
+    }
+
+    pub(super) async fn fulfil(&self, wish: &Wish, wait: Duration) -> Reply {
+        let deadline = self.link.env.now().saturating_add(wait);
+        let raft = self.status().raft;
+        if raft.role != Role::Leader {
+            return Reply::Elsewhere(self.addresses(&raft));
+        }
+        // A leader that was replaced without knowing it would answer from outdated members.
+        if catch_up(&*self.node, &*self.link.env, wait).await.is_err() {
+            return Reply::Later("no majority has confirmed the leader".to_owned());
+        }
+        match *wish {
+            Wish::Add {
+                id,
+                ref address,
+                disk,
+                replaces,
+            } => {
+                if let Err(what) = host_and_port(address) {
+                    return Reply::Refused(format!("the address of node {}: {what}", id.0));
+                }
+                if let Some(disk) = disk.filter(|_| replaces == Some(id)) {
+                    match self.evict(id, disk, deadline).await {
+                        Reply::Done => {}
+                        other => return other,
+                    }
+                }
+                let plan = |raft: &Status| add(raft, id, address, disk, replaces);
+                self.follow(deadline, plan).await
+            }
+            Wish::Promote { id, disk, replaces } => {
+                let plan = |raft: &Status| promote(raft, id, disk, replaces);
+                self.follow(deadline, plan).await
+            }
+            Wish::Remove(id) => self.follow(deadline, |raft| steps::remove(raft, id)).await,
+        }
+    }
+
+    /// Removes the member that had this id on another disk, unless it still answers.
+    async fn evict(&self, id: NodeId, disk: u128, deadline: Instant) -> Reply {
+        // The leader also counts a member as active for a while after its crash. Only an answer to a call is certain.
+        let members = self.status().raft.membership;
+        if let Some(old) = members.contact(id).filter(|_| is_taken(&members, id, disk)) {
+            let probe = Content::Probe { id, disk };
+            let answer = self.call(&old.address, probe, TURN / 2).await;
+            if let Ok(refused @ Reply::Refused(_)) = answer {
+                return refused;
+            }
+        }
+        let plan = |raft: &Status| {
+            if !is_taken(&raft.membership, id, disk) {
+                Ok(Next::Done)
+            } else if answers(raft, id) {
+                Ok(Next::Wait(Obstacle::Answers(id)))
+            } else {
+                steps::remove(raft, id)
+            }
+        };
+        self.follow(deadline, plan).await
+    }
+
+    async fn follow(
+        &self,
+        deadline: Instant,
+        plan: impl Fn(&Status) -> Result<Next, Obstacle>,
+    ) -> Reply {
+        let Err(obstacle) = steps::change(&*self.node, &*self.link.env, deadline, plan).await
+        else {
+            return Reply::Done;
+        };
+        let why = obstacle.to_string();
+        match obstacle {
+            Obstacle::NotLeader(_) => Reply::Elsewhere(self.addresses(&self.status().raft)),
+            Obstacle::Unconfirmed | Obstacle::Failed(ChangeFailed::Unknown) => Reply::Unknown(why),
+            Obstacle::NotAdded(_)
+            | Obstacle::Answers(_)
+            | Obstacle::WouldStop { .. }
+            | Obstacle::Behind { .. }
+            | Obstacle::Busy
+            | Obstacle::Failed(
+                ChangeFailed::Lost
+                | ChangeFailed::Stopped
+                | ChangeFailed::Refused(
+                    ChangeError::NotLeader { .. }
+                    | ChangeError::Transferring { .. }
+                    | ChangeError::AddressNotRecorded { .. }
+                    | ChangeError::Unmet { .. },
+                ),
+            ) => Reply::Later(why),
+            Obstacle::NeverMember { .. }
+            | Obstacle::Taken(_)
+            | Obstacle::OtherAddress { .. }
+            | Obstacle::OnlyVoter(_)
+            | Obstacle::Failed(_) => Reply::Refused(why),
+        }
+    }
+}
+
+/// Whether a member has this id on another disk than `disk`. A voter has had a disk, even if the membership does not record it.
+fn is_taken(members: &Membership, id: NodeId, disk: u128) -> bool {
+    match members.contact(id).and_then(|contact| contact.disk) {
+        Some(recorded) => recorded.0 != disk,
+        None => members.is_voter(id),
+    }
+}
+
+fn add(
+    raft: &Status,
+    id: NodeId,
+    address: &str,
+    disk: Option<u128>,
+    replaces: Option<NodeId>,
+) -> Result<Next, Obstacle> {
+    let members = &raft.membership;
+    if disk.is_some_and(|disk| is_taken(members, id, disk)) {
+        return Err(Obstacle::Taken(id));
+    }
+    // A typing error must not leave a learner behind.
+    if let Some(old) = replaces.filter(|old| *old != id) {
+        still_member(members, old)?;
+    }
+    let recorded = members.contact(id).map(|contact| &contact.address);
+    match recorded.filter(|recorded| !recorded.is_empty()) {
+        Some(recorded) if recorded == address => Ok(Next::Done),
+        Some(recorded) if members.is_voter(id) && disk.is_none() => {
+            let address = recorded.clone();
+            Err(Obstacle::OtherAddress { id, address })
+        }
+        _ if members.is_voter(id) => Ok(Next::Done),
+        _ => steps::add(raft, id, address, ""),
+    }
+}
+
+fn promote(
+    raft: &Status,
+    id: NodeId,
+    disk: Option<u128>,
+    replaces: Option<NodeId>,
+) -> Result<Next, Obstacle> {
+    let members = &raft.membership;
+    match disk {
+        Some(disk) if is_taken(members, id, disk) => Ok(Next::Wait(Obstacle::NotAdded(id))),
+        // The replacement is complete. By now, `replaces` may name a new member.
+        Some(_) if members.is_voter(id) => Ok(Next::Done),
+        _ => steps::promote(raft, id, replaces.filter(|old| *old != id)),
+    }
+}
