@@ -4,10 +4,10 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_raft_core::{Position, Snapshot};
+use quorate_raft_core::{Entry, Payload, Position, Snapshot};
 
 use crate::replicated::Running;
-use crate::snapshots::{Folder, SaveWhat, Stored};
+use crate::snapshots::{Folder, SaveWhat, Stored, first_after};
 use crate::{Batch, Fault, Pace, Replicated, StartError, StoreError};
 
 /// State that lives in a storage engine such as redb, SQLite or RocksDB. Pass it to a node as [`Durable`].
@@ -124,6 +124,15 @@ impl<D: DurableStateMachine> Replicated for Durable<D> {
             error,
         };
         OnDisk::start(self, folder, newest).map_err(failed)
+    }
+
+    fn first(first: &mut D, folder: &Folder) -> Result<(Position, SaveWhat), StoreError> {
+        // The copy must end at the position of its snapshot.
+        let position = first_after(first.applied()?.index);
+        let payload = Payload::Empty;
+        first.apply(Batch::new(&[Entry { position, payload }]))?;
+        let rest = first.copy(&folder.begin_copy(position)?)?;
+        Ok((position, SaveWhat::Copy(rest)))
     }
 }
 

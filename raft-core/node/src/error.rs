@@ -364,6 +364,14 @@ pub enum StartError {
     /// [`Host::shutdown`](crate::Host::shutdown) was called, or the host's runtime has ended.
     #[error("the host has been shut down. Open it again")]
     HostStopped,
+    /// [`Host::found`](crate::Host::found) could not save the first state.
+    #[error("cannot save the first state of {group}, so the group was not founded: {error}")]
+    FirstState {
+        /// The group.
+        group: GroupId,
+        /// The cause.
+        error: StoreError,
+    },
 }
 
 /// An error of [`Host::remove`](crate::Host::remove).

@@ -260,4 +260,6 @@ pub use read::{ReadAt, ReadLevel};
 pub use recorder::FlightRecorder;
 pub use replicated::Replicated;
 pub use snapshots::Pace;
+#[doc(hidden)]
+pub use snapshots::found_log;
 pub use status::{Counters, NodeStatus, Times};

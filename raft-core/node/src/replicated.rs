@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_raft_core::{Position, Snapshot};
+use quorate_raft_core::{Index, Position, Snapshot};
 
 use crate::durable::failed;
 use crate::env::Env;
-use crate::snapshots::{Folder, SaveWhat};
-use crate::{Batch, Fault, StartError, StateMachine};
+use crate::snapshots::{Folder, SaveWhat, first_after};
+use crate::{Batch, Fault, StartError, StateMachine, StoreError};
 
 /// The state of a [`Node`](crate::Node): every [`StateMachine`], and every [`Durable`](crate::Durable) one. You never implement it.
 pub trait Replicated: Send + Sized + 'static {
@@ -23,6 +23,10 @@ pub trait Replicated: Send + Sized + 'static {
     #[doc(hidden)]
     fn start(self, folder: &Folder, newest: Option<&Snapshot>)
     -> Result<Self::Running, StartError>;
+
+    /// Prepares the first snapshot of a cluster that begins with the state `first`.
+    #[doc(hidden)]
+    fn first(first: &mut Self::View, folder: &Folder) -> Result<(Position, SaveWhat), StoreError>;
 }
 
 /// A state that applies commands.
@@ -70,6 +74,10 @@ impl<S: StateMachine> Replicated for S {
             at_once: 1,
             env: Arc::clone(folder.env()),
         })
+    }
+
+    fn first(first: &mut S, _: &Folder) -> Result<(Position, SaveWhat), StoreError> {
+        Ok((first_after(Index::ZERO), SaveWhat::State(first.freeze())))
     }
 }
 

@@ -41,6 +41,7 @@ impl Piece {
 pub(super) struct Content {
     pub(super) hard_state: HardState,
     pub(super) identity: Bytes,
+    pub(super) metadata: Bytes,
     pub(super) snapshot: Option<Place>,
     snapshot_bytes: usize,
     /// Entries up to this one are removed.
@@ -64,6 +65,9 @@ impl Content {
         if let Some(identity) = &frame.identity {
             // Not a slice, which would keep the whole frame in memory.
             self.identity = Bytes::copy_from_slice(identity);
+        }
+        if let Some(metadata) = &frame.metadata {
+            self.metadata = Bytes::copy_from_slice(metadata);
         }
         if frame.snapshot.is_some() {
             (self.snapshot, self.snapshot_bytes) = (Some(place), bytes);
@@ -172,15 +176,22 @@ impl Content {
         put_hard_state(self.hard_state, out);
         out.put_u64_le(self.purged.0);
         put_bytes(&self.identity, out);
+        if !self.metadata.is_empty() {
+            put_bytes(&self.metadata, out);
+        }
     }
 
     pub(super) fn decode_head(bytes: &mut Bytes) -> Result<Self, Malformed> {
-        Ok(Self {
+        let mut content = Self {
             hard_state: take_hard_state(bytes)?,
             purged: Index(bytes.try_get_u64_le()?),
             identity: Bytes::copy_from_slice(&take_bytes(bytes)?),
             ..Self::default()
-        })
+        };
+        if !bytes.is_empty() {
+            content.metadata = Bytes::copy_from_slice(&take_bytes(bytes)?);
+        }
+        Ok(content)
     }
 }
 

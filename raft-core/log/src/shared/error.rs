@@ -23,7 +23,7 @@ pub(super) enum Malformed {
     #[error("the shared log lacks entry {0}")]
     MissingEntry(Place),
     #[error(
-        "the shared log has version {0}, and this program reads version {HEADS_VERSION}. Start the program that wrote it"
+        "the shared log has version {0}, and this program reads up to version {HEADS_VERSION}. Start the program that wrote it"
     )]
     UnknownVersion(u8),
     #[error("a write of {group} has unknown flags: {flags:#04x}")]

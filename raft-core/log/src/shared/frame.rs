@@ -3,9 +3,10 @@
 //! | field | bytes |
 //! |---|---|
 //! | the group | 8 |
-//! | flags: 1 hard state, 2 identity, 4 snapshot, 8 the snapshot replaces all entries, 16 the group is removed, 32 the entries are a copy | 1 |
+//! | flags: 1 hard state, 2 identity, 4 snapshot, 8 the snapshot replaces all entries, 16 the group is removed, 32 the entries are a copy, 64 metadata | 1 |
 //! | flag 1: term, whether there is a vote, vote | 8, 1, 8 |
 //! | flag 2: length, identity | 4, variable |
+//! | flag 64: length, metadata | 4, variable |
 //! | flag 4: term, index, members as on the wire, length, data | 8, 8, variable, 4, variable |
 //! | the entries as on the wire, if there are any | variable |
 
@@ -26,11 +27,13 @@ const SNAPSHOT: u8 = 4;
 const REPLACES: u8 = 8;
 const REMOVED: u8 = 16;
 const COPY: u8 = 32;
+const METADATA: u8 = 64;
 
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub(super) struct Frame {
     pub(super) hard_state: Option<HardState>,
     pub(super) identity: Option<Bytes>,
+    pub(super) metadata: Option<Bytes>,
     pub(super) snapshot: Option<Snapshot>,
     /// The snapshot is from the leader, and replaces all entries.
     pub(super) replaces: bool,
@@ -57,6 +60,7 @@ impl Frame {
             (self.replaces, REPLACES),
             (self.is_removed, REMOVED),
             (self.is_copy, COPY),
+            (self.metadata.is_some(), METADATA),
         ];
         let flags = flags.into_iter().filter(|(there, _)| *there);
         out.put_u8(flags.map(|(_, flag)| flag).sum());
@@ -65,6 +69,9 @@ impl Frame {
         }
         if let Some(identity) = &self.identity {
             put_bytes(identity, &mut out);
+        }
+        if let Some(metadata) = &self.metadata {
+            put_bytes(metadata, &mut out);
         }
         if let Some(taken) = &self.snapshot {
             out.put_u64_le(taken.position.term.0);
@@ -82,7 +89,7 @@ impl Frame {
     pub(super) fn decode(mut bytes: Bytes) -> Result<(GroupId, Self), Malformed> {
         let group = GroupId(bytes.try_get_u64_le()?);
         let flags = bytes.try_get_u8()?;
-        if flags >= COPY << 1 {
+        if flags >= METADATA << 1 {
             return Err(Malformed::UnknownFlags { group, flags });
         }
         let mut frame = Self {
@@ -96,6 +103,9 @@ impl Frame {
         }
         if flags & IDENTITY != 0 {
             frame.identity = Some(take_bytes(&mut bytes)?);
+        }
+        if flags & METADATA != 0 {
+            frame.metadata = Some(take_bytes(&mut bytes)?);
         }
         if flags & SNAPSHOT != 0 {
             let term = Term(bytes.try_get_u64_le()?);
@@ -152,10 +162,23 @@ mod tests {
     use crate::tests::{at, entries, hard_state, snapshot};
 
     #[test]
+    fn metadata_has_these_bytes() {
+        let bytes = Bytes::from_static(b"\x07\0\0\0\0\0\0\0\x42\x01\0\0\0i\x02\0\0\0md");
+        let frame = Frame {
+            identity: Some("i".into()),
+            metadata: Some("md".into()),
+            ..Frame::default()
+        };
+        assert_eq!(frame.encode(GroupId(7)), bytes);
+        assert_eq!(Frame::decode(bytes).unwrap(), (GroupId(7), frame));
+    }
+
+    #[test]
     fn frames_survive_and_truncated_ones_are_refused() {
         let full = Frame {
             hard_state: Some(hard_state(3, 1)),
             identity: Some("me".into()),
+            metadata: Some("mine".into()),
             snapshot: Some(snapshot(at(2, 5), 100)),
             replaces: true,
             entries: entries(3, 6..=8).entries,

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Entry, HardState, Index, Persist, Snapshot};
@@ -13,6 +14,8 @@ use super::content::{Content, Place};
 use super::frame::Frame;
 use super::preloaded::Preloaded;
 use super::{Back, Shared};
+use crate::identity::Identity;
+use crate::owner::Owner;
 use crate::sync::MutexGuard;
 use crate::{LogStore, StoreError};
 
@@ -47,6 +50,24 @@ impl GroupLog {
     /// The group.
     pub const fn id(&self) -> GroupId {
         self.group
+    }
+
+    /// Begins an empty log with a snapshot, whose members are the founders. A crash leaves all arguments, or none.
+    #[doc(hidden)]
+    pub fn found(&mut self, id: NodeId, first: Snapshot, metadata: Bytes) {
+        let identity = Identity {
+            owner: Some(Owner::new(id, first.membership.clone())),
+            disk: None,
+        };
+        let term = first.position.term;
+        self.push(&Frame {
+            hard_state: Some(HardState { term, vote: None }),
+            identity: Some(identity.encode()),
+            metadata: Some(metadata).filter(|metadata| !metadata.is_empty()),
+            snapshot: Some(first),
+            replaces: true,
+            ..Frame::default()
+        });
     }
 
     fn content<T>(&self, read: impl FnOnce(&Content) -> T) -> T {

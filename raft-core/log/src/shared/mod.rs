@@ -220,6 +220,36 @@ impl SharedLog {
         self.0.front().groups.keys().copied().collect()
     }
 
+    /// Makes everything durable that any group has written.
+    ///
+    /// # Errors
+    ///
+    /// If the disk fails.
+    pub fn sync(&self) -> Result<(), StoreError> {
+        let last = self.0.front().last;
+        self.0.sync(last)
+    }
+
+    /// The last value of [`set_metadata`](Self::set_metadata). Empty if there is none.
+    #[doc(hidden)]
+    pub fn metadata(&self, group: GroupId) -> Bytes {
+        let front = self.0.front();
+        let slot = front.groups.get(&group);
+        slot.map_or_else(Bytes::new, |slot| slot.content.metadata.clone())
+    }
+
+    /// Saves a few bytes with a group, and creates the group if it is new. They are durable after the next sync, and stay in memory.
+    #[doc(hidden)]
+    pub fn set_metadata(&self, group: GroupId, metadata: Bytes) {
+        let mut front = self.0.front();
+        front.groups.entry(group).or_default();
+        let frame = Frame {
+            metadata: Some(metadata),
+            ..Frame::default()
+        };
+        front.push(group, &frame);
+    }
+
     /// Removes everything of a group, durably. The id can be used again for a member that joins the group later, as after the loss of a
     /// disk.
     ///
@@ -403,12 +433,14 @@ fn frame_of(entry: Entry) -> Result<Bytes, Malformed> {
     }
 }
 
-const HEADS_VERSION: u8 = 1;
+/// In version 2, a head can end with metadata. A log without any is written as version 1.
+const HEADS_VERSION: u8 = 2;
 
 /// What the groups need besides their frames.
 fn encode_heads(groups: &BTreeMap<GroupId, Slot>) -> Bytes {
     let mut out = BytesMut::new();
-    out.extend_from_slice(&[HEADS_VERSION]);
+    let is_plain = groups.values().all(|slot| slot.content.metadata.is_empty());
+    out.extend_from_slice(&[if is_plain { 1 } else { HEADS_VERSION }]);
     for (group, slot) in groups {
         let mut head = BytesMut::new();
         slot.content.encode_head(&mut head);
@@ -420,7 +452,7 @@ fn encode_heads(groups: &BTreeMap<GroupId, Slot>) -> Bytes {
 
 fn decode_heads(mut bytes: Bytes) -> Result<BTreeMap<GroupId, Slot>, Malformed> {
     let version = bytes.try_get_u8()?;
-    if version != HEADS_VERSION {
+    if !(1..=HEADS_VERSION).contains(&version) {
         return Err(Malformed::UnknownVersion(version));
     }
     let mut groups = BTreeMap::new();
@@ -436,4 +468,31 @@ fn decode_heads(mut bytes: Bytes) -> Result<BTreeMap<GroupId, Slot>, Malformed> 
         );
     }
     Ok(groups)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn heads_have_version_2_only_with_metadata() {
+        let heads = |version: u8, metadata: &[u8]| {
+            let (group, length) = (7_u64.to_le_bytes(), 29 + metadata.len() as u32);
+            let parts = [
+                &[version][..],
+                &group,
+                &length.to_le_bytes(),
+                &[0; 29],
+                metadata,
+            ];
+            Bytes::from(parts.concat())
+        };
+        for (bytes, metadata) in [(heads(1, b""), ""), (heads(2, b"\x02\0\0\0md"), "md")] {
+            let groups = decode_heads(bytes.clone()).unwrap();
+            assert_eq!(groups[&GroupId(7)].content.metadata, metadata);
+            assert_eq!(encode_heads(&groups), bytes);
+        }
+        let newer = decode_heads(heads(3, b""));
+        assert!(matches!(newer, Err(Malformed::UnknownVersion(3))));
+    }
 }

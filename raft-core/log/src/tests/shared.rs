@@ -66,6 +66,8 @@ fn a_quiet_group_neither_keeps_old_files_nor_loses_anything() {
             ..entries(1, 1..=30)
         })
         .unwrap();
+    log.set_metadata(GroupId(1), "old".into());
+    log.set_metadata(GroupId(1), "new".into());
     quiet.write(&entries(2, 21..=60)).unwrap();
     quiet.save_snapshot(&snapshot(at(1, 3), 100)).unwrap();
     quiet.purge(Index(2)).unwrap();
@@ -87,6 +89,7 @@ fn a_quiet_group_neither_keeps_old_files_nor_loses_anything() {
         // Everything of the quiet group was durable long ago.
         let crashed = open_shared(&disk.crash(round)).unwrap();
         assert_eq!(crashed.groups(), [GroupId(1), GroupId(2)]);
+        assert_eq!(crashed.metadata(GroupId(1)), "new");
         let mut quiet = crashed.group(GroupId(1)).unwrap();
         assert_eq!(quiet.hard_state().unwrap(), vote);
         assert_eq!(quiet.snapshot().unwrap(), Some(snapshot(at(1, 3), 100)));

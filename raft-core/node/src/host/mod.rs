@@ -3,6 +3,8 @@
 //! One task has the cores of all groups in a [`MultiRaft`], and lends each to its driver when there is work ([`task`]). The drivers are those
 //! of single nodes, with a shared log, shared threads and a shared transport ([`switch`]).
 
+#[cfg(test)]
+mod crashes;
 mod door;
 mod folders;
 mod options;
@@ -15,15 +17,17 @@ use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
+use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::Membership;
 use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft, Parcel};
-use quorate_raft_log::{LogStore, SharedLog};
+use quorate_raft_core::{Membership, Snapshot};
+use quorate_raft_log::{GroupLog, LogStore, SharedLog, StoreError};
 use quorate_transport::Transport;
 use tokio::sync::watch;
 
 use crate::assemble::{Member, assemble};
 use crate::env::{Env, System};
+use crate::snapshots::{SaveJob, save_first};
 use crate::work::Crew;
 use crate::{Node, NodeOptions, RemoveFailed, Replicated, StartError};
 use door::{Door, Request};
@@ -137,7 +141,13 @@ impl Host {
     /// Starts this host's member of a group, like [`Node::open`]: for the first time, or with what the directory has of it.
     ///
     /// `founders` are all first members of the group. Name none for a member that joins a running group. Later starts can name the same
-    /// founders, or none. `state` is the state before the first command.
+    /// founders, or none.
+    ///
+    /// `state` is the state before the first command. **It is not replicated**, so it must be the same on every member and at every start:
+    /// usually it is empty. To begin with data, for example when you split a group, use [`found`](Self::found).
+    ///
+    /// A new member is durable after the next [`sync`](Self::sync), or before it votes. Until then, a crash can take it out of
+    /// [`groups`](Self::groups).
     ///
     /// After [`remove`](Self::remove), founding the group here again fails with [`StartError::Removed`]: the group may live on other hosts.
     ///
@@ -148,16 +158,84 @@ impl Host {
         founders: impl IntoIterator<Item = NodeId>,
         state: S,
     ) -> Result<Node<S>, StartError> {
+        let founders = Membership::of_voters(founders)?;
+        self.with_open(|open| open.start(open.log.group(group)?, founders, state))?
+    }
+
+    /// Founds a group with this host as its only member, and with `first` as its state. Then add the other members: each receives `first`
+    /// as a snapshot, at any size. `state` is an empty state, as in [`group`](Self::group), which also starts the member from then on.
+    ///
+    /// For a [`Durable`](crate::Durable), `first` is a state that you have opened in a directory of your own. It gets one batch without
+    /// commands, and is [copied](crate::DurableStateMachine::copy). Delete that directory afterwards.
+    ///
+    /// The call blocks until the group is durable. After a crash, the group is there completely or not at all. If this host has founded the
+    /// group before, the call starts that member and drops `first`. Found each id on one host only.
+    pub fn found<S: Replicated>(
+        &self,
+        group: GroupId,
+        first: S::View,
+        state: S,
+    ) -> Result<Node<S>, StartError> {
+        self.found_with(group, first, state, Bytes::new())
+    }
+
+    /// Like [`found`](Self::found), and saves the group's [`metadata`](Self::metadata) in the same step.
+    #[doc(hidden)]
+    pub fn found_with<S: Replicated>(
+        &self,
+        group: GroupId,
+        first: S::View,
+        state: S,
+        metadata: Bytes,
+    ) -> Result<Node<S>, StartError> {
+        let founders = Membership::of_voters([self.id()])?;
+        self.with_open(|open| {
+            let mut log = open.log.group(group)?;
+            let is_new = log.identity().map_err(StartError::Store)?.is_empty();
+            // With a tombstone, the start fails.
+            if is_new && !open.folders.has_tombstone(group) {
+                let first = open.save_first::<S>(group, founders.clone(), first)?;
+                log.found(self.id(), first, metadata);
+            }
+            // The start turns the snapshot into the directory of a state, which must not outlive its record in a crash.
+            log.sync().map_err(StartError::Store)?;
+            open.start(log, founders, state)
+        })?
+    }
+
+    /// Blocks until all groups that were started are durable: after a crash, [`groups`](Self::groups) lists them. It takes one sync for any
+    /// number of groups. Call it before you tell another host that a member has started here.
+    pub fn sync(&self) -> Result<(), StoreError> {
+        self.with_open(|open| open.log.sync())?
+    }
+
+    /// A few bytes that the program keeps with this host's member of a group. Empty if there are none.
+    #[doc(hidden)]
+    pub fn metadata(&self, group: GroupId) -> Result<Bytes, StartError> {
+        self.with_open(|open| open.log.metadata(group))
+    }
+
+    /// Replaces the [`metadata`](Self::metadata), durably after the next [`sync`](Self::sync). A new group is then in
+    /// [`groups`](Self::groups), as a member that joins.
+    #[doc(hidden)]
+    pub fn set_metadata(&self, group: GroupId, metadata: Bytes) -> Result<(), StartError> {
+        self.with_open(|open| open.log.set_metadata(group, metadata))
+    }
+
+    /// Whether a member of the group was ever [removed](Self::remove) here.
+    #[doc(hidden)]
+    pub fn has_removed(&self, group: GroupId) -> Result<bool, StartError> {
+        self.with_open(|open| open.folders.has_tombstone(group))
+    }
+
+    fn with_open<T>(&self, work: impl FnOnce(&Open) -> T) -> Result<T, StartError> {
         let open = self.0.open.read().unwrap_or_else(PoisonError::into_inner);
-        let open = open.as_ref().ok_or(StartError::HostStopped)?;
-        open.start(group, Membership::of_voters(founders)?, state)
+        open.as_ref().map(work).ok_or(StartError::HostStopped)
     }
 
     /// The groups that run here or have data in the directory, sorted by id. After a restart, call [`group`](Self::group) for each.
     pub fn groups(&self) -> Vec<GroupId> {
-        let open = self.0.open.read().unwrap_or_else(PoisonError::into_inner);
-        open.as_ref()
-            .map_or_else(Vec::new, |open| open.log.groups())
+        self.with_open(|open| open.log.groups()).unwrap_or_default()
     }
 
     /// Deletes this host's member of a group: its log, its snapshots and its state on disk. Succeeds for an unknown group, too.
@@ -196,13 +274,35 @@ impl Host {
 }
 
 impl Open {
-    fn start<S: Replicated>(
+    fn save_first<S: Replicated>(
         &self,
         group: GroupId,
+        membership: Membership,
+        mut first: S::View,
+    ) -> Result<Snapshot, StartError> {
+        let folder = self.folders.of(group).map_err(StartError::Store)?;
+        let saved = S::first(&mut first, &folder).and_then(|(position, what)| {
+            let job = SaveJob {
+                position,
+                membership,
+                what,
+            };
+            Ok(save_first(&folder, &self.crew.pace.share(), job)?)
+        });
+        saved.map_err(|error| {
+            folder.remove_snapshots();
+            StartError::FirstState { group, error }
+        })
+    }
+
+    fn start<S: Replicated>(
+        &self,
+        log: GroupLog,
         founders: Membership,
         state: S,
     ) -> Result<Node<S>, StartError> {
-        let mut log: Box<dyn LogStore> = Box::new(self.log.group(group)?);
+        let group = log.id();
+        let mut log: Box<dyn LogStore> = Box::new(log);
         let folder = self.folders.of(group).map_err(StartError::Store)?;
         // A member that a crash has kept from being deleted has a tombstone too.
         if !founders.members().is_empty()

@@ -64,8 +64,8 @@ impl Env for OnSimulated {
 }
 
 /// Starts a process that dies in the operation after `left` that change something.
-fn start(disk: &Simulated, mut left: usize) -> Folder {
-    let files = disk.start(move |operation, _| {
+pub(crate) fn dying(disk: &Simulated, mut left: usize) -> Arc<dyn FileSystem> {
+    disk.start(move |operation, _| {
         if matches!(
             operation,
             Operation::Open | Operation::Look | Operation::Read
@@ -78,25 +78,29 @@ fn start(disk: &Simulated, mut left: usize) -> Folder {
         } else {
             Fate::Succeeds
         }
-    });
-    folder_on(files)
+    })
+}
+
+fn start(disk: &Simulated, left: usize) -> Folder {
+    folder_on(dying(disk, left))
 }
 
 fn folder_on(files: Arc<dyn FileSystem>) -> Folder {
+    let env = on_simulated(System::without_runtime(), files);
+    Folder::in_directory(env, Path::new("/node"))
+}
+
+pub(crate) fn on_simulated(system: Arc<dyn Env>, files: Arc<dyn FileSystem>) -> Arc<dyn Env> {
     let limits = Limits {
         max_here_bytes: 100,
         reserved_bytes: 0,
         ..Limits::REAL
     };
-    let system = System::without_runtime();
-    Folder::in_directory(
-        Arc::new(OnSimulated {
-            system,
-            files,
-            limits,
-        }),
-        Path::new("/node"),
-    )
+    Arc::new(OnSimulated {
+        system,
+        files,
+        limits,
+    })
 }
 
 /// What a member has promised. It stands for the log, which keeps it in every crash.

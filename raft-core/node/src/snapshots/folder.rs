@@ -195,7 +195,7 @@ impl Folder {
         self.path.join(format!("{UNFINISHED}{}", name(position)))
     }
 
-    fn copy(&self, position: Position) -> PathBuf {
+    pub(super) fn copy(&self, position: Position) -> PathBuf {
         self.path.join(format!("{COPY}{}", name(position)))
     }
 
@@ -260,6 +260,12 @@ impl Folder {
             Shelf::Snapshots => self.unfinished(position),
             Shelf::Copies => self.copy(position),
         });
+    }
+
+    /// Frees the room of a first snapshot that was not finished.
+    pub(crate) fn remove_snapshots(&self) {
+        // If this fails, the next start removes it.
+        let _ = self.remove(&self.path);
     }
 
     /// Creates the folder of a transfer, if it does not exist. Removes those of other transfers to make room, except those of snapshots

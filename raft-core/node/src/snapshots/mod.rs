@@ -13,7 +13,8 @@
 //! older ones.
 
 #[cfg(test)]
-mod crashes;
+pub(crate) mod crashes;
+mod first;
 mod folder;
 mod incoming;
 mod outgoing;
@@ -26,6 +27,8 @@ mod stored;
 mod tests;
 mod transfer;
 
+pub use first::found_log;
+pub(crate) use first::{first_after, save_first};
 pub(crate) use folder::{Folder, Shelf, about};
 pub use pace::Pace;
 pub(crate) use save::{Save, SaveJob, SaveReport, SaveWhat};

@@ -1,6 +1,8 @@
 //! Members that move between hosts, with their snapshots, and the files that they leave.
 
 use std::fs;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_raft_node::{
@@ -10,7 +12,7 @@ use quorate_raft_node::{
 use quorate_test_kit::{soon, until};
 
 use super::cluster::{Cluster, FOUNDERS, SPARE, commands, propose};
-use crate::common::{Ledger, leader};
+use crate::common::{Ledger, Lines, leader};
 use crate::kills::ledger as durable;
 
 fn short_logs(options: &mut HostOptions) {
@@ -92,6 +94,49 @@ async fn a_state_on_disk_moves_away_and_back() {
                 > 0
         );
     }
+}
+
+/// Founds a group with `first`, and returns a member that joins later.
+async fn later_member<S: Replicated>(first: S::View, state: impl Fn() -> S) -> (Cluster, Node<S>) {
+    let mut cluster = Cluster::start(|_| {});
+    let (group, id) = (GroupId(7), FOUNDERS[0]);
+    cluster.host(id).found(group, first, state()).unwrap();
+    soon("a shutdown", cluster.host(id).shutdown()).await;
+    cluster.open(id);
+    let founder = [cluster.host(id).group(group, [], state()).unwrap()];
+    let later = cluster.host(SPARE).group(group, [], state()).unwrap();
+    change(
+        &founder,
+        |change| change.learner(SPARE).at(SPARE, "n4"),
+        |now| now.contains(SPARE),
+    )
+    .await;
+    let last = propose(&founder, "next").await.position.index;
+    soon("a command", later.wait_applied(last)).await.unwrap();
+    (cluster, later)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_later_member_gets_the_first_state_from_memory() {
+    for first in ["small".to_owned(), "x".repeat(3 << 20)] {
+        let state = Ledger(vec![first.clone().into()]);
+        let (_cluster, later) = later_member(state, Ledger::default).await;
+        let found = later.read(ReadLevel::Local, |ledger, _| ledger.0.clone());
+        assert!(found.await.unwrap() == [&first, "next"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_later_member_gets_the_first_state_from_disk() {
+    let open = |directory: &Path| Lines::open(directory, Arc::default());
+    let directory = tempfile::tempdir().unwrap();
+    // A copy of another group's state has a position already.
+    fs::write(directory.path().join("lines"), "5 70\nfirst").unwrap();
+    fs::write(directory.path().join("name"), "lines").unwrap();
+    let first = open(directory.path()).unwrap();
+    let (_cluster, later) = later_member(first, || Durable::new(open)).await;
+    let found = later.read(ReadLevel::Local, |state, _| state.lines.clone());
+    assert_eq!(found.await.unwrap(), ["first", "next"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

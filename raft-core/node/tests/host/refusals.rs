@@ -145,3 +145,25 @@ async fn a_removed_group_is_not_founded_again_but_can_be_joined() {
     start(&host, 7, &[]).unwrap();
     start(&host, 8, &[ID]).unwrap();
 }
+
+#[tokio::test]
+async fn a_first_state_never_replaces_a_group() {
+    let directory = tempfile::tempdir().unwrap();
+    let host = open(directory.path(), ID).unwrap();
+    let found = |group, commands| {
+        let first = Ledger(crate::common::commands(commands));
+        host.found(GroupId(group), first, Ledger::default())
+    };
+    found(1, 10).unwrap().shutdown().await.unwrap();
+    let again = [found(1, 20).unwrap()];
+    assert_eq!(propose(&again, "x").await.response, 11);
+    assert!(matches!(found(1, 30), Err(StartError::InUse(_))));
+    again[0].shutdown().await.unwrap();
+    host.remove(GroupId(1)).unwrap();
+    assert!(matches!(found(1, 40), Err(StartError::Removed { .. })));
+    assert_eq!(host.groups(), []);
+
+    let joiner = host.group(GroupId(2), [], Ledger::default()).unwrap();
+    joiner.shutdown().await.unwrap();
+    assert_says(found(2, 10), "other founders");
+}
