@@ -54,7 +54,7 @@ fn run(args: &RestoreArgs) -> Result<String, BackupError> {
     let newest = header.revision.max(header.token);
     let start = numbering::start(newest, SystemTime::now(), args.after)?;
     let service = service.continue_with(header.limits, start);
-    let founded = founder.found(&options, Index(start), service);
+    let founded = founder.found(&options, Index(start), &service);
     founded.map_err(unwritable)?;
     if let Some(stale) = header.stale {
         say("restore", format!("warning: the backup is {stale}"));
