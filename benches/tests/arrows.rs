@@ -156,6 +156,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-idempotency",
             "quorate-leases",
             "quorate-paxos",
+            "quorate-raft",
             "quorate-raft-core",
             "quorate-raft-log",
             "quorate-raft-node",

@@ -5,12 +5,10 @@ use std::net::SocketAddr;
 
 use axum::http::Uri;
 use quorate_clocks::NodeId;
+use quorate_raft::seam::{host_and_port, within_limit};
 use quorate_raft_core::Membership;
 
 use super::PeerAddresses;
-
-/// The membership records no longer address.
-const MAX_BYTES: usize = 255;
 
 /// What a node tells the others. A text is empty if it has no address that others could use.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -77,24 +75,6 @@ fn specified(address: SocketAddr) -> Option<String> {
     (!address.ip().is_unspecified()).then(|| address.to_string())
 }
 
-/// Checks a `host:port` that others shall use.
-pub(super) fn host_and_port(text: &str) -> Result<String, String> {
-    let port = match text.rsplit_once(':') {
-        Some((host, port)) if !host.is_empty() && !host.contains(['/', '@', ' ']) => port.parse(),
-        _ => return Err(format!("{text:?} is not HOST:PORT")),
-    };
-    if !port.is_ok_and(|port: u16| port > 0) {
-        return Err(format!("{text:?} needs a port from 1 to 65535"));
-    }
-    let address: Option<SocketAddr> = text.parse().ok();
-    if address.is_some_and(|address| address.ip().is_unspecified()) {
-        return Err(format!(
-            "{text} is an address to listen on. Use one that others can reach"
-        ));
-    }
-    within_limit(text.to_owned())
-}
-
 /// Checks a `host:port` or URL that clients shall use, and returns the URL without a final slash.
 pub(super) fn url(text: &str) -> Result<String, String> {
     if !text.contains("://") {
@@ -110,16 +90,6 @@ pub(super) fn url(text: &str) -> Result<String, String> {
             "{text:?} is not HOST:PORT or a URL such as https://api.example.com"
         )),
     }
-}
-
-fn within_limit(text: String) -> Result<String, String> {
-    if text.len() > MAX_BYTES {
-        return Err(format!(
-            "has {} bytes; the limit is {MAX_BYTES}",
-            text.len()
-        ));
-    }
-    Ok(text)
 }
 
 /// The addresses of all nodes, as this node knows them.

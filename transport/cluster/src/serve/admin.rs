@@ -6,8 +6,9 @@ use std::sync::atomic::Ordering;
 use axum::body::Body;
 use axum::extract::State;
 use quorate_clocks::NodeId;
+use quorate_raft::seam::handle::{NotReady, catch_up};
 use quorate_raft_core::Role;
-use quorate_raft_node::{NodeStatus, ReadFailed, ReadLevel};
+use quorate_raft_node::{NodeStatus, ReadLevel};
 
 use super::answer::{Answered, json, typed};
 use super::app::App;
@@ -115,25 +116,10 @@ pub(super) async fn ready(State(app): State<Arc<App>>) -> Answered {
     if app.is_stopping.load(Ordering::Acquire) {
         return Err(not_ready("this node is shutting down"));
     }
-    let limit = 2 * app.election_timeout;
-    let read = app.node.read(ReadLevel::Anywhere, |_, _| ());
-    match app.env.timeout(limit, read).await {
-        Ok(Ok(())) => Ok(typed("text/plain; charset=utf-8", "ok\n")),
-        Ok(Err(ReadFailed::NoLeader)) => Err(not_ready(match app.node.status().raft.leader {
-            Some(leader) => format!("node {} leads, but has not answered this node", leader.0),
-            None => "no leader is known. A majority of the voters must run and reach each other"
-                .to_owned(),
-        })),
-        Ok(Err(failed)) => Err(Failure::of_read(&failed)),
-        Err(_) => {
-            let node = app.node.status();
-            Err(not_ready(format!(
-                "this node has applied {} of at least {} committed entries of the log, and did not catch up within {} ms",
-                node.applied.0,
-                node.raft.commit.0,
-                limit.as_millis()
-            )))
-        }
+    match catch_up(&app.node, &*app.env, 2 * app.election_timeout).await {
+        Ok(()) => Ok(typed("text/plain; charset=utf-8", "ok\n")),
+        Err(NotReady::Read(failed)) => Err(Failure::of_read(&failed)),
+        Err(why) => Err(not_ready(why.to_string())),
     }
 }
 

@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Makes this node a learner of the cluster of `server`, the value of `--join`. Returns the addresses of the members for other nodes.
 ///
-/// The leader makes the node a voter when it has caught up: see [`maintain`](super::members::maintain).
+/// The leader makes the node a voter when it has caught up: see [`promote_learners`](quorate_raft::seam::steps::promote_learners).
 pub(super) async fn join(
     settings: &Settings,
     server: &str,

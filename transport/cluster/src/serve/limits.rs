@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_raft::seam::steps::all_read;
 use quorate_raft_node::{NodeStatus, ReadFailed, ReadLevel};
 
 use super::app::App;
-use super::members::all_read;
 use super::{Failure, MemberOptions};
 use crate::api::ProblemKind;
 use crate::numbers::grouped;

@@ -7,9 +7,11 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use axum::Router;
+use quorate_raft::seam::handle::{hand_over, removed};
+use quorate_raft::seam::steps::promote_learners;
 use quorate_raft_core::Rejection;
 use quorate_raft_node::env::Env;
-use quorate_raft_node::{Fault, Node, NodeStatus, TransferError, TransferFailed};
+use quorate_raft_node::{Fault, Node};
 use quorate_tcp::TcpStats;
 use tokio::sync::{Semaphore, watch};
 
@@ -17,7 +19,6 @@ use super::addresses::Addresses;
 use super::any_transport::AnyTransport;
 use super::app::App;
 use super::list::MAX_SENT_BYTES;
-use super::members::maintain;
 use super::permits::Permits;
 use super::router::router;
 use super::start::Prepared;
@@ -146,7 +147,7 @@ impl Member {
                 Some(source) => self.fault(source),
                 None => pending().await,
             },
-            () = removed(&self.app) => self.fault(Fault::Rejected(Rejection::Removed { by: self.app.id })),
+            () = removed(&self.app.node) => self.fault(Fault::Rejected(Rejection::Removed { by: self.app.id })),
         }
     }
 
@@ -154,7 +155,7 @@ impl Member {
     /// the end of the running requests.
     pub(crate) async fn drain(&self, requests: impl Future) {
         self.app.is_stopping.store(true, Ordering::Release);
-        self.hand_over().await;
+        hand_over(&self.app.node).await;
         let _ = self.stop.send(true);
         if self.app.env.timeout(GRACE, requests).await.is_err() {
             tracing::warn!(
@@ -168,21 +169,6 @@ impl Member {
     pub(crate) async fn stop(self) -> Result<(), ServeError> {
         let stopped = self.app.node.shutdown().await;
         stopped.map_err(|source| self.fault(source))
-    }
-
-    /// Takes at most an election timeout, or a few if the successor stops, too.
-    async fn hand_over(&self) {
-        match self.app.node.hand_over().await {
-            Ok(leader) => tracing::info!(leader = leader.0, "another node leads now"),
-            Err(
-                TransferFailed::NoSuccessor
-                | TransferFailed::Refused(TransferError::NotLeader { .. }),
-            ) => {}
-            Err(error) => tracing::warn!(
-                %error,
-                "cannot transfer the leadership. Writes wait until the other nodes have elected a leader"
-            ),
-        }
     }
 
     fn fault(&self, source: Fault) -> ServeError {
@@ -204,20 +190,6 @@ async fn work_until_stop(app: Arc<App>) {
         // It fails if the member was dropped, which is a stop, too.
         _ = stopping.wait_for(|stop| *stop) => {}
         () = tick(&app) => {}
-        () = maintain(&app) => {}
-    }
-}
-
-/// Waits until this node has learned from its own log that it was removed.
-async fn removed(app: &App) {
-    let is_removed = |node: &NodeStatus| {
-        let members = &node.raft.membership;
-        // A node that joins with a number that was removed before also sees its removal, but it has a leader.
-        members.removed().contains(&app.id)
-            && node.raft.membership_index <= node.raft.commit
-            && node.raft.leader.is_none()
-    };
-    if app.node.subscribe().wait_for(is_removed).await.is_err() {
-        pending().await
+        () = promote_learners(&app.node) => {}
     }
 }

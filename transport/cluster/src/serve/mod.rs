@@ -60,7 +60,6 @@ mod other_sites;
 mod page;
 mod permits;
 mod preconditions;
-mod raft_thread;
 mod read;
 mod recover;
 mod replica;

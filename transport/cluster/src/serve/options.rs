@@ -329,15 +329,6 @@ impl ServeOptions {
         }
         Ok(())
     }
-
-    /// The FNV-1a hash (128 bits) of the cluster's name. Nodes compare it when they connect.
-    pub(super) fn cluster_number(&self) -> u128 {
-        const OFFSET: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
-        const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
-        self.cluster.bytes().fold(OFFSET, |hash, byte| {
-            (hash ^ u128::from(byte)).wrapping_mul(PRIME)
-        })
-    }
 }
 
 #[cfg(test)]
@@ -352,17 +343,5 @@ mod tests {
         assert!(twice.to_string().contains("given twice"), "{twice}");
         let itself = options.add_peer("1=b:1".parse().unwrap()).unwrap_err();
         assert!(itself.to_string().contains("id of this node"), "{itself}");
-    }
-
-    #[test]
-    fn cluster_numbers_differ() {
-        let number = |name: &str| {
-            let mut options = ServeOptions::new(1, "x");
-            options.cluster = name.to_owned();
-            options.cluster_number()
-        };
-        assert_ne!(number("a"), number("b"));
-        // The published test vector of FNV-1a 128 for "a".
-        assert_eq!(number("a"), 0xd228_cb69_6f1a_8caf_7891_2b70_4e4a_8964);
     }
 }

@@ -6,6 +6,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use quorate_clocks::{Incarnation, NodeId};
+use quorate_raft::seam::{RaftThread, cluster_number};
 use quorate_raft_core::Message;
 use quorate_raft_node::Node;
 use quorate_raft_node::env::System;
@@ -17,7 +18,6 @@ use super::connections::{self, max_connections};
 use super::credentials::Credentials;
 use super::https::Https;
 use super::join::join;
-use super::raft_thread::RaftThread;
 use super::start::{Prepared, recorded_contact};
 use super::{
     AnyTransport, FaultSwitch, Faulty, Links, Member, MemberOptions, Replica, ServeError,
@@ -91,7 +91,7 @@ impl Server {
         let incarnation = prepared.identity.incarnation;
         let tcp_options = tcp_options(&mut prepared, joined, raft)?;
         refuse_copy(&prepared, &tcp_options).await?;
-        let thread = RaftThread::start()?;
+        let thread = RaftThread::start().map_err(|source| ServeError::Start { source })?;
         let transport = thread
             .runtime()
             .spawn(TcpTransport::<Message>::bind(tcp_options))
@@ -113,7 +113,7 @@ impl Server {
             };
             Member::start(prepared, current_env()?, links)?
         };
-        thread.end_with(member.node());
+        thread.end_with(member.node().failed());
         let tls = {
             let credentials = credentials.clone();
             move || credentials.https.as_ref().map(Https::acceptor)
@@ -253,7 +253,8 @@ fn tcp_options(
     let named = options.peers.iter();
     let named = named.map(|(id, addresses)| (*id, addresses.raft.clone()));
     let peers = joined.into_iter().chain(named).collect();
-    let mut tcp = TcpOptions::new(options.id, options.cluster_number(), options.listen, peers);
+    let cluster = cluster_number(&options.cluster);
+    let mut tcp = TcpOptions::new(options.id, cluster, options.listen, peers);
     tcp.listener = Some(listener);
     // With equal incarnations, a node of another cluster with the same id would keep replacing the connections of this one.
     tcp.incarnation =

@@ -9,6 +9,7 @@ use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::IntoResponse;
 use bytes::Bytes;
+use quorate_raft::seam::steps::all_read;
 use quorate_raft_core::Role;
 use quorate_raft_node::{NodeStatus, ProposeFailed, ReadFailed, ReadLevel};
 use serde::Deserialize;
@@ -16,7 +17,7 @@ use serde::Deserialize;
 use super::Failure;
 use super::answer::{Answered, to_outcome};
 use super::app::{App, SHARD, set_session};
-use super::members::{all_read, all_read_v2};
+use super::members::all_read_v2;
 use super::request::{self, Head, Name};
 use crate::api::{
     AcquireLease, Add, MAX_LEASE_TTL_MS, MAX_OWNER_BYTES, MIN_LEASE_TTL_MS, ProblemKind,
