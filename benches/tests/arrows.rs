@@ -231,7 +231,7 @@ const PURE: [(&str, &[&str]); 7] = [
         &["rustix", "serde", "thiserror", "web-time"],
     ),
     ("quorate-transport", &["bytes", "crc32fast", "thiserror"]),
-    ("quorate-raft-core", &["bytes", "thiserror"]),
+    ("quorate-raft-core", &["bytes", "serde", "thiserror"]),
     ("quorate-paxos", &["bytes", "hashbrown", "thiserror"]),
     (
         "quorate-consistency",

@@ -1,6 +1,7 @@
 // The README links to files. These definitions come first, so the documentation links to items instead.
 //! [`TcpTransport`]: TcpTransport
 //! [`Transport`]: quorate_transport::Transport
+//! [`TcpCalls`]: TcpCalls
 //! [`TcpOptions`]: TcpOptions
 //! [`TcpOptions::peers_file`]: TcpOptions::peers_file
 //! [`TcpOptions::write_timeout`]: TcpOptions::write_timeout

@@ -5,6 +5,7 @@
     reason = "opens sockets and files"
 )]
 
+mod calls;
 mod common;
 mod exchange;
 mod machines;

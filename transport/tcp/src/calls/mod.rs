@@ -5,6 +5,8 @@ mod incoming;
 mod limits;
 mod message;
 mod outgoing;
+#[cfg(test)]
+mod tests;
 
 use std::fmt;
 use std::sync::Arc;

@@ -38,6 +38,7 @@ impl Authority {
         self.0.pem()
     }
 
+    /// Spaces separate several names.
     pub(crate) fn certify(&self, name: &str) -> Certified {
         self.certify_until(name, 4_000)
     }
@@ -57,7 +58,8 @@ impl Authority {
         year: i32,
         usages: Vec<ExtendedKeyUsagePurpose>,
     ) -> Certified {
-        let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+        let names: Vec<_> = name.split(' ').map(str::to_owned).collect();
+        let mut params = CertificateParams::new(names).unwrap();
         params.not_before = date_time_ymd(2_000, 1, 1);
         params.not_after = date_time_ymd(year, 1, 1);
         params.extended_key_usages = usages;

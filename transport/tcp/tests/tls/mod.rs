@@ -1,5 +1,6 @@
 //! Nodes that use TLS, and strangers without a valid certificate.
 
 mod authority;
+mod calls;
 mod nodes;
 mod strangers;
