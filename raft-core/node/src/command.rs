@@ -15,6 +15,9 @@ pub(crate) enum Command<S: Replicated> {
         command: Bytes,
         reply: Reply<S::Response>,
     },
+    ProposeMany {
+        proposals: Vec<(Bytes, Reply<S::Response>)>,
+    },
     ProposeInTerm {
         term: Term,
         command: Bytes,

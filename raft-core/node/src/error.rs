@@ -14,7 +14,8 @@ use quorate_raft_log::{ClaimError, GroupInUse, ReadError, StoreError, WriteError
 
 use crate::RestoreError;
 
-/// An error of [`Node::propose`](crate::Node::propose) and [`Node::propose_anywhere`](crate::Node::propose_anywhere).
+/// An error of [`Node::propose`](crate::Node::propose), [`Node::propose_anywhere`](crate::Node::propose_anywhere) and
+/// [`Node::propose_many`](crate::Node::propose_many).
 ///
 /// | failure | did the command run? | what to do |
 /// |---|---|---|
@@ -25,6 +26,7 @@ use crate::RestoreError;
 /// | [`Lost`](Self::Lost) | no, and it never will | retry |
 /// | [`Unknown`](Self::Unknown) | it may have run, or may run later | retry only if running it twice is harmless |
 /// | [`Stopped`](Self::Stopped) | no | propose to another member |
+/// | [`Skipped`](Self::Skipped) | no | retry without the command that was too large |
 ///
 /// Treat a timeout of your own like `Unknown`.
 ///
@@ -84,6 +86,11 @@ pub enum ProposeFailed {
     /// The node has stopped or is stopping.
     #[error("this node has stopped, and did not propose the command; use another member")]
     Stopped,
+    /// An earlier command in the same call of [`propose_many`](crate::Node::propose_many) was too large.
+    #[error(
+        "the command was not proposed, because an earlier one of its batch is too large; retry without that one"
+    )]
+    Skipped,
 }
 
 impl ProposeFailed {
@@ -102,6 +109,7 @@ impl ProposeFailed {
                 | Self::Overloaded
                 | Self::Lost
                 | Self::Stopped
+                | Self::Skipped
         )
     }
 

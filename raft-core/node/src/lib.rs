@@ -49,6 +49,7 @@
 //! |---|---|
 //! | start a member, for the first time and again | [`Node::open`] |
 //! | run a command, and get its response | [`Node::propose`] on the leader, [`Node::propose_anywhere`] on any member |
+//! | run many commands in order, with one call | [`Node::propose_many`] |
 //! | read the state, as current as you need it | [`Node::read`] with a [`ReadLevel`] |
 //! | read your own write on another member | [`Node::wait_applied`] |
 //! | find the leader | [`Node::leader`], or the error of a proposal: [`ProposeFailed::leader`] |
@@ -209,6 +210,7 @@ mod host;
 mod inbox;
 mod leadership;
 mod machine;
+mod many;
 mod membership;
 #[cfg(feature = "metrics")]
 mod metrics;

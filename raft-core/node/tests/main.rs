@@ -23,6 +23,7 @@ mod joining;
 mod kills;
 mod large;
 mod late_snapshot;
+mod many;
 mod membership;
 #[cfg(feature = "metrics")]
 mod metrics;

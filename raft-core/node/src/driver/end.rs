@@ -71,15 +71,21 @@ where
     fn refuse_commands(&self) {
         let me = self.raft.config().id;
         let leader = self.raft.leader().filter(|leader| *leader != me);
+        let refusal = match leader {
+            Some(_) => ProposeFailed::NotLeader { leader },
+            None => ProposeFailed::Stopped,
+        };
         for (command, _place) in self.inbox.close_commands() {
             match command {
                 Command::Propose { reply, .. }
                 | Command::ProposeInTerm { reply, .. }
                 | Command::ProposeAnywhere { reply, .. } => {
-                    let _ = reply.send(Err(match leader {
-                        Some(_) => ProposeFailed::NotLeader { leader },
-                        None => ProposeFailed::Stopped,
-                    }));
+                    let _ = reply.send(Err(refusal.clone()));
+                }
+                Command::ProposeMany { proposals } => {
+                    for (_, reply) in proposals {
+                        let _ = reply.send(Err(refusal.clone()));
+                    }
                 }
                 Command::Read { work, .. } => work.fail(ReadFailed::Stopped),
                 Command::Members { reply, .. } => {

@@ -80,6 +80,7 @@ where
         for (command, _place) in commands {
             match command {
                 Command::Propose { command, reply } => self.propose(command, reply),
+                Command::ProposeMany { proposals } => self.propose_many(proposals),
                 Command::ProposeInTerm {
                     term,
                     command,

@@ -16,20 +16,47 @@ where
     T: Transport<Message = Message>,
 {
     pub(super) fn propose(&mut self, command: Bytes, reply: Reply<S::Response>) {
+        match self.append(command) {
+            Ok(position) => self.await_entry(position, reply),
+            Err(failed) => self.refuse(reply, failed),
+        }
+    }
+
+    /// After the first refusal, it refuses all later commands. So no command runs without those before it.
+    pub(super) fn propose_many(&mut self, proposals: Vec<(Bytes, Reply<S::Response>)>) {
+        let mut proposals = proposals.into_iter();
+        while let Some((command, reply)) = proposals.next() {
+            match self.append(command) {
+                Ok(position) => self.await_entry(position, reply),
+                Err(failed) => {
+                    let later = match failed {
+                        ProposeFailed::TooLarge { .. } => ProposeFailed::Skipped,
+                        _ => failed.clone(),
+                    };
+                    self.refuse(reply, failed);
+                    for (_, reply) in &mut proposals {
+                        self.refuse(reply, later.clone());
+                    }
+                }
+            }
+        }
+    }
+
+    #[inline]
+    fn append(&mut self, command: Bytes) -> Result<Position, ProposeFailed> {
         if self.raft.role() == Role::Leader
             && let Some(failed) = self.refusal()
         {
-            self.refuse(reply, failed);
-            return;
+            return Err(failed);
         }
-        match self.raft.propose(command, self.now) {
-            Ok(position) => {
-                self.counters.proposals += 1;
-                let earlier = self.open.insert(position, reply);
-                debug_assert!(earlier.is_none(), "{position} has one caller");
-            }
-            Err(error) => self.refuse(reply, failed(error)),
-        }
+        self.raft.propose(command, self.now).map_err(failed)
+    }
+
+    #[inline]
+    fn await_entry(&mut self, position: Position, reply: Reply<S::Response>) {
+        self.counters.proposals += 1;
+        let earlier = self.open.insert(position, reply);
+        debug_assert!(earlier.is_none(), "{position} has one caller");
     }
 
     pub(super) fn propose_in_term(

@@ -17,7 +17,7 @@ use quorate_test_kit::{soon, until};
 pub(crate) use cluster::{Cluster, no_elections};
 pub(crate) use erased::{AnyState, AnyTransport};
 pub(crate) use lines::Lines;
-pub(crate) use tampering::LATE_OFFERS;
+pub(crate) use tampering::{LATE_OFFERS, NEVER_ARRIVES};
 
 /// Every command that was ever applied, in order.
 #[derive(Debug, Default)]

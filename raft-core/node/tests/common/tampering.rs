@@ -5,12 +5,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
-use quorate_raft_core::{AppendOutcome, Message};
+use bytes::Bytes;
+use quorate_raft_core::{AppendOutcome, Message, Payload};
 use quorate_test_kit::Cable;
 use quorate_transport::bulk::{BulkMessage, TransferId};
 use quorate_transport::{Memory, Received, Refused, Transmit, Transport};
 
 pub(crate) const LATE_OFFERS: [TransferId; 2] = [TransferId(10), TransferId(11)];
+
+/// Every append with this command is lost.
+pub(crate) const NEVER_ARRIVES: Bytes = Bytes::from_static(b"never arrives");
 
 /// How the messages of a cluster are tampered with. The lists have one item for each node.
 pub(crate) struct Tricks {
@@ -100,9 +104,15 @@ impl Transport for Tampering {
                 Message::Transfer(message) => matches!(**message, BulkMessage::Chunk { .. }),
                 _ => false,
             };
-            let is_lost = match received.message {
+            let is_lost = match &received.message {
                 Message::VoteReply(_) => self.tricks.loses_votes[self.at].load(Relaxed),
-                Message::Append(_) => self.tricks.loses_entries[self.at].load(Relaxed),
+                Message::Append(append) => {
+                    self.tricks.loses_entries[self.at].load(Relaxed)
+                        || append
+                            .entries
+                            .iter()
+                            .any(|entry| *entry.payload == Payload::Command(NEVER_ARRIVES))
+                }
                 _ => false,
             };
             if is_chunk && !self.takes_chunk() {
