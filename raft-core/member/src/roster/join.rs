@@ -109,7 +109,7 @@ impl Gate {
         Gated { gate, transport }
     }
 
-    fn open(&self) {
+    pub(super) fn open(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 }

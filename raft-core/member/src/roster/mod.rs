@@ -4,6 +4,8 @@ mod ask;
 pub mod handle;
 mod join;
 pub mod steps;
+#[cfg(test)]
+mod tests;
 mod wish;
 
 use std::fmt;

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use axum::http::Method;
 use quorate::api::ProblemKind;
 use quorate::serve::{MemberOptions, Server};
+use quorate_raft::seam::cluster_number;
+use quorate_tcp::{CallError, TcpCalls};
 use quorate_test_kit::{Signal, eventually, soon};
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -234,4 +236,30 @@ async fn redirects_lead_to_https_and_never_away_from_it() {
         answer.contains(" 503 ") && answer.contains("has no HTTPS"),
         "{answer}"
     );
+}
+
+#[tokio::test]
+async fn the_port_for_nodes_refuses_calls_with_and_without_tokens() {
+    let secrets = Secrets::new();
+    for has_tokens in [false, true] {
+        let data = directory();
+        let mut options = MemberOptions::from(options(1, data.path()));
+        let file = |option| has_tokens.then(|| secrets.path(option).into());
+        options.data_token_file = file("data-token-file");
+        options.admin_token_file = file("admin-token-file");
+        let calls = TcpCalls::new(cluster_number(&options.serve.cluster));
+        let server = Server::start(options).await.unwrap();
+        soon("a leader", server.node().leader()).await.unwrap();
+
+        // The head of a request about members. The node refuses the connection, so the body does not matter.
+        let address = server.raft_address().to_string();
+        let answer = soon("an answer", calls.call(&address, vec![1, 1, 0].into())).await;
+        assert!(
+            matches!(answer, Err(CallError::Refused(_) | CallError::NotSent(_))),
+            "{answer:?}"
+        );
+        let members = server.node().fresh_status().await.unwrap().raft.membership;
+        assert_eq!(members.members(), [server.id()]);
+        server.shutdown().await.unwrap();
+    }
 }

@@ -1,0 +1,319 @@
+//! Rosters around plain nodes, over TCP.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::future::pending;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_clocks::Incarnation;
+use quorate_raft_node::env::System;
+use quorate_raft_node::{Config, Index, Message, NodeOptions, RestoreError, StateMachine};
+use quorate_tcp::{TcpCalls, TcpOptions, TcpTransport, TlsOptions};
+use quorate_test_kit::{PATIENCE, eventually, free_address, soon, until};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+
+use super::*;
+use crate::calls::answer;
+
+const CLUSTER: u128 = 7;
+
+struct Nothing;
+
+impl StateMachine for Nothing {
+    type Response = ();
+
+    fn apply(&mut self, _: Index, _: &Bytes) {}
+
+    fn snapshot(&self) -> Bytes {
+        Bytes::new()
+    }
+
+    fn restore(&mut self, _: &Bytes) -> Result<(), RestoreError> {
+        Ok(())
+    }
+}
+
+/// The settings of one member.
+#[derive(Clone)]
+struct Seat {
+    id: NodeId,
+    address: SocketAddr,
+    data: Arc<tempfile::TempDir>,
+    founders: BTreeMap<NodeId, String>,
+    join: Vec<String>,
+    replaces: Option<NodeId>,
+    tls: Option<TlsOptions>,
+}
+
+impl Seat {
+    fn new(id: u64) -> Self {
+        Self {
+            id: NodeId(id),
+            address: free_address(),
+            data: Arc::new(tempfile::tempdir().unwrap()),
+            founders: BTreeMap::new(),
+            join: Vec::new(),
+            replaces: None,
+            tls: None,
+        }
+    }
+
+    fn joining(id: u64, through: &Self, replaces: Option<u64>) -> Self {
+        Self {
+            join: vec![through.address.to_string()],
+            replaces: replaces.map(NodeId),
+            ..Self::new(id)
+        }
+    }
+
+    /// Starts the member. Only a founder takes part before its join.
+    async fn open(&self) -> (Arc<Roster>, Gate) {
+        let env = System::current().unwrap();
+        let mut tcp = TcpOptions::new(self.id, CLUSTER, self.address, self.founders.clone());
+        tcp.incarnation = Incarnation(env.wall().as_nanos());
+        tcp.tls.clone_from(&self.tls);
+        let transport = TcpTransport::<Message>::bind(tcp).await.unwrap();
+        let calls = transport.calls();
+        let mut options = NodeOptions::new(if self.founders.is_empty() {
+            Config::joining(self.id)
+        } else {
+            Config::new(self.id, self.founders.keys().copied())
+        });
+        options.raft.election_timeout = Duration::from_millis(300);
+        options.raft.heartbeat_interval = Duration::from_millis(50);
+        options.address = self.address.to_string();
+        let gate = Gate::new(!self.founders.is_empty());
+        let node = Node::open(self.data.path(), options, gate.around(transport), Nothing).unwrap();
+        let link = Link {
+            env,
+            calls: Arc::new(calls.clone()),
+            group: None,
+            timeout: PATIENCE,
+        };
+        let roster = Arc::new(Roster::new(&node, link, self.join.clone()));
+        let served = roster.clone();
+        tokio::spawn(calls.serve(move |origin, bytes| {
+            let roster = served.clone();
+            answer(origin, bytes, |request| async move {
+                roster.answer(&request).await
+            })
+        }));
+        (roster, gate)
+    }
+
+    /// Returns when the member votes or has ended.
+    async fn start(&self) -> Arc<Roster> {
+        let (roster, gate) = self.open().await;
+        if self.founders.is_empty() {
+            let address = self.address.to_string();
+            soon("the join", roster.join(&address, self.replaces, &gate)).await;
+        }
+        roster
+    }
+}
+
+/// Founds a cluster, and waits until all members know each other's disks.
+async fn found<const N: usize>(change: impl Fn(&mut Seat)) -> ([Seat; N], Vec<Arc<Roster>>) {
+    let mut seats: [Seat; N] = std::array::from_fn(|at| Seat::new(at as u64 + 1));
+    let founders = seats.iter().map(|seat| (seat.id, seat.address.to_string()));
+    let founders = BTreeMap::from_iter(founders);
+    let mut members = Vec::new();
+    for seat in &mut seats {
+        seat.founders = founders.clone();
+        change(seat);
+        members.push(seat.start().await);
+    }
+    for member in &members {
+        until("a cluster id", || member.status().raft.cluster.is_some()).await;
+    }
+    (seats, members)
+}
+
+/// The committed members.
+async fn members_of(roster: &Roster) -> String {
+    roster.ready().await.unwrap();
+    let node = roster.node.fresh_status().await.unwrap();
+    node.raft.membership.to_string()
+}
+
+async fn end_of(roster: &Roster) -> String {
+    let ended = soon("the end", roster.run_until(pending::<()>())).await;
+    ended.unwrap_err().to_string()
+}
+
+#[tokio::test]
+async fn a_member_joins_through_a_follower_leaves_and_stays_removed() {
+    let (seats, members) = found::<3>(|_| {}).await;
+    let follows = |at: &usize| members[*at].status().raft.leader != Some(seats[*at].id);
+    let seat = Seat::joining(4, &seats[(0..3).find(follows).unwrap()], None);
+    let fourth = seat.start().await;
+    assert_eq!(members_of(&fourth).await, "voters n1 n2 n3 n4");
+
+    // It misses its removal, and restarts with the settings that once added it.
+    fourth.shutdown().await.unwrap();
+    for _ in 0..2 {
+        members[0].change(None, Some(NodeId(4))).await.unwrap();
+    }
+    let removed = Error::Removed.to_string();
+    assert_eq!(end_of(&*seat.start().await).await, removed);
+    assert_eq!(members_of(&members[0]).await, "voters n1 n2 n3");
+
+    let leads = |at: &usize| members[*at].status().raft.leader == Some(seats[*at].id);
+    let at = eventually("a leader", async || (0..3).find(leads)).await;
+    members[at].change(None, Some(seats[at].id)).await.unwrap();
+    assert_eq!(end_of(&members[at]).await, removed);
+    members[at].change(None, Some(seats[at].id)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_replacement_stays_a_learner_until_it_takes_the_place_and_does_so_once() {
+    let (seats, members) = found::<3>(|_| {}).await;
+    members[2].shutdown().await.unwrap();
+
+    // The first start ends when the member is added, and the second when it has caught up.
+    let seat = Seat::joining(4, &seats[0], Some(3));
+    let (first, _) = seat.open().await;
+    let add = Wish::Add {
+        id: seat.id,
+        address: seat.address.to_string(),
+        disk: first.status().disk.map(|(disk, _)| disk.0),
+        replaces: seat.replaces,
+    };
+    let deadline = first.link.env.now().saturating_add(PATIENCE);
+    first.insist(&add, deadline).await.unwrap();
+    first.shutdown().await.unwrap();
+    let (second, gate) = seat.open().await;
+    gate.open();
+    assert_eq!(members_of(&second).await, "voters n1 n2 n3, learners n4");
+    second.shutdown().await.unwrap();
+
+    let fourth = seat.start().await;
+    assert_eq!(members_of(&fourth).await, "voters n1 n2 n4");
+
+    let _third = Seat::joining(3, &seats[0], None).start().await;
+    fourth.shutdown().await.unwrap();
+    assert_eq!(members_of(&*seat.start().await).await, "voters n1 n2 n3 n4");
+}
+
+#[tokio::test]
+async fn a_lost_disk_is_replaced_only_on_request_and_only_if_it_is_silent() {
+    let (seats, members) = found::<3>(|_| {}).await;
+    let twin = Seat::joining(3, &seats[0], Some(3)).start().await;
+    assert!(end_of(&twin).await.contains("node 3 still answers"));
+    assert_eq!(members_of(&members[2]).await, "voters n1 n2 n3");
+
+    members[2].shutdown().await.unwrap();
+    let mut seat = Seat::joining(3, &seats[0], None);
+    seat.address = seats[2].address;
+    let refused = seat.start().await;
+    assert!(end_of(&refused).await.contains("set `replaces` to 3"));
+    assert!(matches!(refused.ready().await, Err(Error::Start(_))));
+
+    seat.replaces = Some(NodeId(3));
+    for _ in 0..2 {
+        let third = seat.start().await;
+        assert_eq!(members_of(&third).await, "voters n1 n2 n3");
+        assert!(third.status().raft.is_admitted);
+        third.run_until(async { 1 }).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_change_replaces_the_only_voter_and_refuses_mistakes() {
+    let (seats, members) = found::<1>(|_| {}).await;
+    let typo = Seat::joining(2, &seats[0], Some(9)).start().await;
+    assert!(end_of(&typo).await.contains("node 9 is not a member"));
+    for (add, remove, why) in [
+        (None, Some(1), "the only voter"),
+        (Some((2, "nowhere")), None, "is not HOST:PORT"),
+        (Some((1, "127.0.0.1:1")), None, "a member already"),
+        (Some((1, "127.0.0.1:1")), Some(1), "cannot replace itself"),
+    ] {
+        let add = add.map(|(id, address)| (NodeId(id), address));
+        let refused = members[0].change(add, remove.map(NodeId)).await;
+        assert!(
+            matches!(&refused, Err(Error::Refused(text)) if text.contains(why)),
+            "{refused:?}"
+        );
+    }
+    assert_eq!(members_of(&members[0]).await, "voters n1");
+
+    let seat = Seat::new(2);
+    let (second, gate) = seat.open().await;
+    gate.open();
+    let address = seat.address.to_string();
+    for member in [&members[0], &second] {
+        member
+            .change(Some((seat.id, &address)), Some(NodeId(1)))
+            .await
+            .unwrap();
+    }
+    assert_eq!(members_of(&second).await, "voters n2");
+}
+
+#[tokio::test]
+async fn a_join_waits_for_a_recovery() {
+    let (seats, members) = found::<3>(|_| {}).await;
+    let lost = [NodeId(2), NodeId(3)];
+    assert!(matches!(
+        members[0].recover(&lost).await,
+        Err(Error::Refused(_))
+    ));
+    for member in &members[1..] {
+        member.shutdown().await.unwrap();
+    }
+    let seat = Seat::joining(4, &seats[0], None);
+    let recovery = eventually("a recovery", async || members[0].recover(&lost).await.ok());
+    let (fourth, ()) = tokio::join!(seat.start(), recovery);
+    assert_eq!(members_of(&fourth).await, "voters n1 n4");
+}
+
+#[tokio::test]
+async fn the_certificate_of_a_client_changes_no_members() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    let certify = |name: &str| {
+        let params = CertificateParams::new([format!("{name}.test")]).unwrap();
+        let key = KeyPair::generate().unwrap();
+        let file = |kind: &str, text: String| -> PathBuf {
+            let path = directory.path().join(format!("{name}.{kind}"));
+            fs::write(&path, text).unwrap();
+            path
+        };
+        TlsOptions {
+            domain: "test".to_owned(),
+            certificate: file("pem", params.signed_by(&key, &authority).unwrap().pem()),
+            key: file("key", key.serialize_pem()),
+            authorities: file("ca", authority.pem()),
+        }
+    };
+    let (seats, members) = found::<1>(|seat| seat.tls = Some(certify("node-1"))).await;
+    let mut seat = Seat::joining(2, &seats[0], None);
+    seat.tls = Some(certify("node-2"));
+    let second = seat.start().await;
+
+    let client = Link {
+        calls: Arc::new(TcpCalls::with_tls(CLUSTER, certify("client")).unwrap()),
+        ..second.link.clone()
+    };
+    let content = wish::Content::Wish {
+        wish: Wish::Remove(NodeId(2)),
+        wait_ms: 1_000,
+    };
+    let letter = wish::Letter {
+        cluster: None,
+        content,
+    };
+    let topic = crate::calls::Topic::Members;
+    let answer = client
+        .ask::<_, wish::Reply>(&seat.join[0], topic, &letter, PATIENCE)
+        .await;
+    let why = answer.err().unwrap().to_string();
+    assert!(why.contains("need the certificate of a node"), "{why}");
+    assert_eq!(members_of(&members[0]).await, "voters n1 n2");
+}
