@@ -1,0 +1,190 @@
+//! The traits of the application.
+
+use std::path::Path;
+
+use quorate_raft_node::{Rest, StoreError};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec;
+
+/// As in `rmp-serde`.
+const MAX_STATE_DEPTH: usize = 1_024;
+
+/// Your state, and what a command does to it. Every member applies the same commands in the same order.
+///
+/// A type that also has `Default`, `Serialize` and `Deserialize` lives in memory, and needs nothing else. `Default` is the state before
+/// the first command. For a state in a storage engine, implement [`Stored`].
+///
+/// The result of a command must depend only on the state and the command. So put times and random numbers into the command, and do not
+/// iterate over a `HashMap`. A panic stops the member, and the same command stops all others.
+///
+/// # Upgrades
+///
+/// During a rolling upgrade, old and new members apply the same log. So never change what an existing command does. Add a variant or a
+/// field, raise [`VERSION`](Self::VERSION), and let [`since`](Self::since) say which commands are old:
+///
+/// ```
+/// # use quorate_raft::{App, StoreError};
+/// # use serde::{Deserialize, Serialize};
+/// # #[derive(Default, Deserialize, Serialize)]
+/// # struct Counter(u64);
+/// #[derive(Deserialize, Serialize)]
+/// enum Command {
+///     Increment,
+///     Reset, // new
+/// }
+///
+/// impl App for Counter {
+///     const VERSION: u32 = 2;
+///
+///     fn since(command: &Command) -> u32 {
+///         match command {
+///             Command::Increment => 1,
+///             Command::Reset => 2,
+///         }
+///     }
+///     // ...
+/// #     type Command = Command;
+/// #     type Response = ();
+/// #     fn apply(&mut self, _: Command) -> Result<(), StoreError> { Ok(()) }
+/// }
+/// ```
+///
+/// * A new command fails with [`Error::NeedsUpgrade`](crate::Error::NeedsUpgrade) until every member has announced its version. From then
+///   on, a program with a lower version stops. So there is no way back after the last member is upgraded.
+/// * If you forget to raise the version, an old member stops at the first variant or field that it does not know. After an upgrade, it
+///   continues there. Serde hides unknown fields inside `flatten`, `untagged` and `tag`, and unknown variants with `other`. With these
+///   attributes, only the version protects you.
+/// * A new field of a command needs `#[serde(default, skip_serializing_if = "...")]`, and one of the state needs `#[serde(default)]`.
+///   Add no element to a tuple.
+/// * Never remove or rename a variant or a field: the log and the snapshots still have the name. Their order does not matter.
+///
+/// # Encoding
+///
+/// Commands, responses and a state in memory are saved as MessagePack. Like JSON, it has one value for "nothing". So `Some(None)` and
+/// `Some(())` come back as `None`: use an enum instead. A `Vec<u8>` is a list of numbers, and `bytes::Bytes` is faster.
+pub trait App: Sized + Send + 'static {
+    /// A change of the state. At most 1 MiB when encoded, and nested at most 64 levels deep.
+    type Command: Serialize + DeserializeOwned + Send + 'static;
+    /// The result of a command, for its caller.
+    type Response: Serialize + DeserializeOwned + Send + 'static;
+
+    /// The version of the commands, from 1: see [Upgrades](Self#upgrades).
+    const VERSION: u32 = 1;
+
+    /// Applies a committed command.
+    ///
+    /// An error is a fault of the disk, and stops this member. A command that cannot succeed has a response that says so.
+    fn apply(&mut self, command: Self::Command) -> Result<Self::Response, StoreError>;
+
+    /// Answers [`Client::read`](crate::Client::read), without the log. `None`, the default, refuses the command.
+    fn query(&self, command: &Self::Command) -> Result<Option<Self::Response>, StoreError> {
+        let _ = command;
+        Ok(None)
+    }
+
+    /// The first [`VERSION`](Self::VERSION) that can apply a command. By default, every command needs the current version.
+    fn since(command: &Self::Command) -> u32 {
+        let _ = command;
+        Self::VERSION
+    }
+
+    /// The id of the command's writer, and a number that grows with each of its commands. `None` by default.
+    ///
+    /// A write runs once within one call. With a number, it also runs once if a new call repeats it, for example after the writer has
+    /// restarted: the call returns the first response. A writer sends its next command only after the answer to the last one. A lower
+    /// number is refused, and so is another command with the same number.
+    ///
+    /// The members remember the newest number of 16,384 writers for good, with responses of up to 4 KiB. Further writers are refused.
+    fn number(command: &Self::Command) -> Option<(u64, u64)> {
+        let _ = command;
+        None
+    }
+}
+
+/// An [`App`] in a storage engine, such as redb or SQLite. It is opened in place after a restart, however large it is.
+///
+/// An `App` in memory has this trait already.
+///
+/// [`apply`](App::apply) works inside a transaction, which [`commit`](Self::commit) ends. The transaction also saves a [`Note`], in which
+/// the member records how far it has come and what it has answered. So after a crash, no command is skipped or applied twice. Reads run
+/// only between two transactions.
+///
+/// An error is a fault of the disk, and stops this member. `raft-core/member/redb` in the repository is a complete example.
+pub trait Stored: App {
+    #[doc(hidden)]
+    const IN_MEMORY: Option<InMemory<Self>> = None;
+
+    /// Opens the state in a directory, and creates it if the directory is empty. The member chooses the directory.
+    fn open(directory: &Path) -> Result<Self, StoreError>;
+
+    /// The bytes of all saved notes, ordered by their numbers.
+    fn notes(&self) -> Result<Vec<Vec<u8>>, StoreError>;
+
+    /// Saves the note and the effects of all commands since the last call **in one transaction**. There may be no commands.
+    ///
+    /// A crash may lose the newest transactions, but none up to the last note with [`must_sync`](Note::must_sync).
+    fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError>;
+
+    /// Copies the state with its notes into an empty directory, for a member that joins or is far behind.
+    ///
+    /// No command is applied during this call. So fix the content here, for example with a read transaction, and return the slow part.
+    /// All files must be in the directory itself, and need no sync.
+    fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
+}
+
+/// What a member saves in each transaction of a [`Stored`] state.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Note<'a> {
+    /// One more than that of the note before, or 0. **At 0, delete all other notes.**
+    pub number: u64,
+    /// Save them unchanged.
+    pub bytes: &'a [u8],
+    /// Whether this transaction and all before it must be durable when `commit` returns.
+    pub must_sync: bool,
+}
+
+/// How a state in memory begins, and becomes bytes and back.
+#[derive(Debug)]
+pub struct InMemory<A> {
+    pub(crate) create: fn() -> A,
+    pub(crate) write: fn(&mut Vec<u8>, &A) -> Result<(), String>,
+    pub(crate) read: fn(&[u8], Unknown) -> Result<A, String>,
+}
+
+/// What to do with a field that the state does not know.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Unknown {
+    Skip,
+    Refuse,
+}
+
+/// The state is in memory. Snapshots save it, so these methods have nothing to do.
+impl<A: App + Default + Serialize + DeserializeOwned> Stored for A {
+    const IN_MEMORY: Option<InMemory<Self>> = Some(InMemory {
+        create: Self::default,
+        write: |out, state| codec::write(out, state),
+        read: |bytes, unknown| match unknown {
+            Unknown::Skip => codec::read(bytes),
+            Unknown::Refuse => codec::read_all(bytes, MAX_STATE_DEPTH),
+        },
+    });
+
+    fn open(_: &Path) -> Result<Self, StoreError> {
+        Ok(Self::default())
+    }
+
+    fn notes(&self) -> Result<Vec<Vec<u8>>, StoreError> {
+        Ok(Vec::new())
+    }
+
+    fn commit(&mut self, _: Note<'_>) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    fn copy(&mut self, _: &Path) -> Result<Rest, StoreError> {
+        Ok(Rest::none())
+    }
+}

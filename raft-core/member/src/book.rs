@@ -1,0 +1,216 @@
+//! Decides which commands run. This is the part of the replicated state that belongs to this crate.
+//!
+//! The sessions are those of Ongaro, "Consensus: bridging theory and practice", 2014, section 6.3. A book depends only on the entries, so a
+//! change of its rules or constants needs a new kind of [entry](crate::entry).
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use quorate_idempotency::{
+    ClientSessions, SessionBegin, SessionBeginError, SessionId, SessionRequest,
+};
+use quorate_raft_node::{NodeId, StoreError};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::answer::{Answer, Failure, Outcome};
+use crate::entry::{Command, Entry, Numbered, SessionLimits, Ticket};
+
+/// How far a sequence number may be ahead of the first open one of its session.
+pub(crate) const WINDOW: u64 = 4_096;
+pub(crate) const MAX_WRITERS: usize = 16_384;
+const MAX_WRITER_RESPONSE_BYTES: usize = 4 << 10;
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Book {
+    #[serde(deserialize_with = "read_sessions", serialize_with = "write_sessions")]
+    sessions: ClientSessions,
+    /// The key of each session, by its id.
+    keys: BTreeMap<u64, u64>,
+    writers: BTreeMap<u64, Writer>,
+    /// The highest version that all members have announced.
+    version: u32,
+    /// What the members have announced to the current leader, while an upgrade is incomplete.
+    announced: Vec<(NodeId, u32)>,
+    /// The fencing token of the newest leader.
+    token: u64,
+}
+
+/// The newest numbered command of a writer.
+#[derive(Debug, Deserialize, Serialize)]
+struct Writer {
+    number: u64,
+    fingerprint: u128,
+    outcome: Outcome,
+}
+
+impl Book {
+    pub(crate) fn new() -> Self {
+        Self {
+            sessions: ClientSessions::new(all_limits(SessionLimits::default())),
+            keys: BTreeMap::new(),
+            writers: BTreeMap::new(),
+            version: 1,
+            announced: Vec::new(),
+            token: 0,
+        }
+    }
+
+    pub(crate) const fn version(&self) -> u32 {
+        self.version
+    }
+
+    pub(crate) fn has_sessions(&self) -> bool {
+        !self.keys.is_empty()
+    }
+
+    /// Calls `run` if the entry has a command that must run.
+    pub(crate) fn apply(
+        &mut self,
+        entry: &Entry,
+        run: impl FnOnce(&Bytes) -> Result<Outcome, StoreError>,
+    ) -> Result<Answer, StoreError> {
+        match entry {
+            Entry::Open { key } => return Ok(self.open(*key)),
+            Entry::Write(ticket, command) => return self.write(ticket, command, run),
+            Entry::Lead { floor, limits } => {
+                self.token = self.token.saturating_add(1).max(*floor);
+                self.sessions.set_limits(all_limits(*limits));
+                self.announced.clear();
+                return Ok(Answer::Number(self.token));
+            }
+            Entry::Tick { elapsed } => {
+                let sessions = &mut self.sessions;
+                sessions.expire(sessions.now().saturating_add(*elapsed), usize::MAX);
+                self.keys
+                    .retain(|id, _| sessions.deadline(SessionId(*id)).is_some());
+            }
+            Entry::Versions(announced) => {
+                let versions = || announced.iter().map(|(_, version)| *version);
+                self.version = self.version.max(versions().min().unwrap_or(0));
+                self.announced.clear();
+                if versions().any(|version| version > self.version) {
+                    self.announced.clone_from(announced);
+                }
+            }
+        }
+        Ok(Answer::Number(0))
+    }
+
+    /// At the limit, the oldest session ends. Its caller opens another one, so short-lived clients cannot lock anybody out.
+    fn open(&mut self, key: u64) -> Answer {
+        let now = self.sessions.now();
+        while self.sessions.len() >= self.sessions.limits().sessions
+            && let Some((oldest, _)) = self.keys.pop_first()
+        {
+            let _ = self.sessions.close(now, SessionId(oldest));
+        }
+        let Ok(SessionId(id)) = self.sessions.open(now) else {
+            return Answer::Busy;
+        };
+        self.keys.insert(id, key);
+        Answer::Number(id)
+    }
+
+    fn write(
+        &mut self,
+        ticket: &Ticket,
+        command: &Command,
+        run: impl FnOnce(&Bytes) -> Result<Outcome, StoreError>,
+    ) -> Result<Answer, StoreError> {
+        if self.keys.get(&ticket.session.id) != Some(&ticket.session.key) {
+            return Ok(Answer::NoSession);
+        }
+        let (now, session) = (self.sessions.now(), SessionId(ticket.session.id));
+        let request = SessionRequest {
+            session,
+            sequence: ticket.sequence,
+            first_unacknowledged: ticket.first_open,
+            fingerprint: None,
+        };
+        let outcome = match self.sessions.begin(now, &request) {
+            Ok(SessionBegin::Run) => {
+                // A refusal is recorded too. Otherwise a delayed attempt could run after the caller was told that the command never will.
+                let outcome = match self.settled(command) {
+                    Some(outcome) => outcome,
+                    None => self.remember(command.numbered, run(&command.bytes)?),
+                };
+                let kept = outcome.0.clone();
+                self.sessions.complete(now, session, ticket.sequence, kept)?;
+                outcome
+            }
+            Ok(SessionBegin::Replay(outcome)) => Outcome(outcome),
+            Ok(SessionBegin::AlreadyApplied) => Failure::Forgotten.into(),
+            Err(SessionBeginError::NoSession { .. }) => return Ok(Answer::NoSession),
+            // Nobody waits for the answer to a number that is too old.
+            Ok(SessionBegin::TooOld { .. } | SessionBegin::InProgress) | Err(_) => {
+                return Ok(Answer::Busy);
+            }
+        };
+        Ok(Answer::Settled(outcome))
+    }
+
+    /// The outcome of a command that must not run.
+    fn settled(&self, command: &Command) -> Option<Outcome> {
+        if let Some(numbered) = command.numbered {
+            match self.writers.get(&numbered.writer) {
+                None if self.writers.len() >= MAX_WRITERS => {
+                    return Some(Failure::TooManyWriters.into());
+                }
+                Some(last) if numbered.number < last.number => {
+                    let newest = last.number;
+                    return Some(Failure::OldNumber { newest }.into());
+                }
+                Some(last) if numbered.number > last.number => {}
+                Some(last) if numbered.fingerprint == last.fingerprint => {
+                    return Some(last.outcome.clone());
+                }
+                Some(_) => return Some(Failure::NumberInUse.into()),
+                None => {}
+            }
+        }
+        if command.token.is_some_and(|token| token != self.token) {
+            return Some(Failure::Fenced.into());
+        }
+        (command.since > self.version).then(|| {
+            let announced = self.announced.iter().copied();
+            let older = announced.filter(|(_, version)| *version < command.since);
+            Failure::NeedsUpgrade(older.collect()).into()
+        })
+    }
+
+    fn remember(&mut self, numbered: Option<Numbered>, outcome: Outcome) -> Outcome {
+        if let Some(numbered) = numbered {
+            let writer = Writer {
+                number: numbered.number,
+                fingerprint: numbered.fingerprint,
+                outcome: if outcome.0.len() > MAX_WRITER_RESPONSE_BYTES {
+                    Failure::ResponseDropped.into()
+                } else {
+                    outcome.clone()
+                },
+            };
+            self.writers.insert(numbered.writer, writer);
+        }
+        outcome
+    }
+}
+
+const fn all_limits(limits: SessionLimits) -> quorate_idempotency::SessionLimits {
+    quorate_idempotency::SessionLimits {
+        sessions: limits.sessions,
+        idle: limits.idle,
+        window: WINDOW,
+        requests: 4_000_000,
+        responses_per_session: WINDOW,
+        response_bytes_per_session: 8 << 20,
+        response_bytes: 256 << 20,
+    }
+}
+
+fn write_sessions<S: Serializer>(sessions: &ClientSessions, out: S) -> Result<S::Ok, S::Error> {
+    sessions.snapshot().serialize(out)
+}
+
+fn read_sessions<'de, D: Deserializer<'de>>(from: D) -> Result<ClientSessions, D::Error> {
+    ClientSessions::restore(&Bytes::deserialize(from)?).map_err(serde::de::Error::custom)
+}

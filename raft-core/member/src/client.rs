@@ -1,0 +1,258 @@
+//! Calling a cluster from a process that is no member.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_clocks::Instant;
+use quorate_raft_node::GroupId;
+use quorate_raft_node::env::System;
+use quorate_tcp::{CallError, TcpCalls, TlsOptions};
+
+use crate::address::{cluster_number, host_and_port};
+use crate::answer::Answer;
+use crate::calls::{Boxed, Link, Topic};
+use crate::entry::{Command, Entry};
+use crate::serve::{Ask, Reply};
+use crate::settings::{CLUSTER, TIMEOUT};
+use crate::writer::{Missed, Retries, Route, Writer, error_of, read_response};
+use crate::{App, Error};
+
+/// How often a client that is in use asks for the addresses of the members.
+const REFRESH: Duration = Duration::from_secs(10);
+/// A member answers that question from its memory.
+const REFRESH_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Calls a cluster from a process that is no member. Clones share their connections and their session.
+///
+/// A client uses one member until that fails, and then the next one. While it is in use, it learns the addresses of new members.
+///
+/// ```
+/// # use quorate_raft::{App, Client, ClientSettings, Error, StoreError};
+/// # struct Counter(u64);
+/// # impl App for Counter {
+/// #     type Command = u64;
+/// #     type Response = u64;
+/// #     fn apply(&mut self, more: u64) -> Result<u64, StoreError> { self.0 += more; Ok(self.0) }
+/// # }
+/// async fn add_five() -> Result<u64, Error> {
+///     let settings = ClientSettings::new(["n1.example:7000", "n2.example:7000"]);
+///     Client::<Counter>::new(settings)?.write(5).await
+/// }
+/// ```
+pub struct Client<A> {
+    remote: Arc<Remote>,
+    app: PhantomData<fn() -> A>,
+}
+
+/// The settings of a [`Client`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ClientSettings {
+    /// `host:port` of one or more members.
+    pub addresses: Vec<String>,
+    /// As in [`Settings::cluster`](crate::Settings::cluster).
+    pub cluster: String,
+    /// Required if the members use TLS. A certificate for the name `client.<domain>` allows commands, but no changes of the members.
+    pub tls: Option<TlsOptions>,
+    /// How long a call retries. The default is 30 s.
+    pub timeout: Duration,
+}
+
+impl ClientSettings {
+    /// The default settings.
+    pub fn new(addresses: impl IntoIterator<Item: ToString>) -> Self {
+        Self {
+            addresses: Vec::from_iter(addresses.into_iter().map(|address| address.to_string())),
+            cluster: CLUSTER.to_owned(),
+            tls: None,
+            timeout: TIMEOUT,
+        }
+    }
+}
+
+impl<A: App> Client<A> {
+    /// Fails if an address or a certificate is unusable. The first call connects, and needs a tokio runtime with I/O and time.
+    pub fn new(settings: ClientSettings) -> Result<Self, Error> {
+        let refused = |why| Error::Refused(format!("cannot create the client: {why}"));
+        if settings.addresses.is_empty() {
+            return Err(refused("name the address of a member".to_owned()));
+        }
+        for address in &settings.addresses {
+            host_and_port(address).map_err(refused)?;
+        }
+        let cluster = cluster_number(&settings.cluster);
+        let calls = match settings.tls {
+            Some(tls) => TcpCalls::with_tls(cluster, tls).map_err(|why| refused(why.to_string()))?,
+            None => TcpCalls::new(cluster),
+        };
+        let link = Link {
+            env: System::without_runtime(),
+            calls: Arc::new(calls),
+            group: None,
+            timeout: settings.timeout,
+        };
+        Ok(client(settings.addresses, link))
+    }
+
+    /// A client for one group of the hosts at the addresses. It shares the connections, and has a session of its own, so keep it.
+    pub fn group(&self, group: GroupId) -> Self {
+        let mut link = self.remote.link.clone();
+        link.group = Some(group);
+        client(self.remote.named.clone(), link)
+    }
+
+    /// Runs a command exactly once, like [`Member::write`](crate::Member::write).
+    pub fn write(
+        &self,
+        command: A::Command,
+    ) -> impl Future<Output = Result<A::Response, Error>> + Send {
+        let command = Command::of::<A>(&command).map_err(Error::Refused);
+        async move { read_response(&self.remote.write(command?).await?) }
+    }
+
+    /// Lets [`App::query`] answer a command, without the log. It sees every write that has returned before.
+    pub fn read(
+        &self,
+        command: A::Command,
+    ) -> impl Future<Output = Result<A::Response, Error>> + Send {
+        let command = Command::of::<A>(&command).map_err(Error::Refused);
+        async move { read_response(&self.remote.read(command?).await?) }
+    }
+}
+
+/// A client on any connections. `addresses` must not be empty.
+pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
+    let known = Known {
+        addresses: addresses.clone(),
+        refresh_at: Instant::ORIGIN,
+    };
+    let remote = Remote {
+        link,
+        named: addresses,
+        known: Mutex::new(known),
+        writer: Writer::default(),
+    };
+    Client {
+        remote: Arc::new(remote),
+        app: PhantomData,
+    }
+}
+
+struct Remote {
+    link: Link,
+    /// The addresses of the settings. They are never forgotten, because a name may lead to a new member.
+    named: Vec<String>,
+    known: Mutex<Known>,
+    writer: Writer,
+}
+
+struct Known {
+    /// The one in use comes first.
+    addresses: Vec<String>,
+    refresh_at: Instant,
+}
+
+impl Remote {
+    fn write(&self, command: Command) -> Boxed<'_, Result<Bytes, Error>> {
+        Box::pin(self.writer.write(&self.link, self, command))
+    }
+
+    fn read(&self, command: Command) -> Boxed<'_, Result<Bytes, Error>> {
+        let (since, command) = (command.since, command.bytes);
+        Box::pin(async move {
+            let ask = &Ask::Read { since, command };
+            let mut retries = Retries::new(&self.link);
+            match retries.repeat(|patience| self.ask(ask, patience)).await? {
+                Answer::Settled(outcome) => outcome.open().map_err(Error::NotDone)?.map_err(error_of),
+                other => Err(Error::NotDone(format!("the answer is {other:?}"))),
+            }
+        })
+    }
+
+    /// Asks the member in use. After a failure, the next call asks another one.
+    async fn ask(&self, ask: &Ask, patience: Duration) -> Result<Answer, Missed> {
+        let address = self.known().addresses[0].clone();
+        self.refresh(&address, patience).await;
+        let missed = match self.link.ask(&address, Topic::Commands, ask, patience).await {
+            Ok(Reply::Answer(answer)) => return Ok(answer),
+            Ok(Reply::TooOld(member)) => Missed::Final(Error::NeedsUpgrade(vec![member])),
+            Ok(Reply::Members(_)) => Missed::Unknown(format!("{address} sent another answer")),
+            Err(CallError::NotSent(why)) => Missed::NotDone(why),
+            Err(CallError::Refused(why)) => Missed::Final(Error::Refused(why)),
+            Err(error) => Missed::Unknown(error.to_string()),
+        };
+        let addresses = &mut self.known().addresses;
+        // Concurrent calls fail together, and must move on only once.
+        if addresses[0] == address {
+            addresses.rotate_left(1);
+        }
+        Err(missed)
+    }
+
+    async fn refresh(&self, address: &str, patience: Duration) {
+        let now = self.link.env.now();
+        {
+            let mut known = self.known();
+            if now < known.refresh_at {
+                return;
+            }
+            known.refresh_at = now.saturating_add(REFRESH);
+        }
+        let patience = patience.min(REFRESH_PATIENCE);
+        let reply = self.link.ask(address, Topic::Commands, &Ask::Members, patience);
+        let reply = reply.await;
+        let mut known = self.known();
+        match reply {
+            Ok(Reply::Members(members)) if !members.is_empty() => {
+                let is_kept = |known: &String| members.contains(known) || self.named.contains(known);
+                known.addresses.retain(is_kept);
+                for member in members {
+                    if !known.addresses.contains(&member) {
+                        known.addresses.push(member);
+                    }
+                }
+            }
+            // A new cluster has no addresses yet, or the member is down.
+            _ => known.refresh_at = now.saturating_add(REFRESH_PATIENCE),
+        }
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Route for Remote {
+    async fn attempt(&self, entry: &Entry, patience: Duration) -> Result<Answer, Missed> {
+        let ask = match entry {
+            Entry::Open { key } => Ask::Open { key: *key },
+            Entry::Write(ticket, command) => Ask::Write {
+                ticket: *ticket,
+                since: command.since,
+                command: command.bytes.clone(),
+            },
+            _ => unreachable!("only a leader proposes {entry:?}"),
+        };
+        self.ask(&ask, patience).await
+    }
+}
+
+impl<A> Clone for Client<A> {
+    fn clone(&self) -> Self {
+        Self {
+            remote: Arc::clone(&self.remote),
+            app: PhantomData,
+        }
+    }
+}
+
+impl<A> fmt::Debug for Client<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client")
+            .field("addresses", &self.remote.named)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,258 @@
+//! The handle of a member.
+
+use std::convert::Infallible;
+use std::fmt;
+use std::marker::PhantomData;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_raft_node::{ReadAt, ReadLevel};
+use quorate_tcp::{CallError, Origin};
+use tokio::sync::oneshot;
+
+use crate::any_node::{AnyNode, on_node};
+use crate::calls::{self, Boxed, Link, Request, Topic};
+use crate::entry::{Command, SessionLimits};
+use crate::local::Local;
+use crate::writer::{Missed, read_response};
+use crate::{Changes, Error, Roster, Stored, leading, serve};
+
+/// A running member of a cluster. Clones are handles of the same member.
+///
+/// The member runs until [`shutdown`](Roster::shutdown), until its last handle is dropped, or until it fails or is removed. The methods of
+/// [`Roster`] change the members of the cluster. The [crate docs](crate) have a complete program.
+pub struct Member<A> {
+    local: Arc<Local>,
+    /// The member stops when this is dropped. The handle of a leader's task has none.
+    owner: Option<Arc<oneshot::Sender<Infallible>>>,
+    /// Only the handle of a leader's task has one.
+    token: Option<u64>,
+    app: PhantomData<fn() -> A>,
+}
+
+impl<A: Stored> Member<A> {
+    /// Starts the background work around a running node.
+    pub(crate) fn around(
+        node: AnyNode,
+        link: Link,
+        contacts: Vec<String>,
+        limits: SessionLimits,
+    ) -> Self {
+        let (owner, dropped) = oneshot::channel();
+        let local = Arc::new(Local::new(node, link, contacts));
+        local.spawn(work(Arc::clone(&local), dropped, A::VERSION, limits));
+        Self {
+            local,
+            owner: Some(Arc::new(owner)),
+            token: None,
+            app: PhantomData,
+        }
+    }
+
+    pub(crate) const fn local(&self) -> &Arc<Local> {
+        &self.local
+    }
+
+    /// Runs a command exactly once, and returns its response. Works on every member.
+    ///
+    /// When the call returns, a majority has the command on disk, and this member has applied it. The call retries through elections and
+    /// lost answers, until [`Settings::timeout`](crate::Settings::timeout). [`Error`] says for each failure whether the command has run.
+    /// If you drop the future, the command runs at most once.
+    ///
+    /// Concurrent writes run in any order. If 4,096 are open on this member, a further one fails at once.
+    pub fn write(
+        &self,
+        command: A::Command,
+    ) -> impl Future<Output = Result<A::Response, Error>> + Send {
+        let (command, token) = (Command::of::<A>(&command), self.token);
+        async move {
+            let command = command.map_err(Error::Refused)?;
+            read_response(&self.local.write(Command { token, ..command }).await?)
+        }
+    }
+
+    /// Runs `view` on this member's state, when the state is as current as `level` requires. Every level works on every member.
+    ///
+    /// | level | `view` sees | needs |
+    /// |---|---|---|
+    /// | `Linearizable`, `Anywhere` | every write that has returned before, on any member | a round trip to a majority |
+    /// | `Lease` | the same, if the [clocks](ReadLevel::Lease) are good | on the leader, nothing while it holds a lease |
+    /// | `Local` | every write that has returned on this member. [`ReadAt::staleness`] bounds the age of the rest | that the member has caught up once since its start |
+    ///
+    /// `view` runs on the thread that applies commands, so copy what you need and return. It runs again if the call must retry.
+    pub async fn read<R: Send + 'static>(
+        &self,
+        level: ReadLevel,
+        view: impl Fn(&A, ReadAt) -> R + Send + Sync + 'static,
+    ) -> Result<R, Error> {
+        let read = self.local.read(level, move |replica, at| view(replica.app(), at));
+        read.await
+    }
+
+    /// Runs `view` on this member's state as a `Local` read, and follows all commands after that state.
+    ///
+    /// A slow subscriber never delays the member: its [stream ends](Changes::next). A member has at most 1,024 subscribers.
+    ///
+    /// ```
+    /// # use quorate_raft::{App, Error, Member, StoreError};
+    /// # #[derive(Default, serde::Deserialize, serde::Serialize)]
+    /// # struct Counter(u64);
+    /// # impl App for Counter {
+    /// #     type Command = u64;
+    /// #     type Response = u64;
+    /// #     fn apply(&mut self, more: u64) -> Result<u64, StoreError> { self.0 += more; Ok(self.0) }
+    /// # }
+    /// async fn show(counter: Member<Counter>) -> Result<(), Error> {
+    ///     loop {
+    ///         let (value, mut changes) = counter.changes(|counter| counter.0).await?;
+    ///         println!("the counter is at {value}");
+    ///         while let Some(change) = changes.next().await {
+    ///             println!("plus {} makes {}", change.command, change.response);
+    ///         }
+    ///     }
+    /// }
+    /// ```
+    pub async fn changes<R: Send + 'static>(
+        &self,
+        view: impl FnOnce(&A) -> R + Send + 'static,
+    ) -> Result<(R, Changes<A>), Error> {
+        self.local.catch_up().await?;
+        let read = self.local.read_once(ReadLevel::Local, |replica, _| {
+            let changes = replica.subscribers.add()?;
+            Ok((view(replica.app()), changes))
+        });
+        match read.await {
+            Ok(subscribed) => subscribed,
+            Err(failed) => Err(match self.local.missed_read(failed).await {
+                Missed::Final(error) => error,
+                Missed::NotDone(why) | Missed::Unknown(why) => Error::NotDone(why),
+            }),
+        }
+    }
+
+    /// Runs `task` each time this member becomes the leader, and drops it when the term ends. Returns at once.
+    ///
+    /// The task starts when the state has all commands of earlier leaders. It gets a handle and a fencing token, which is higher than
+    /// that of every earlier leader. A task that returns or panics starts again in the next term.
+    ///
+    /// A leader that is paused or cut off learns late that its term has ended, so two tasks can run at once. Writes through the task's
+    /// handle are safe: they fail with [`Error::Refused`] once a newer task has started. Send the token with each request to another
+    /// system, and let that system refuse lower ones. After a [recovery](Roster::recover), tokens keep growing only if the calendar is right.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use quorate_raft::{App, Member, StoreError};
+    /// # #[derive(Default, serde::Deserialize, serde::Serialize)]
+    /// # struct Counter(u64);
+    /// # impl App for Counter {
+    /// #     type Command = u64;
+    /// #     type Response = u64;
+    /// #     fn apply(&mut self, more: u64) -> Result<u64, StoreError> { self.0 += more; Ok(self.0) }
+    /// # }
+    /// # fn count_minutes(counter: Member<Counter>) {
+    /// counter.while_leading(|counter, _token| async move {
+    ///     loop {
+    ///         tokio::time::sleep(Duration::from_secs(60)).await;
+    ///         let _ = counter.write(1).await;
+    ///     }
+    /// });
+    /// # }
+    /// ```
+    pub fn while_leading<F: Future<Output = ()> + Send + 'static>(
+        &self,
+        mut task: impl FnMut(Self, u64) -> F + Send + 'static,
+    ) {
+        let unowned = self.unowned();
+        let task = move |token| -> Boxed<'static, ()> {
+            let mut handle = unowned.clone();
+            handle.token = Some(token);
+            Box::pin(task(handle, token))
+        };
+        let local = Arc::clone(&self.local);
+        self.local
+            .spawn(Box::pin(leading::while_leading(local, Box::new(task))));
+    }
+
+    /// A handle that does not keep the member running.
+    fn unowned(&self) -> Self {
+        Self {
+            owner: None,
+            ..self.clone()
+        }
+    }
+
+    pub(crate) async fn handle(&self, request: Request) -> Result<Bytes, CallError> {
+        match request.topic {
+            _ if request.group != self.local.link.group => Err(CallError::Refused(
+                "this is a single member, and no host of groups. Name no group".to_owned(),
+            )),
+            Topic::Commands => {
+                serve::answer(&self.local, &request, A::VERSION, Command::check::<A>).await
+            }
+            Topic::Members => self.local.roster.answer(&request).await,
+            Topic::Groups => Err(CallError::Refused(
+                "this is a single member, and no host of groups".to_owned(),
+            )),
+        }
+    }
+}
+
+/// Answers the calls to a single member.
+pub fn answerer<A: Stored>(
+    member: &Member<A>,
+) -> impl Fn(Origin, Bytes) -> Boxed<'static, Bytes> + Send + Sync + use<A> {
+    let member = member.unowned();
+    move |origin, bytes| {
+        let member = member.clone();
+        Box::pin(calls::answer(origin, bytes, async move |request| {
+            member.handle(request).await
+        }))
+    }
+}
+
+fn work(
+    local: Arc<Local>,
+    dropped: oneshot::Receiver<Infallible>,
+    version: u32,
+    limits: SessionLimits,
+) -> Boxed<'static, ()> {
+    Box::pin(async move {
+        let stop = async {
+            let _ = dropped.await;
+            let _ = on_node!(&local.node, |node| node.shutdown().await);
+        };
+        tokio::select! {
+            biased;
+            () = stop => {}
+            () = leading::lead(&local, version, limits) => {}
+        }
+    })
+}
+
+impl<A> Clone for Member<A> {
+    fn clone(&self) -> Self {
+        Self {
+            local: Arc::clone(&self.local),
+            owner: self.owner.clone(),
+            token: self.token,
+            app: PhantomData,
+        }
+    }
+}
+
+impl<A> Deref for Member<A> {
+    type Target = Roster;
+
+    fn deref(&self) -> &Roster {
+        &self.local.roster
+    }
+}
+
+impl<A> fmt::Debug for Member<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Member")
+            .field("id", &self.id())
+            .finish_non_exhaustive()
+    }
+}

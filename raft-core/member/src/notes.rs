@@ -1,0 +1,131 @@
+//! Saves the [`Book`] of a state on disk in the state's own transactions.
+//!
+//! Note 0 has the whole book. Each further note has the entries of one batch, without their commands, and with the outcomes of those that
+//! ran. A start applies them to the book again.
+//!
+//! ```text
+//! note   format u8 = 1, number, term, index (varints), then the book as MessagePack if the number is 0, or else items
+//! item   length, entry without its command, length, outcome or nothing
+//! ```
+
+use bytes::Bytes;
+use quorate_clocks::codec::{Reader, put_varint};
+use quorate_raft_node::{Index, Position, StoreError, Term};
+
+use crate::answer::Outcome;
+use crate::book::Book;
+use crate::entry::Entry;
+use crate::{Note, codec};
+
+const FORMAT: u8 = 1;
+/// Fewer bytes of notes are never replaced.
+const MIN_REPLACED_BYTES: usize = 16 << 10;
+
+/// Writes the notes of one state.
+#[derive(Default)]
+pub(crate) struct Notes {
+    /// The last entry that the state contains.
+    pub(crate) applied: Position,
+    /// The number of saved notes.
+    count: u64,
+    first_bytes: usize,
+    later_bytes: usize,
+    /// The items of the running batch.
+    items: Vec<u8>,
+}
+
+impl Notes {
+    pub(crate) fn read(saved: Vec<Vec<u8>>) -> Result<(Self, Book), StoreError> {
+        let (mut notes, mut book) = (Self::default(), Book::new());
+        for bytes in saved {
+            let count = notes.count;
+            notes.replay(&bytes.into(), &mut book).map_err(|error| {
+                format!(
+                    "cannot read note {count}: {error}. `Stored::notes` must return all notes since the last one with the number 0, \
+                     in order"
+                )
+            })?;
+        }
+        Ok((notes, book))
+    }
+
+    fn replay(&mut self, note: &Bytes, book: &mut Book) -> Result<(), StoreError> {
+        let mut reader = Reader::new(note);
+        let format = reader.u8()?;
+        if format != FORMAT {
+            Err(format!("it has format {format}, which needs a newer quorate-raft"))?;
+        }
+        let number = varint(&mut reader)?;
+        if number != self.count {
+            Err(format!("it has the number {number}"))?;
+        }
+        self.applied = Position {
+            term: Term(varint(&mut reader)?),
+            index: Index(varint(&mut reader)?),
+        };
+        self.count_note(number, note.len());
+        if number == 0 {
+            *book = codec::read(reader.rest())?;
+            return Ok(());
+        }
+        while !reader.rest().is_empty() {
+            let mut part = || -> Result<Bytes, StoreError> {
+                let length = varint(&mut reader)?;
+                Ok(Bytes::copy_from_slice(reader.bytes(length)?))
+            };
+            let (entry, outcome) = (part()?, part()?);
+            let entry = Entry::decode(&entry).ok_or("an entry needs a newer quorate-raft")?;
+            book.apply(&entry, |_| Ok(Outcome(outcome)))?;
+        }
+        Ok(())
+    }
+
+    /// Adds an entry to the next note. `head` is the entry without its command.
+    pub(crate) fn add(&mut self, head: &[u8], ran: Option<&Outcome>) {
+        for part in [head, ran.map_or(&[], |outcome| &outcome.0)] {
+            put_varint(part.len() as u64, &mut self.items);
+            self.items.extend_from_slice(part);
+        }
+    }
+
+    /// Passes the next note to `commit`. The book must contain all entries up to [`applied`](Self::applied).
+    pub(crate) fn commit(
+        &mut self,
+        book: &Book,
+        must_sync: bool,
+        commit: impl FnOnce(Note<'_>) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        // The book is written again only when the later notes have outgrown it, so an entry costs constant time on average.
+        let is_outgrown = self.later_bytes > self.first_bytes.max(MIN_REPLACED_BYTES);
+        let number = if is_outgrown { 0 } else { self.count };
+        let mut bytes = vec![FORMAT];
+        for value in [number, self.applied.term.0, self.applied.index.0] {
+            put_varint(value, &mut bytes);
+        }
+        let items = std::mem::take(&mut self.items);
+        if number == 0 {
+            bytes = codec::write_own(bytes, book);
+        } else {
+            bytes.extend(items);
+        }
+        self.count_note(number, bytes.len());
+        commit(Note {
+            number,
+            bytes: &bytes,
+            must_sync,
+        })
+    }
+
+    const fn count_note(&mut self, number: u64, bytes: usize) {
+        self.count = number + 1;
+        if number == 0 {
+            (self.first_bytes, self.later_bytes) = (bytes, 0);
+        } else {
+            self.later_bytes += bytes;
+        }
+    }
+}
+
+fn varint(reader: &mut Reader<'_>) -> Result<u64, &'static str> {
+    reader.varint().map_err(|_| "it is damaged")
+}

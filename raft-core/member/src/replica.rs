@@ -1,0 +1,262 @@
+//! The state machine that a node runs: the application, and the [`Book`] that decides which commands reach it.
+//!
+//! It is not generic, so a user's crate does not compile the node again. A snapshot of a state in memory is:
+//!
+//! ```text
+//! format u8 = 1, the writer's App::VERSION u32, length u64, the book, the state; both as MessagePack
+//! ```
+
+use std::any::Any;
+use std::io;
+use std::path::Path;
+
+use bytes::Bytes;
+use quorate_clocks::codec::Reader;
+use quorate_raft_node::{
+    Batch, Durable, DurableStateMachine, Frozen, Index, Position, Rest, RestoreError, StateMachine,
+    StoreError,
+};
+
+use crate::answer::{Answer, Outcome};
+use crate::app::Unknown;
+use crate::book::Book;
+use crate::changes::Subscribers;
+use crate::entry::{Command, Entry};
+use crate::notes::Notes;
+use crate::{Note, Stored, codec};
+
+const FORMAT: u8 = 1;
+
+/// A replica before its node has started.
+pub(crate) enum State {
+    InMemory(Replica),
+    OnDisk(Durable<Replica>),
+}
+
+impl State {
+    pub(crate) fn of<A: Stored>() -> Self {
+        match A::IN_MEMORY {
+            Some(memory) => Self::InMemory(Replica::first((memory.create)())),
+            None => Self::OnDisk(Durable::new(Replica::open::<A>)),
+        }
+    }
+}
+
+pub(crate) struct Replica {
+    app: Box<dyn AnyApp>,
+    pub(crate) book: Book,
+    /// Only used on disk.
+    notes: Notes,
+    pub(crate) subscribers: Subscribers,
+}
+
+impl Replica {
+    /// A state that no entry has reached.
+    pub(crate) fn first<A: Stored>(app: A) -> Self {
+        Self {
+            app: Box::new(app),
+            book: Book::new(),
+            notes: Notes::default(),
+            subscribers: Subscribers::default(),
+        }
+    }
+
+    fn open<A: Stored>(directory: &Path) -> Result<Self, StoreError> {
+        let app = A::open(directory)?;
+        let (notes, book) = Notes::read(app.notes()?)?;
+        check_version(&book, A::VERSION)?;
+        Ok(Self {
+            book,
+            notes,
+            ..Self::first(app)
+        })
+    }
+
+    pub(crate) fn app<A: Stored>(&self) -> &A {
+        let app: &dyn Any = &*self.app;
+        app.downcast_ref().expect("a member has its own type")
+    }
+
+    pub(crate) fn query(&self, command: &[u8]) -> Result<Option<Outcome>, StoreError> {
+        self.app.query(command)
+    }
+
+    fn apply_all(&mut self, batch: Batch<'_>, is_noted: bool) -> Result<Vec<Answer>, StoreError> {
+        let apply = |(index, bytes)| {
+            let answer = self.apply_entry(index, bytes, is_noted);
+            answer.map_err(|error| format!("at entry {index}: {error}").into())
+        };
+        batch.commands().map(apply).collect()
+    }
+
+    fn apply_entry(
+        &mut self,
+        index: Index,
+        bytes: &Bytes,
+        is_noted: bool,
+    ) -> Result<Answer, StoreError> {
+        let entry = Entry::decode(bytes)
+            .ok_or("it is from another program, or from a newer quorate-raft. Upgrade this member")?;
+        let mut ran = None;
+        let answer = self.book.apply(&entry, |command| {
+            let outcome = self.app.apply(command)?;
+            self.subscribers.publish(index, command, &outcome);
+            Ok(ran.insert(outcome).clone())
+        })?;
+        check_version(&self.book, self.app.version())?;
+        if is_noted {
+            let head = &bytes[..bytes.len() - entry.command_bytes()];
+            self.notes.add(head, ran.as_ref());
+        }
+        Ok(answer)
+    }
+
+    fn commit(&mut self, must_sync: bool) -> Result<(), StoreError> {
+        self.notes
+            .commit(&self.book, must_sync, |note| self.app.commit(note))
+    }
+
+    fn write_snapshot(&self) -> Result<Bytes, String> {
+        let book = codec::write_own(Vec::new(), &self.book);
+        let mut out = vec![FORMAT];
+        out.extend(self.app.version().to_le_bytes());
+        out.extend((book.len() as u64).to_le_bytes());
+        out.extend(book);
+        self.app.write(&mut out)?;
+        Ok(out.into())
+    }
+
+    fn read_snapshot(&mut self, data: &[u8]) -> Result<(), StoreError> {
+        let mut reader = Reader::new(data);
+        if reader.u8()? != FORMAT {
+            Err("it is from another program, or from a newer quorate-raft")?;
+        }
+        let (written_by, length) = (reader.u32()?, reader.u64()?);
+        let book = codec::read(reader.bytes(length)?)?;
+        check_version(&book, self.app.version())?;
+        // No command of a newer version has run, so the fields that such a version has added still have their defaults.
+        let unknown = if written_by > self.app.version() {
+            Unknown::Skip
+        } else {
+            Unknown::Refuse
+        };
+        self.app.read(reader.rest(), unknown).map_err(|error| {
+            format!("{error}. The type of the state has changed: see the section Upgrades of `App`")
+        })?;
+        self.book = book;
+        // The subscribers have missed the commands in the snapshot.
+        self.subscribers = Subscribers::default();
+        Ok(())
+    }
+}
+
+fn check_version(book: &Book, own: u32) -> Result<(), StoreError> {
+    if book.version() > own.max(1) {
+        Err(format!(
+            "the cluster has reached version {}, but this program has `App::VERSION` {own}. Upgrade this member",
+            book.version()
+        ))?;
+    }
+    Ok(())
+}
+
+/// The node calls only `try_apply_batch`, `freeze` and `restore`, which can report errors.
+impl StateMachine for Replica {
+    type Response = Answer;
+
+    fn apply(&mut self, index: Index, command: &Bytes) -> Answer {
+        let answer = self.apply_entry(index, command, false);
+        answer.expect("the entry can be applied")
+    }
+
+    fn try_apply_batch(&mut self, batch: Batch<'_>) -> Result<Vec<Answer>, StoreError> {
+        self.apply_all(batch, false)
+    }
+
+    fn snapshot(&self) -> Bytes {
+        self.write_snapshot().expect("the state can be encoded")
+    }
+
+    fn freeze(&self) -> Frozen {
+        match self.write_snapshot() {
+            Ok(bytes) => bytes.into(),
+            Err(error) => Frozen::new(|_| Err(io::Error::other(error))),
+        }
+    }
+
+    fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {
+        self.read_snapshot(data)
+            .map_err(|error| RestoreError::new(error.to_string()))
+    }
+}
+
+impl DurableStateMachine for Replica {
+    type Response = Answer;
+
+    fn applied(&self) -> Result<Position, StoreError> {
+        Ok(self.notes.applied)
+    }
+
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<Answer>, StoreError> {
+        let answers = self.apply_all(batch, true)?;
+        self.notes.applied = batch.last();
+        self.commit(false)?;
+        Ok(answers)
+    }
+
+    fn sync(&mut self) -> Result<(), StoreError> {
+        self.commit(true)
+    }
+
+    fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
+        self.app.copy(directory)
+    }
+}
+
+/// A [`Stored`] with bytes in place of its types.
+trait AnyApp: Any + Send {
+    fn version(&self) -> u32;
+    fn apply(&mut self, command: &[u8]) -> Result<Outcome, StoreError>;
+    fn query(&self, command: &[u8]) -> Result<Option<Outcome>, StoreError>;
+    fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError>;
+    fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
+    fn write(&self, out: &mut Vec<u8>) -> Result<(), String>;
+    fn read(&mut self, bytes: &[u8], unknown: Unknown) -> Result<(), String>;
+}
+
+const IS_ON_DISK: &str = "a state on disk has no snapshots in memory";
+
+impl<A: Stored> AnyApp for A {
+    fn version(&self) -> u32 {
+        A::VERSION
+    }
+
+    fn apply(&mut self, command: &[u8]) -> Result<Outcome, StoreError> {
+        let command = Command::read::<A>(command).map_err(|error| {
+            format!("{error}. Upgrade this member. Next time, raise `App::VERSION` with a new command")
+        })?;
+        Ok(Outcome::of(&crate::App::apply(self, command)?))
+    }
+
+    fn query(&self, command: &[u8]) -> Result<Option<Outcome>, StoreError> {
+        let response = crate::App::query(self, &Command::read::<A>(command)?)?;
+        Ok(response.as_ref().map(Outcome::of))
+    }
+
+    fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError> {
+        Stored::commit(self, note)
+    }
+
+    fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
+        Stored::copy(self, directory)
+    }
+
+    fn write(&self, out: &mut Vec<u8>) -> Result<(), String> {
+        (A::IN_MEMORY.ok_or(IS_ON_DISK)?.write)(out, self)
+    }
+
+    fn read(&mut self, bytes: &[u8], unknown: Unknown) -> Result<(), String> {
+        *self = (A::IN_MEMORY.ok_or(IS_ON_DISK)?.read)(bytes, unknown)?;
+        Ok(())
+    }
+}

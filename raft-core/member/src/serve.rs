@@ -1,0 +1,93 @@
+//! The requests of a [`Client`](crate::Client), and how a member answers them. The member makes one attempt, and the client retries.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_raft_node::{NodeId, ReadLevel};
+use quorate_tcp::CallError;
+use serde::{Deserialize, Serialize};
+
+use crate::Error;
+use crate::answer::Answer;
+use crate::any_node::on_node;
+use crate::calls::{Boxed, Request, reply};
+use crate::entry::{Command, Entry, Ticket};
+use crate::local::Local;
+use crate::replica::Replica;
+use crate::writer::{Missed, Route};
+
+#[derive(Deserialize, Serialize)]
+pub(crate) enum Ask {
+    /// The addresses of the members.
+    Members,
+    Open { key: u64 },
+    Write { ticket: Ticket, since: u32, command: Bytes },
+    Read { since: u32, command: Bytes },
+}
+
+#[derive(Deserialize, Serialize)]
+pub(crate) enum Reply {
+    Members(Vec<String>),
+    Answer(Answer),
+    /// This member is older than the command, and has not proposed it.
+    TooOld(NodeId),
+}
+
+/// `check` reads a command of the application, which has this `version`.
+pub(crate) fn answer<'a>(
+    local: &'a Local,
+    request: &'a Request,
+    version: u32,
+    check: fn(Bytes) -> Result<Command, String>,
+) -> Boxed<'a, Result<Bytes, CallError>> {
+    Box::pin(async move {
+        let patience = local.link.timeout;
+        let answer = match request.body()? {
+            Ask::Members => return reply(&Reply::Members(addresses(local))),
+            Ask::Write { since, .. } | Ask::Read { since, .. } if since > version.max(1) => {
+                return reply(&Reply::TooOld(local.roster.id()));
+            }
+            Ask::Open { key } => local.attempt(&Entry::Open { key }, patience).await,
+            Ask::Write {
+                ticket,
+                since,
+                command,
+            } => {
+                // The client may be another program. A command that this member cannot read would stop all members.
+                let mut command = check(command).map_err(CallError::Refused)?;
+                command.since = command.since.max(since);
+                local.attempt(&Entry::Write(ticket, command), patience).await
+            }
+            Ask::Read { command, .. } => {
+                let command = check(command).map_err(CallError::Refused)?;
+                read(local, command.bytes, patience).await
+            }
+        };
+        match answer {
+            Ok(answer) => reply(&Reply::Answer(answer)),
+            Err(Missed::Unknown(why)) => Err(CallError::Unanswered(why)),
+            Err(Missed::NotDone(why)) => Err(CallError::NotSent(why)),
+            Err(Missed::Final(Error::Refused(why))) => Err(CallError::Refused(why)),
+            // This member has stopped, but another one may answer.
+            Err(Missed::Final(error)) => Err(CallError::NotSent(error.to_string())),
+        }
+    })
+}
+
+async fn read(local: &Local, command: Bytes, patience: Duration) -> Result<Answer, Missed> {
+    let view = Arc::new(move |replica: &Replica, _| replica.query(&command));
+    match local.attempt_read(ReadLevel::Linearizable, view, patience).await? {
+        Ok(Some(outcome)) => Ok(Answer::Settled(outcome)),
+        Ok(None) => Err(Missed::Final(Error::Refused(
+            "`App::query` does not answer this command. Use `Client::write`".to_owned(),
+        ))),
+        Err(error) => Err(Missed::NotDone(format!("the query has failed: {error}"))),
+    }
+}
+
+fn addresses(local: &Local) -> Vec<String> {
+    let members = on_node!(&local.node, |node| node.status()).raft.membership;
+    let addresses = members.contacts().iter().map(|(_, contact)| &contact.address);
+    addresses.filter(|address| !address.is_empty()).cloned().collect()
+}

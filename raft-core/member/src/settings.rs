@@ -1,0 +1,202 @@
+//! The settings of a member.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_raft_node::{NodeId, NodeOptions};
+use quorate_tcp::TlsOptions;
+
+use crate::Error;
+use crate::address::host_and_port;
+use crate::entry::MAX_HEAD_BYTES;
+
+pub(crate) const CLUSTER: &str = "quorate-raft";
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The settings of a [`Member`](crate::Member). The same ones are right for its first start and for every later one.
+///
+/// On an empty directory, a member **founds** the cluster if it is one of the `founders` and replaces nobody. Otherwise it **joins**. With
+/// data in its directory, it continues.
+///
+/// ```
+/// use quorate_raft::{NodeId, Settings};
+///
+/// let mut settings = Settings::new(NodeId(4), "/var/lib/bank", "n4.example:7000");
+/// settings.join = vec!["n1.example:7000".into(), "n3.example:7000".into()];
+/// settings.replaces = Some(NodeId(2));
+/// ```
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Settings {
+    /// This member.
+    pub id: NodeId,
+    /// A directory of its own, on a disk that keeps synced data. Never start a member on a copy of it.
+    pub data: PathBuf,
+    /// The `host:port` on which this member listens for members and clients.
+    pub listen: String,
+    /// The `host:port` at which others reach this member. The default is its address in `founders`, or else `listen`.
+    pub advertise: Option<String>,
+    /// The name of the cluster. Members and clients with another name are refused. The default is `quorate-raft`.
+    pub cluster: String,
+    /// The first members of the cluster, with their `host:port`. All founders need the same list.
+    pub founders: BTreeMap<NodeId, String>,
+    /// The `host:port` of members to ask for a place, besides the founders. Any member will do.
+    pub join: Vec<String>,
+    /// The lost member whose place this one takes. It may be the own id, after the loss of a disk.
+    pub replaces: Option<NodeId>,
+    /// Certificates for members and clients, which are read at the start. Without them, whoever reaches the port can read and change
+    /// everything.
+    pub tls: Option<TlsOptions>,
+    /// How long a write, a read or a change of the members retries. The default is 30 s.
+    pub timeout: Duration,
+    /// Changes the options of the Raft node, such as timeouts and the frequency of snapshots. The default changes nothing.
+    pub tune: fn(&mut NodeOptions),
+}
+
+impl Settings {
+    /// The default settings. Set `founders` or `join` before the first start.
+    pub fn new(id: NodeId, data: impl Into<PathBuf>, listen: impl ToString) -> Self {
+        Self {
+            id,
+            data: data.into(),
+            listen: listen.to_string(),
+            advertise: None,
+            cluster: CLUSTER.to_owned(),
+            founders: BTreeMap::new(),
+            join: Vec::new(),
+            replaces: None,
+            tls: None,
+            timeout: TIMEOUT,
+            tune: |_| {},
+        }
+    }
+
+    /// Reads the settings from environment variables. An empty variable counts as unset.
+    ///
+    /// | variable | example | default |
+    /// |---|---|---|
+    /// | `QUORATE_ID` | `2` | required |
+    /// | `QUORATE_FOUNDERS` | `1=n1:7000,2=n2:7000,3=n3:7000` | none |
+    /// | `QUORATE_JOIN` | `n1:7000,n3:7000` | none |
+    /// | `QUORATE_REPLACES` | `2` | none |
+    /// | `QUORATE_DATA` | `/var/lib/bank` | `quorate-data/n2` |
+    /// | `QUORATE_LISTEN` | `0.0.0.0:7000` | the address at which others reach this member |
+    /// | `QUORATE_ADVERTISE` | `n2:7000` | its address among the founders, or else `QUORATE_LISTEN` |
+    /// | `QUORATE_CLUSTER` | `bank` | `quorate-raft` |
+    /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of [`TlsOptions`] | no TLS |
+    ///
+    /// Without any of the first four, the program is the only member of its cluster, with the id 1, at `127.0.0.1:7001`.
+    #[allow(clippy::disallowed_methods, reason = "the simulator passes its own settings")]
+    pub fn from_env() -> Result<Self, Error> {
+        Self::from_variables(|name| std::env::var_os(name)).map_err(Error::Start)
+    }
+
+    fn from_variables(get: impl Fn(&str) -> Option<OsString>) -> Result<Self, String> {
+        let path = |name: &str| get(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+        let text = |name: &str| {
+            let value = get(name)?.to_string_lossy().trim().to_owned();
+            Some(value).filter(|value| !value.is_empty())
+        };
+        let list = |name: &str| {
+            let value = text(name).unwrap_or_default();
+            let items = value.split(',').map(str::trim);
+            Vec::from_iter(items.filter(|item| !item.is_empty()).map(str::to_owned))
+        };
+        let id_in = |name: &str, value: &str| {
+            let id = value.trim().parse().map(NodeId);
+            id.map_err(|_| format!("{name} has the id {value:?}; it must be a number such as 2"))
+        };
+        let id = |name: &str| text(name).map(|value| id_in(name, &value)).transpose();
+
+        let mut founders = BTreeMap::new();
+        for founder in list("QUORATE_FOUNDERS") {
+            let Some((id, address)) = founder.split_once('=') else {
+                return Err(format!("QUORATE_FOUNDERS has {founder:?}; write ID=HOST:PORT"));
+            };
+            let id = id_in("QUORATE_FOUNDERS", id)?;
+            if founders.insert(id, address.trim().to_owned()).is_some() {
+                return Err(format!("QUORATE_FOUNDERS has the id {} twice", id.0));
+            }
+        }
+        let (join, replaces) = (list("QUORATE_JOIN"), id("QUORATE_REPLACES")?);
+        let advertise = text("QUORATE_ADVERTISE");
+        let mut listen = text("QUORATE_LISTEN").or_else(|| advertise.clone());
+        let id = match id("QUORATE_ID")? {
+            Some(id) => id,
+            None if founders.is_empty() && join.is_empty() && replaces.is_none() => {
+                let listen = listen.get_or_insert_with(|| "127.0.0.1:7001".to_owned());
+                founders.insert(NodeId(1), advertise.as_ref().unwrap_or(listen).clone());
+                NodeId(1)
+            }
+            None => return Err("set QUORATE_ID to the number of this member".to_owned()),
+        };
+        let listen = listen.or_else(|| founders.get(&id).cloned());
+        let listen = listen.ok_or("set QUORATE_LISTEN to the HOST:PORT of this member")?;
+        let data = path("QUORATE_DATA").unwrap_or_else(|| format!("quorate-data/{id}").into());
+        let files = ["QUORATE_TLS_CERT", "QUORATE_TLS_KEY", "QUORATE_TLS_CA"].map(path);
+        let tls = match (text("QUORATE_TLS_DOMAIN"), files) {
+            (None, [None, None, None]) => None,
+            (Some(domain), [Some(certificate), Some(key), Some(authorities)]) => Some(TlsOptions {
+                domain,
+                certificate,
+                key,
+                authorities,
+            }),
+            _ => Err("set all of QUORATE_TLS_DOMAIN, QUORATE_TLS_CERT, QUORATE_TLS_KEY and QUORATE_TLS_CA, or none")?,
+        };
+        Ok(Self {
+            advertise,
+            cluster: text("QUORATE_CLUSTER").unwrap_or_else(|| CLUSTER.to_owned()),
+            founders,
+            join,
+            replaces,
+            tls,
+            ..Self::new(id, data, listen)
+        })
+    }
+
+    /// Whether this member founds the cluster if its directory is empty.
+    pub(crate) fn is_founder(&self) -> bool {
+        self.founders.contains_key(&self.id) && self.replaces.is_none()
+    }
+
+    /// The addresses of other members that these settings know.
+    pub(crate) fn contacts(&self) -> Vec<String> {
+        let others = self.founders.iter().filter(|(id, _)| **id != self.id);
+        let others = others.map(|(_, address)| address);
+        self.join.iter().chain(others).cloned().collect()
+    }
+
+    /// Checks all addresses, and returns the one at which others reach this member.
+    pub(crate) fn address(&self) -> Result<String, Error> {
+        let check = |name: &str, address: &String| {
+            host_and_port(address).map_err(|what| Error::Start(format!("in `{name}`, {what}")))
+        };
+        for address in self.founders.values() {
+            check("founders", address)?;
+        }
+        for address in &self.join {
+            check("join", address)?;
+        }
+        match (&self.advertise, self.founders.get(&self.id)) {
+            (Some(address), _) => check("advertise", address),
+            (None, Some(address)) => Ok(address.clone()),
+            (None, None) => host_and_port(&self.listen).map_err(|what| {
+                Error::Start(format!("in `listen`, {what}, or set `advertise` (QUORATE_ADVERTISE)"))
+            }),
+        }
+    }
+
+    /// Completes the options of a node whose application has this version.
+    pub(crate) fn fill(&self, options: &mut NodeOptions, version: u32) -> Result<(), Error> {
+        (self.tune)(options);
+        options.address = self.address()?;
+        options.state_version = version;
+        // The user's limit is for the command alone.
+        let limit = &mut options.raft.max_command_bytes;
+        *limit = limit.saturating_add(MAX_HEAD_BYTES);
+        Ok(())
+    }
+}

@@ -1,0 +1,159 @@
+//! Starting a member: as a founder, as a newcomer, or with what its directory has.
+
+use std::panic::resume_unwind;
+use std::sync::Arc;
+
+use quorate_raft_log::files::Kind;
+use quorate_raft_node::env::Env;
+use quorate_raft_node::{
+    Config, Log, LogOptions, LogStore, Message, Node, NodeOptions, Transport,
+};
+
+use crate::any_node::{AnyNode, on_node};
+use crate::calls::{Boxed, Calls, Link};
+use crate::entry::SessionLimits;
+use crate::member::answerer;
+use crate::replica::State;
+use crate::roster::Gate;
+use crate::tcp::{self, Port};
+use crate::{Error, Member, Settings, Stored};
+
+impl<A: Stored> Member<A> {
+    /// Starts a member, whether it founds a cluster, joins one, replaces a lost member or restarts: see [`Settings`].
+    ///
+    /// Call it inside a tokio runtime with I/O and time. It returns when the port and the directory are open, before there is a leader.
+    /// Writes and reads wait for one, and so does [`ready`](crate::Roster::ready). If the cluster refuses this member, they fail with the
+    /// reason.
+    pub async fn start(settings: Settings) -> Result<Self, Error> {
+        let gate = Gate::new(settings.is_founder());
+        let (node, calls, link) = on_tcp(settings.clone(), gate.clone(), State::of::<A>, A::VERSION).await?;
+        let member = Self::joined(node, link, gate, &settings, SessionLimits::default());
+        let serve = calls.serve(answerer(&member));
+        member.local().link.env.spawn(Box::pin(serve));
+        Ok(member)
+    }
+
+    fn joined(node: AnyNode, link: Link, gate: Gate, settings: &Settings, limits: SessionLimits) -> Self {
+        let member = Self::around(node, link, settings.contacts(), limits);
+        if !settings.is_founder()
+            && let Ok(address) = settings.address()
+        {
+            let (local, replaces) = (Arc::clone(member.local()), settings.replaces);
+            member.local().spawn(Box::pin(async move {
+                local.roster.join(&address, replaces, &gate).await;
+            }));
+        }
+        member
+    }
+}
+
+fn on_tcp(
+    settings: Settings,
+    gate: Gate,
+    state: fn() -> State,
+    version: u32,
+) -> Boxed<'static, Result<(AnyNode, quorate_tcp::TcpCalls, Link), Error>> {
+    Box::pin(async move {
+        let Port {
+            thread,
+            node_env,
+            transport,
+            calls,
+            link,
+        } = tcp::bind(&settings).await?;
+        // Reading the log and restoring the state can take minutes.
+        let opened = tokio::task::spawn_blocking(move || {
+            let node = {
+                let _inside = thread.runtime().enter();
+                let log = LogOptions::default();
+                open(&settings, node_env, log, gate.around(transport), state(), version)?
+            };
+            on_node!(&node, |node| thread.end_with(node.failed()));
+            Ok(node)
+        });
+        match opened.await {
+            Ok(node) => node.map(|node| (node, calls, link)),
+            Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+            Err(error) => Err(Error::Start(error.to_string())),
+        }
+    })
+}
+
+/// What the simulator replaces or makes small.
+#[allow(missing_docs)]
+pub struct World {
+    pub env: Arc<dyn Env>,
+    pub calls: Arc<dyn Calls>,
+    pub log: LogOptions,
+    pub sessions: SessionLimits,
+    /// As in [`Durable::sync_every_bytes`](quorate_raft_node::Durable::sync_every_bytes).
+    pub sync_every_bytes: usize,
+}
+
+/// [`Member::start`] without sockets and threads. Pass the calls that arrive to [`answerer`].
+pub fn start<A: Stored>(
+    settings: &Settings,
+    world: World,
+    transport: impl Transport<Message = Message> + Send + 'static,
+) -> Result<Member<A>, Error> {
+    let state = match State::of::<A>() {
+        State::OnDisk(state) => State::OnDisk(state.sync_every_bytes(world.sync_every_bytes)),
+        in_memory => in_memory,
+    };
+    let env = Arc::clone(&world.env);
+    let gate = Gate::new(settings.is_founder());
+    let node = open(settings, env, world.log, gate.around(transport), state, A::VERSION)?;
+    let link = Link {
+        env: world.env,
+        calls: world.calls,
+        group: None,
+        timeout: settings.timeout,
+    };
+    Ok(Member::joined(node, link, gate, settings, world.sessions))
+}
+
+fn open(
+    settings: &Settings,
+    env: Arc<dyn Env>,
+    log: LogOptions,
+    transport: impl Transport<Message = Message> + Send + 'static,
+    state: State,
+    version: u32,
+) -> Result<AnyNode, Error> {
+    let (id, data) = (settings.id, &settings.data);
+    let is_lost = !settings.is_founder() && settings.contacts().is_empty();
+    let nobody_to_ask = || {
+        Error::Start(format!(
+            "{} has no data, and {id} knows no other member. Set `founders` (QUORATE_FOUNDERS) for a new cluster, or `join` \
+             (QUORATE_JOIN) for a running one",
+            data.display()
+        ))
+    };
+    if is_lost && env.files().kind(data).is_ok_and(|kind| kind != Some(Kind::Directory)) {
+        return Err(nobody_to_ask());
+    }
+    let opened = Log::open_in(Arc::clone(env.files()), data, log);
+    let (mut log, opened) = opened.map_err(|error| Error::of_start(error.into()))?;
+    if is_lost && log.identity().is_ok_and(|identity| identity.is_empty()) {
+        return Err(nobody_to_ask());
+    }
+    // A directory with data knows its founders, or that it has joined later. The settings may have changed since.
+    let founder = Config::new(id, settings.founders.keys().copied());
+    let is_founder = settings.is_founder() && log.founders(id, &founder.founders).is_ok();
+    let mut options = NodeOptions::new(if is_founder {
+        founder
+    } else {
+        Config::joining(id)
+    });
+    options.seed = env.files().random();
+    settings.fill(&mut options, version)?;
+    let node = match state {
+        State::InMemory(state) => {
+            Node::start_in(env, options, log, opened, transport, state).map(AnyNode::InMemory)
+        }
+        State::OnDisk(state) => {
+            Node::start_in(env, options, log, opened, transport, state).map(AnyNode::OnDisk)
+        }
+    };
+    node.map_err(Error::of_start)
+}

@@ -1,0 +1,66 @@
+//! The port of a member or a host.
+
+use std::sync::Arc;
+
+use quorate_clocks::Incarnation;
+use quorate_raft_node::env::{Env, System};
+use quorate_tcp::{TcpCalls, TcpOptions, TcpTransport};
+use quorate_transport::Wire;
+
+use crate::address::cluster_number;
+use crate::calls::Link;
+use crate::raft_thread::RaftThread;
+use crate::{Error, Settings};
+
+/// A transport that listens, on a thread of its own.
+pub(crate) struct Port<M> {
+    pub(crate) thread: RaftThread,
+    /// The world of that thread, for the node.
+    pub(crate) node_env: Arc<dyn Env>,
+    pub(crate) transport: TcpTransport<M>,
+    pub(crate) calls: TcpCalls,
+    /// With the runtime of the caller.
+    pub(crate) link: Link,
+}
+
+/// Changes nothing on disk.
+pub(crate) async fn bind<M: Wire + Send + 'static>(settings: &Settings) -> Result<Port<M>, Error> {
+    let env = System::current().map_err(Error::of_start)?;
+    settings.address()?;
+    let listen = &settings.listen;
+    let failed = |error| Error::Start(format!("cannot listen on {listen}: {error}"));
+    let listener = tokio::net::TcpListener::bind(listen).await.map_err(failed)?;
+    let local = listener.local_addr().map_err(failed)?;
+    if settings.tls.is_none() && !local.ip().is_loopback() {
+        tracing::warn!(%local, "connections are not encrypted or authenticated. Set `Settings::tls`, or protect this port");
+    }
+    let cluster = cluster_number(&settings.cluster);
+    let mut options = TcpOptions::new(settings.id, cluster, local, settings.founders.clone());
+    options.listener = Some(listener.into_std().map_err(failed)?);
+    // It grows with each start, so that the peers drop the connections of the last process at once.
+    options.incarnation = Incarnation(env.wall().as_nanos());
+    options.tls.clone_from(&settings.tls);
+
+    let thread = RaftThread::start().map_err(Error::of_start)?;
+    let bound = thread.runtime().spawn(async {
+        let transport = TcpTransport::bind(options).await;
+        let transport = transport.map_err(|error| Error::Start(error.to_string()))?;
+        Ok((transport, System::current().map_err(Error::of_start)?))
+    });
+    let bound: Result<_, Error> = bound.await.map_err(|error| Error::Start(error.to_string()))?;
+    let (transport, node_env) = bound?;
+    let calls = transport.calls();
+    let link = Link {
+        env,
+        calls: Arc::new(calls.clone()),
+        group: None,
+        timeout: settings.timeout,
+    };
+    Ok(Port {
+        thread,
+        node_env,
+        transport,
+        calls,
+        link,
+    })
+}
