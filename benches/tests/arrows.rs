@@ -109,6 +109,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-clocks",
             "quorate-transport",
             "quorate-consistency",
+            "quorate-raft",
             "quorate-raft-core",
             "quorate-raft-log",
             "quorate-raft-node",

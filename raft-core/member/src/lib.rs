@@ -1,6 +1,7 @@
 //! A replicated service from one method.
 
 mod address;
+mod alone;
 mod answer;
 mod any_node;
 mod app;
@@ -45,6 +46,7 @@ pub mod seam {
     pub use quorate_tcp::{CallError, Origin};
 
     pub use crate::address::{cluster_number, host_and_port, within_limit};
+    pub use crate::alone::Alone;
     pub use crate::calls::{Boxed, Calls, Link};
     pub use crate::client::client;
     pub use crate::entry::SessionLimits;

@@ -26,6 +26,8 @@ const MIN_REPLACED_BYTES: usize = 16 << 10;
 pub(crate) struct Notes {
     /// The last entry that the state contains.
     pub(crate) applied: Position,
+    /// Ignores [`MIN_REPLACED_BYTES`], so that a short simulation replaces notes too.
+    pub(crate) replaces_early: bool,
     /// The number of saved notes.
     count: u64,
     first_bytes: usize,
@@ -96,7 +98,8 @@ impl Notes {
         commit: impl FnOnce(Note<'_>) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
         // The book is written again only when the later notes have outgrown it, so an entry costs constant time on average.
-        let is_outgrown = self.later_bytes > self.first_bytes.max(MIN_REPLACED_BYTES);
+        let is_outgrown = self.later_bytes > self.first_bytes
+            && (self.later_bytes > MIN_REPLACED_BYTES || self.replaces_early);
         let number = if is_outgrown { 0 } else { self.count };
         let mut bytes = vec![FORMAT];
         for value in [number, self.applied.term.0, self.applied.index.0] {

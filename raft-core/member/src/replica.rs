@@ -46,7 +46,7 @@ pub(crate) struct Replica {
     app: Box<dyn AnyApp>,
     pub(crate) book: Book,
     /// Only used on disk.
-    notes: Notes,
+    pub(crate) notes: Notes,
     pub(crate) subscribers: Subscribers,
 }
 
@@ -61,7 +61,7 @@ impl Replica {
         }
     }
 
-    fn open<A: Stored>(directory: &Path) -> Result<Self, StoreError> {
+    pub(crate) fn open<A: Stored>(directory: &Path) -> Result<Self, StoreError> {
         let app = A::open(directory)?;
         let (notes, book) = Notes::read(app.notes()?)?;
         check_version(&book, A::VERSION)?;

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use quorate_raft_log::files::Kind;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{
-    Config, Log, LogOptions, LogStore, Message, Node, NodeOptions, Transport,
+    Config, Durable, Log, LogOptions, LogStore, Message, Node, NodeOptions, Transport,
 };
 
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::{Boxed, Calls, Link};
 use crate::entry::SessionLimits;
 use crate::member::answerer;
-use crate::replica::State;
+use crate::replica::{Replica, State};
 use crate::roster::Gate;
 use crate::tcp::{self, Port};
 use crate::{Error, Member, Settings, Stored};
@@ -97,7 +97,14 @@ pub fn start<A: Stored>(
     transport: impl Transport<Message = Message> + Send + 'static,
 ) -> Result<Member<A>, Error> {
     let state = match State::of::<A>() {
-        State::OnDisk(state) => State::OnDisk(state.sync_every_bytes(world.sync_every_bytes)),
+        State::OnDisk(_) => {
+            let state = Durable::new(|directory| {
+                let mut replica = Replica::open::<A>(directory)?;
+                replica.notes.replaces_early = true;
+                Ok(replica)
+            });
+            State::OnDisk(state.sync_every_bytes(world.sync_every_bytes))
+        }
         in_memory => in_memory,
     };
     let env = Arc::clone(&world.env);

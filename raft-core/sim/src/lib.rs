@@ -7,18 +7,49 @@
 //! machine in the [`Node`](quorate_raft_node::Node) that runs in production, with its log and its snapshot files, in hundreds of random
 //! clusters. Members lose power, messages are lost, and disks fail. Every failure names the seed that reproduces it.
 //!
+//! # Test your app
+//!
+//! You have an [`App`](quorate_raft::App) for [`quorate-raft`](quorate_raft), in memory or on disk. Say what callers request, and what they
+//! may see, with one of the [models](model) or a [`Model`] of your own. [`Trial::app`] finds out whether that is true.
+//!
+//! ```
+//! use quorate_raft::{App, StoreError};
+//! use quorate_raft_sim::Trial;
+//! use quorate_raft_sim::model::{Counter, CounterInput, CounterOutput};
+//!
+//! #[derive(Default, serde::Deserialize, serde::Serialize)]
+//! struct Account(i64);
+//!
+//! impl App for Account {
+//!     type Command = i64;
+//!     type Response = i64;
+//!
+//!     fn apply(&mut self, deposit: i64) -> Result<i64, StoreError> {
+//!         self.0 += deposit;
+//!         Ok(self.0)
+//!     }
+//! }
+//!
+//! // In a test:
+//! Trial::app::<Account>(Counter::new())
+//!     .input(|random| if random.flip() { CounterInput::Read } else { CounterInput::AddAndGet(random.below(99) as i64) })
+//!     .command(|input| if let CounterInput::AddAndGet(deposit) = input { Some(*deposit) } else { None }) // `None` is a read
+//!     .output(|sum, _| CounterOutput::Value(sum))
+//!     .read(|account, _| CounterOutput::Value(account.0))
+//!     .seeds(0..10);
+//! ```
+//!
 //! # Test your state machine
 //!
 //! You have a [`StateMachine`](quorate_raft_node::StateMachine) for [`quorate-raft-node`](quorate_raft_node). Say what clients request, and
-//! what they may see, with a [`Model`](quorate_consistency::Model) of one key. A [`Trial`] finds out whether that is true.
+//! what they may see, with a [`Model`] of one key. A [`Trial`] finds out whether that is true.
 //!
 //! ```
 //! use std::collections::BTreeMap;
 //!
 //! use bytes::Bytes;
-//! use quorate_consistency::Model;
 //! use quorate_raft_node::{Index, RestoreError, StateMachine};
-//! use quorate_raft_sim::Trial;
+//! use quorate_raft_sim::{Model, Trial};
 //!
 //! /// `key=value` sets a key, and returns its old value.
 //! #[derive(Default)]
@@ -112,6 +143,7 @@
 //!
 //! | to | use |
 //! |---|---|
+//! | test your `App` or `Stored` type | [`Trial::app`] |
 //! | test your own state machine | [`Trial`], or [`Trial::durable`] if its state is on disk |
 //! | run a random cluster | [`run()`] with [`Plan::swarm`] |
 //! | see what was tested | [`Outcome`], and [`Outcome::never`] for what was not |
@@ -165,7 +197,10 @@ pub use plan::{Outcome, Plan};
 pub use plant::Plant;
 pub use run::{draw, run, run_along, run_traced};
 pub use shrink::{Shrunk, shrink, shrink_faults};
-pub use trial::{Random, Trial};
+pub use trial::{AppTrial, Random, Trial};
+
+/// What clients may see, so that you need not depend on `quorate-consistency`.
+pub use quorate_consistency::{Model, model};
 
 #[doc(no_inline)]
 pub use parts::*;

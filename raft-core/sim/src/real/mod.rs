@@ -16,6 +16,7 @@
 //! Disks are never erased and do not lie, and nodes come and go only if the program asks for that. Each step of a worker is atomic, so
 //! races between threads within a step are not found.
 
+mod calls;
 mod computer;
 mod fuse;
 mod lab;
@@ -34,6 +35,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_node::env::Limits;
 use quorate_transport::Wire;
 
+pub use calls::Ports;
 pub use computer::Computer;
 pub use lab::Lab;
 pub use network::{Network, Socket};

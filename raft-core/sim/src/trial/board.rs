@@ -3,20 +3,26 @@
 //! A node needs values that are `Send`, and the closures of a trial are not. All simulated threads of a run are the caller's thread, so
 //! the user's values stay in a thread-local board, and the nodes have only [proxies](super::proxy).
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{self, AssertUnwindSafe};
 use std::path::PathBuf;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::Position;
+use quorate_raft_core::{Index, Position};
+use quorate_sim::Draws;
 
+use super::app::Application;
+use super::files::Files;
 use super::handle::Handle;
 use super::instance::{Machine, Response};
 use super::state::State;
 use super::{Create, Reopen};
 use crate::Outcome;
+use crate::real::Computer;
 use crate::simulation::panicked;
 
 thread_local! {
@@ -34,6 +40,15 @@ pub(super) struct Board {
     pub(super) news: VecDeque<News>,
     /// The counts of the nodes that are no longer in `nodes`.
     pub(super) counts: Outcome,
+    /// Only for an `App`, like the fields below. Its members own their states, so there are no `replicas`.
+    pub(super) app: Option<Application>,
+    pub(super) draws: Draws,
+    /// The newest process of each member.
+    pub(super) computers: BTreeMap<NodeId, Computer>,
+    /// The real files that a crash leaves, for each simulated directory of a state.
+    pub(super) kept: BTreeMap<PathBuf, Files>,
+    /// The output of each read that a member has not confirmed yet.
+    pub(super) outputs: BTreeMap<usize, Box<dyn Any>>,
 }
 
 pub(super) struct Replica {
@@ -49,10 +64,14 @@ pub(super) enum News {
     Applied(usize, Response),
     /// The state of this member is current enough for a read.
     Readable(usize, NodeId),
+    /// A read is confirmed. Its output is in [`Board::outputs`].
+    Read(usize),
     /// The request had no effect and never will.
     Refused(usize),
     /// A member has this state. The others must have an equal one at its position.
     Reached(NodeId, State),
+    /// A member gave this encoded response to the command at an index. The others must give the same.
+    Responded(NodeId, Index, Bytes),
     /// The run has failed. The message is complete.
     Failed(String),
 }
@@ -61,7 +80,12 @@ pub(super) enum News {
 pub(super) struct Installed(());
 
 impl Installed {
-    pub(super) fn new(create: Rc<Create>, reopen: Option<Rc<Reopen>>) -> Self {
+    pub(super) fn new(
+        seed: u64,
+        create: Rc<Create>,
+        reopen: Option<Rc<Reopen>>,
+        app: Option<Application>,
+    ) -> Self {
         let before = BOARD.replace(Some(Board {
             create,
             reopen,
@@ -69,6 +93,11 @@ impl Installed {
             nodes: BTreeMap::new(),
             news: VecDeque::new(),
             counts: Outcome::default(),
+            app,
+            draws: Draws::new(seed),
+            computers: BTreeMap::new(),
+            kept: BTreeMap::new(),
+            outputs: BTreeMap::new(),
         }));
         debug_assert!(before.is_none(), "a thread has one run at a time");
         Self(())
@@ -90,7 +119,9 @@ impl Board {
     /// Asks for a comparison of a member's state with that of the others.
     pub(super) fn show_state(&mut self, id: NodeId) -> Result<(), String> {
         let is_on_disk = self.reopen.is_some();
-        let replica = self.replica(id);
+        let Some(replica) = self.replicas.get_mut(&id) else {
+            return Ok(());
+        };
         // States on disk are compared only by their digests.
         if !is_on_disk || replica.machine.digest().is_some() {
             let state = State::of(&mut replica.machine, replica.applied)?;

@@ -10,10 +10,11 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_node::{NodeStatus, Role};
 use quorate_sim::{Failure, Ladder};
 
+use super::app::Application;
 use super::board::{Installed, attempt, with};
 use super::members::{Members, own_fault, retire};
 use super::{Create, Reopen};
-use crate::real::Lab;
+use crate::real::{Lab, Ports};
 use crate::simulation::panicked;
 use crate::{Outcome, Plan};
 
@@ -29,11 +30,13 @@ impl Cluster {
         plan: &Plan,
         create: Rc<Create>,
         reopen: Option<Rc<Reopen>>,
+        app: Option<Application>,
         snapshot_bytes: usize,
     ) -> Self {
-        let _board = Installed::new(create, reopen);
+        let _board = Installed::new(seed, create, reopen, app);
         let members = Members {
             count: plan.nodes,
+            ports: Ports::default(),
             snapshot_bytes,
         };
         let lab = Lab::new(seed, plan, members);
@@ -51,10 +54,16 @@ impl Cluster {
         self.guard(|lab| lab.pass_while(span, &|| with(|board| board.news.is_empty())))
     }
 
-    /// The members that a client would ask: a leader for a command, and a member that knows a leader for a read.
+    /// The members that a client would ask: a leader for a command, and a member that knows a leader for a read. Any member
+    /// of an `App` takes commands.
     pub(super) fn servers(&self, is_command: bool) -> Vec<NodeId> {
+        self.members(is_command && with(|board| board.app.is_none()))
+    }
+
+    /// The leaders, or all members that know one.
+    fn members(&self, must_lead: bool) -> Vec<NodeId> {
         let is_meant = |status: &NodeStatus| {
-            status.raft.role == Role::Leader || !is_command && status.raft.leader.is_some()
+            status.raft.role == Role::Leader || !must_lead && status.raft.leader.is_some()
         };
         with(|board| {
             let meant = board.nodes.iter().filter(|(_, it)| it.runs_with(&is_meant));
@@ -69,7 +78,8 @@ impl Cluster {
         request: usize,
         command: Option<Bytes>,
     ) -> Result<bool, Failure> {
-        let send = || with(|board| board.nodes[&to].send(request, command));
+        let outside = self.lab.outside();
+        let send = || with(|board| board.nodes[&to].send(request, command, &outside));
         self.guard(|lab| lab.call(to, send))
     }
 
@@ -83,7 +93,7 @@ impl Cluster {
 
     /// Whether all members run, and have applied the whole log of a leader.
     pub(super) fn has_caught_up(&self) -> bool {
-        let (ids, leaders) = (self.lab.ids(), self.servers(true));
+        let (ids, leaders) = (self.lab.ids(), self.members(true));
         with(|board| {
             let Some(leader) = leaders.first() else {
                 return false;
@@ -91,8 +101,11 @@ impl Cluster {
             let last = board.nodes[leader].status().raft.last;
             ids.iter().all(|id| {
                 let node = board.nodes.get(id);
-                node.is_some_and(|node| node.runs_with(&|_| true))
-                    && board.replicas[id].applied == last
+                let has_all = |status: &NodeStatus| match board.replicas.get(id) {
+                    Some(replica) => replica.applied == last,
+                    None => status.applied == last.index,
+                };
+                node.is_some_and(|node| node.runs_with(&has_all))
             })
         })
     }

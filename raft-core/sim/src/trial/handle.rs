@@ -13,8 +13,8 @@ pub(super) trait Handle {
 
     fn status(&self) -> NodeStatus;
 
-    /// Sends a command, or without one a read. The answer arrives as [`News`].
-    fn send(&self, request: usize, command: Option<Bytes>);
+    /// Sends a command, or without one a read. The answer arrives as [`News`]. `outside` runs clients that are no members.
+    fn send(&self, request: usize, command: Option<Bytes>, outside: &Computer);
 }
 
 pub(super) struct Started<S: Replicated> {
@@ -31,7 +31,7 @@ impl<S: Replicated<Response = Response>> Handle for Started<S> {
         self.node.status()
     }
 
-    fn send(&self, request: usize, command: Option<Bytes>) {
+    fn send(&self, request: usize, command: Option<Bytes>, _: &Computer) {
         if let Some(command) = command {
             let answer = self.node.propose(command);
             self.computer.spawn(async move {

@@ -65,7 +65,10 @@ impl<S: StateMachine> Instance for InMemory<S> {
     }
 
     fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<Response>, String> {
-        Ok(erase(self.0.apply_batch(batch)))
+        let responses = self.0.try_apply_batch(batch);
+        responses
+            .map(erase)
+            .map_err(|error| format!("stops: {error}"))
     }
 
     fn digest(&self) -> Option<u64> {

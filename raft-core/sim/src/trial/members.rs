@@ -1,4 +1,4 @@
-//! What each simulated computer runs: a [`Node`] with its log and its snapshots, around a [`Proxy`].
+//! What each simulated computer runs: a [`Node`] with its log and its snapshots, around a [`Proxy`]. An `App` brings its own process.
 
 use core::fmt::Display;
 use core::time::Duration;
@@ -16,7 +16,7 @@ use super::handle::Started;
 use super::instance::Response;
 use super::proxy::{COMPARE_EVERY, Proxy};
 use crate::label;
-use crate::real::{Computer, Network, Program};
+use crate::real::{Computer, Network, Ports, Program};
 
 const DIRECTORY: &str = "/data";
 
@@ -27,22 +27,24 @@ const KEPT_ENTRIES: u64 = 2;
 
 pub(super) struct Members {
     pub(super) count: u64,
+    pub(super) ports: Ports,
     /// The size of a typical snapshot.
     pub(super) snapshot_bytes: usize,
 }
 
-impl Members {
-    fn options(&self, computer: &Computer) -> NodeOptions {
-        let mut raft = Config::new(computer.id(), (1..=self.count).map(NodeId));
-        // Short elections, so that leaders change often. Few heartbeats, because each costs time.
-        raft.election_timeout = Duration::from_millis(250);
-        raft.heartbeat_interval = Duration::from_millis(100);
-        let mut options = NodeOptions::new(raft);
-        options.seed = computer.life().seed;
-        options.snapshot_every = SNAPSHOT_EVERY;
-        options.keep_entries = KEPT_ENTRIES;
-        options.digest_every = COMPARE_EVERY;
-        options
+pub(super) const fn tune(options: &mut NodeOptions) {
+    // Short elections, so that leaders change often. Few heartbeats, because each costs time.
+    options.raft.election_timeout = Duration::from_millis(250);
+    options.raft.heartbeat_interval = Duration::from_millis(100);
+    options.snapshot_every = SNAPSHOT_EVERY;
+    options.keep_entries = KEPT_ENTRIES;
+    options.digest_every = COMPARE_EVERY;
+}
+
+pub(super) fn log_options() -> LogOptions {
+    LogOptions {
+        segment_bytes: 4 << 10,
+        ..LogOptions::default()
     }
 }
 
@@ -50,11 +52,17 @@ impl Program for Members {
     type Message = Message;
 
     fn start(&mut self, computer: Computer, network: Network<Message>) {
-        let is_on_disk = with(|board| {
+        let (is_on_disk, app) = with(|board| {
             retire(board, computer.id());
-            board.reopen.is_some()
+            (board.reopen.is_some(), board.app.clone())
         });
-        let (options, own) = (self.options(&computer), computer.clone());
+        let own = computer.clone();
+        if let Some(app) = app {
+            return computer.spawn((app.serve)(own, network, self.ports.clone(), self.count));
+        }
+        let mut options = NodeOptions::new(Config::new(own.id(), (1..=self.count).map(NodeId)));
+        options.seed = own.life().seed;
+        tune(&mut options);
         computer.spawn(async move {
             if is_on_disk {
                 let computer = own.clone();
@@ -113,16 +121,13 @@ fn start<S: Replicated>(
     options: NodeOptions,
     state: S,
 ) -> Result<Node<S>, StartError> {
-    let log = LogOptions {
-        segment_bytes: 4 << 10,
-        ..LogOptions::default()
-    };
-    let (log, opened) = Log::open_in(Arc::clone(computer.files()), Path::new(DIRECTORY), log)?;
+    let files = Arc::clone(computer.files());
+    let (log, opened) = Log::open_in(files, Path::new(DIRECTORY), log_options())?;
     Node::start_in(computer.env(), options, log, opened, network.open(), state)
 }
 
 /// If the user's code has caused the error, the run has failed already.
-fn exit(computer: &Computer, error: &dyn Display) {
+pub(super) fn exit(computer: &Computer, error: &dyn Display) {
     let what = format!("{} stops: {error}", computer.id());
     if computer.is_dead() || computer.has_failed_io() || computer.was_full() {
         computer.note(|| what);

@@ -1,5 +1,6 @@
 //! Simulates the state machine of a user, and judges what clients saw.
 
+mod app;
 mod board;
 mod clients;
 mod cluster;
@@ -29,11 +30,13 @@ use quorate_raft_core::Position;
 use quorate_raft_node::{Durable, DurableStateMachine, Replicated, StateMachine, StoreError};
 use quorate_sim::Draws;
 
+use self::app::Application;
 use self::files::Files;
 use self::instance::{InMemory, Machine, Response};
 use self::on_disk::{OnDisk, Open};
 use self::script::Script;
 
+pub use self::app::AppTrial;
 pub use self::random::Random;
 use crate::Outcome;
 
@@ -71,7 +74,8 @@ use crate::Outcome;
 /// | `old data` | `restore` keeps a part of the state before it |
 /// | `frozen view` | later commands change a view of `freeze` |
 /// | `position` | a state on disk does not match its position, after a crash or in a copy |
-/// | `members` | members that applied the same commands have different states |
+/// | `members` | members that applied the same commands have different states, or an `App` gives different responses |
+/// | `stops` | the code of an [`App`](Self::app) returns an error or panics in a member |
 /// | `linearizability` | a response or a read contradicts the model |
 ///
 /// A failure with the name `quorate` is a bug in this library, and not in your state machine.
@@ -83,6 +87,8 @@ pub struct Trial<S: Replicated, M: Model> {
     create: Rc<Create>,
     /// Only for state on disk.
     reopen: Option<Rc<Reopen>>,
+    /// Only for an `App`.
+    app: Option<Application>,
     model: M,
     input: Box<Draw<M::Input>>,
     command: Box<Encode<M::Input>>,
@@ -101,9 +107,9 @@ type Read<S, I, O> = dyn Fn(&S, &I) -> O;
 type Convert<R, I, O> = dyn Fn(R, &I) -> O;
 
 /// A model whose values can be compared and shown.
-trait Specification: Model<Key: Debug, Input: Debug, Output: Debug + PartialEq> {}
+trait Specification: Model<Key: Debug, Input: Debug, Output: Debug + PartialEq + 'static> {}
 
-impl<M: Model<Key: Debug, Input: Debug, Output: Debug + PartialEq>> Specification for M {}
+impl<M: Model<Key: Debug, Input: Debug, Output: Debug + PartialEq + 'static>> Specification for M {}
 
 /// An input, with its command unless it is a read.
 struct Step<I> {
@@ -141,7 +147,16 @@ where
     /// To find the mistakes inside a call, the trial finally starts the current test in other processes, and kills them while they apply
     /// commands. So call [`seeds`](Self::seeds) on the thread of the test, and only once.
     pub fn durable(open: impl Fn(&Path) -> Result<D, StoreError> + 'static, model: M) -> Self {
-        let open: Rc<Open<D>> = Rc::new(open);
+        Self::on_disk(Rc::new(open), model)
+    }
+}
+
+impl<S, M> Trial<S, M>
+where
+    S: Replicated,
+    M: Model<Key: Debug, Input: Debug, Output: Debug + PartialEq + 'static>,
+{
+    fn on_disk<D: DurableStateMachine>(open: Rc<Open<D>>, model: M) -> Self {
         let reopen = move |files| -> Result<(Machine, _), _> {
             let state = OnDisk::open(&open, files)?;
             let applied = state.applied();
@@ -156,17 +171,12 @@ where
             ..Self::of(Rc::new(create), model)
         }
     }
-}
 
-impl<S, M> Trial<S, M>
-where
-    S: Replicated,
-    M: Model<Key: Debug, Input: Debug, Output: Debug + PartialEq + 'static>,
-{
     fn of(create: Rc<Create>, model: M) -> Self {
         Self {
             create,
             reopen: None,
+            app: None,
             model,
             input: Box::new(|_| panic!("call `Trial::input`, which says what clients request")),
             command: Box::new(|_| panic!("call `Trial::command`, which encodes the inputs")),
@@ -250,7 +260,7 @@ where
             // By now even a clock that shows only seconds has moved on.
             let repeated = Script::new(self, seed, report::STEPS).repeat(&played);
             if let Err(what) = repeated.and_then(|()| kills::check(self, seed)) {
-                panic!("{}", report::alone(seed, &what));
+                panic!("{}", report::alone(self, seed, &what));
             }
         }
         assert!(

@@ -10,7 +10,7 @@ use quorate_raft_core::{Index, Position, Term};
 use quorate_raft_log::files::Mode;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{
-    Batch, DurableStateMachine, Frozen, Rest, RestoreError, StateMachine, StoreError,
+    Batch, DurableStateMachine, Frozen, Pace, Rest, RestoreError, StateMachine, StoreError,
 };
 
 use super::board::{Replica, attempt, with};
@@ -26,7 +26,9 @@ pub(super) const COMPARE_EVERY: u64 = 8;
 /// A file with the position of a copy, beside the user's files.
 const POSITION: &str = "position-of-the-trial";
 
-pub(super) struct Proxy(Computer);
+/// Stands for the user's type. It is public only because [`Trial::app`](crate::Trial::app) needs some state machine in its `impl`.
+#[derive(Debug)]
+pub struct Proxy(Computer);
 
 impl Proxy {
     /// Creates a state in memory.
@@ -164,18 +166,31 @@ impl DurableStateMachine for Proxy {
             let (position, snapshot) = finish()?;
             let Files(mut files) = Files::decode(&snapshot);
             files.push((POSITION.to_owned(), position));
-            for (name, content) in files {
-                let file = computer.files().open(&directory.join(name), Mode::Create)?;
-                file.write_all_at(&content, 0)?;
-                pace.wrote(content.len() as u64)?;
-            }
-            Ok(())
+            write_copy(&computer, &directory, Files(files), pace)
         }))
     }
 }
 
+/// Writes the files of a copy to a simulated directory.
+pub(super) fn write_copy(
+    computer: &Computer,
+    directory: &Path,
+    Files(files): Files,
+    pace: &Pace,
+) -> Result<(), StoreError> {
+    for (name, content) in files {
+        let file = computer.files().open(&directory.join(name), Mode::Create)?;
+        file.write_all_at(&content, 0)?;
+        pace.wrote(content.len() as u64)?;
+    }
+    Ok(())
+}
+
 /// The user's files in a simulated directory, and the last entry that they must contain. A new state has neither.
-fn read_copy(computer: &Computer, directory: &Path) -> io::Result<(Option<Position>, Files)> {
+pub(super) fn read_copy(
+    computer: &Computer,
+    directory: &Path,
+) -> io::Result<(Option<Position>, Files)> {
     let (mut position, mut files) = (None, Vec::new());
     for name in computer.files().list(directory)? {
         let file = computer.files().open(&directory.join(&name), Mode::Read)?;

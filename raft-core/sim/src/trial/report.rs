@@ -8,6 +8,7 @@ use quorate_consistency::{DebugLabels, Picture};
 use quorate_raft_node::Replicated;
 use quorate_sim::Faults;
 
+use super::app::advice;
 use super::run::Run;
 use super::script::Script;
 use super::{Specification, Trial};
@@ -44,7 +45,9 @@ pub(super) fn run<S: Replicated, M: Specification>(
     let ran = begin(&plan).run();
     // Most mistakes also show without a cluster, where they are easier to understand. This comes after the run, so that
     // clocks have moved on.
-    script.examine(&played).map_err(|what| alone(seed, &what))?;
+    script
+        .examine(&played)
+        .map_err(|what| alone(trial, seed, &what))?;
     ran.map_err(|failure| {
         let run = |plan: &Plan| begin(plan).run();
         let small = if failure.kind() == PANIC {
@@ -62,8 +65,13 @@ pub(super) fn run<S: Replicated, M: Specification>(
 }
 
 /// The message for a mistake that shows without a cluster.
-pub(super) fn alone(seed: u64, what: &str) -> String {
-    format!("{what}\nSeed {seed}, without a cluster. Run it alone with `.seeds([{seed}])`.")
+pub(super) fn alone<S: Replicated, M: Specification>(
+    trial: &Trial<S, M>,
+    seed: u64,
+    what: &str,
+) -> String {
+    let advice = trial.app.as_ref().map_or("", |_| advice(what));
+    format!("{what}\n{advice}Seed {seed}, without a cluster. Run it alone with `.seeds([{seed}])`.")
 }
 
 /// `begin` begins the small run again.

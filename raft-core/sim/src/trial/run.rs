@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::panic::{self, AssertUnwindSafe};
 
+use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_consistency::{Budget, History, Linearizability, Verdict, check};
 use quorate_raft_core::Index;
@@ -14,7 +15,7 @@ use super::board::{self, News};
 use super::clients::Clients;
 use super::cluster::Cluster;
 use super::members::own_fault;
-use super::state::State;
+use super::state::{State, has_same_bytes};
 use super::{Specification, Trial};
 use crate::simulation::panicked;
 use crate::{Outcome, Plan};
@@ -32,6 +33,8 @@ pub(super) struct Run<'a, S: Replicated, M: Specification> {
     clients: Clients<M::Input, M::Output>,
     /// The state at each compared index, as the first member had it there.
     states: BTreeMap<Index, (NodeId, State)>,
+    /// The response at each index, as the first member of an `App` gave it.
+    responses: BTreeMap<Index, (NodeId, Bytes)>,
     counts: Outcome,
     draws: Draws,
     plan: Plan,
@@ -50,9 +53,17 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
         let (create, reopen) = (trial.create.clone(), trial.reopen.clone());
         Self {
             trial,
-            cluster: Cluster::new(seed, plan, create, reopen, snapshot_bytes),
+            cluster: Cluster::new(
+                seed,
+                plan,
+                create,
+                reopen,
+                trial.app.clone(),
+                snapshot_bytes,
+            ),
             clients: Clients::new(),
             states: BTreeMap::new(),
+            responses: BTreeMap::new(),
             counts: Outcome::default(),
             draws: Draws::new(seed),
             plan: *plan,
@@ -160,6 +171,22 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
                 let input = &self.history().operations[request].input;
                 let output = board::with(|board| trial.read_in(&board.replica(id).machine, input));
                 self.counts.reads += u64::from(self.clients.answer(request, output, now));
+            }
+            News::Read(request) => {
+                let output = board::with(|board| board.outputs.remove(&request));
+                if let Some(Ok(output)) = output.map(|output| output.downcast()) {
+                    self.counts.reads += u64::from(self.clients.answer(request, *output, now));
+                }
+            }
+            News::Responded(id, index, response) => {
+                let first = || (id, response.clone());
+                let (first, expected) = self.responses.entry(index).or_insert_with(first);
+                if !has_same_bytes(&response, expected) {
+                    return Err(format!(
+                        "members: {first} and {id} gave different responses to entry {index}, although the commands were the same. Look \
+                         for clocks, random numbers, and data that a restart loses.\n  {first}: {expected:?}\n  {id}: {response:?}"
+                    ));
+                }
             }
             News::Refused(request) => self.clients.refused(request),
             News::Reached(id, state) => self.compare(id, &state)?,

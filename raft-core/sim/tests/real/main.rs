@@ -1,10 +1,11 @@
-//! The shipped `Node` and `Host` on simulated computers, with their real log and snapshot files.
+//! The shipped `Node`, `Host` and `Member` on simulated computers, with their real log and snapshot files.
 //!
 //! `QUORATE_SEEDS=100..200` chooses other seeds. The ignored test prints all events of one.
 
 mod book;
 mod clients;
 mod host;
+mod ledger;
 mod member;
 mod node;
 mod operator;
@@ -27,6 +28,7 @@ use quorate_sim::{Failure, Faults};
 use quorate_test_kit::seeds;
 
 use book::Book;
+use ledger::ledgers;
 use script::Script;
 use settings::Settings;
 use state::{Engine, InMemory, State};
@@ -206,6 +208,29 @@ fn twins_keep_their_distance() {
     sweep(twins, 0..72, &paths);
 }
 
+#[test]
+fn ledgers_apply_each_command_once() {
+    let paths = [
+        "a caller drops its future",
+        "a member learns of its removal",
+        "a member shuts down",
+        "a note replaces the others",
+        "a read is answered",
+        "a request is lost",
+        "a start replays notes",
+        "a subscriber begins again",
+        "a task starts on a leader",
+        "a write is not done",
+        "a write is refused",
+        "a write needs an upgrade",
+        "a writer repeats a command that has run",
+        "an answer is lost",
+        "the outcome of a write is unknown",
+        "the power fails",
+    ];
+    sweep(ledgers, 0..64, &paths);
+}
+
 /// In this run a founder returns as a witness, and then forgets in a power failure which memberships are committed.
 #[test]
 fn a_witness_with_the_id_of_an_earlier_voter_never_leads() {
@@ -235,10 +260,10 @@ fn three_nodes_work_for_a_minute_without_faults() {
 
 #[test]
 fn a_seed_repeats_each_message_and_file_operation() {
-    for (run, seed) in [nodes as Run, hosts, twins]
+    for (run, seed) in [nodes as Run, hosts, twins, ledgers]
         .into_iter()
         .cycle()
-        .zip(seeds(0..10))
+        .zip(seeds(0..12))
     {
         let (mut first, mut second) = (Vec::new(), Vec::new());
         let reports = [&mut first, &mut second].map(|trace| run(seed, &plan_of(seed), Some(trace)));
@@ -255,12 +280,13 @@ fn a_seed_repeats_each_message_and_file_operation() {
 }
 
 #[test]
-#[ignore = "prints all events of the first seed, of nodes, or of the hosts or twins that QUORATE_RUN names"]
+#[ignore = "prints all events of the first seed, of nodes, or of the hosts, twins or ledgers that QUORATE_RUN names"]
 #[allow(clippy::disallowed_methods, reason = "reads a variable")]
 fn print_a_trace() {
     let run: Run = match std::env::var("QUORATE_RUN").as_deref() {
         Ok("hosts") => hosts,
         Ok("twins") => twins,
+        Ok("ledgers") => ledgers,
         _ => nodes,
     };
     let (seed, mut trace) = (seeds(0..1).start, Vec::new());

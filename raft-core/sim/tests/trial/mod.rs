@@ -22,6 +22,7 @@ macro_rules! like_map {
     };
 }
 
+mod app;
 mod correct;
 mod durable;
 mod messages;

@@ -1,4 +1,4 @@
-/// Searches a failing seed for each bug that `QUORATE_MUTANTS` names, as `Bug:nodes`, `Bug:hosts` or `Bug:twins`, with commas between them.
+/// Searches a failing seed for each bug that `QUORATE_MUTANTS` names, as `Bug:nodes` or with the name of another run, with commas between them.
 #[test]
 #[allow(clippy::disallowed_methods, reason = "reads a variable")]
 fn planted_bugs_are_caught() {
@@ -9,7 +9,8 @@ fn planted_bugs_are_caught() {
             Some((name, "nodes")) => (name, nodes as Run),
             Some((name, "hosts")) => (name, hosts as Run),
             Some((name, "twins")) => (name, twins as Run),
-            _ => panic!("{mutant} does not end with :nodes, :hosts or :twins"),
+            Some((name, "ledgers")) => (name, ledgers as Run),
+            _ => panic!("{mutant} does not end with :nodes, :hosts, :twins or :ledgers"),
         };
         let fails = |seed| {
             let planted = quorate_clocks::planted::with(name, || run(seed, &plan_of(seed), None));

@@ -1,0 +1,167 @@
+//! Trials of an [`App`](quorate_raft::App). Alone, it is examined like any state machine. In a cluster, it runs in members.
+
+mod member;
+mod on_files;
+
+use core::any::Any;
+use core::fmt::Debug;
+use std::path::PathBuf;
+use std::rc::Rc;
+
+use quorate_consistency::Model;
+use quorate_raft::Stored;
+use quorate_raft::seam::Alone;
+use quorate_raft_node::Message;
+use quorate_raft_node::env::Task;
+
+use self::on_files::OnFiles;
+use super::instance::{InMemory, Machine};
+use super::proxy::Proxy;
+use super::{Draw, Random, Read, Trial};
+use crate::Outcome;
+use crate::real::{Computer, Network, Ports};
+
+/// A trial of an [`App`](quorate_raft::App), from [`Trial::app`].
+pub struct AppTrial<A: Stored, M: Model> {
+    trial: Trial<Alone<A>, M>,
+    input: Option<Rc<Draw<M::Input>>>,
+    read: Option<SharedRead<A, M::Input, M::Output>>,
+}
+
+type SharedRead<A, I, O> = Rc<Read<A, I, O>>;
+
+/// What a cluster needs of the user's types.
+#[derive(Clone)]
+pub(super) struct Application {
+    /// The process of a member, given the number of members.
+    pub(super) serve: fn(Computer, Network<Message>, Ports, u64) -> Task,
+    /// `None` if the trial has no reads.
+    pub(super) look: Option<Rc<Look>>,
+}
+
+/// Draws the input of a read again, and returns its output in a state.
+type Look = dyn Fn(&dyn Any, &mut Random) -> Box<dyn Any>;
+
+impl<M> Trial<Proxy, M>
+where
+    M: Model<Key: Debug, Input: Debug + 'static, Output: Debug + PartialEq + 'static>,
+{
+    /// A trial of an [`App`](quorate_raft::App), in memory or [`Stored`]. The [crate docs](crate#test-your-app) have an example.
+    ///
+    /// Each computer runs the [`Member`](quorate_raft::Member) that runs in production. Callers read on any member. They write on any
+    /// member, or through a [`Client`](quorate_raft::Client) whose requests and answers get lost or late. Clients restart, and some callers
+    /// drop their futures. A caller repeats a command only after an error that says that the command never runs.
+    ///
+    /// The faults and the [names of mistakes](Trial#what-it-finds) are those of any trial. Members must also give the same response to each
+    /// command. A `Stored` state has real files, and is killed in other processes, as in [`durable`](Trial::durable).
+    ///
+    /// The model sees each input as a new command. So if you use [`App::number`](quorate_raft::App::number), draw a new writer for each.
+    pub fn app<A: Stored>(model: M) -> AppTrial<A, M> {
+        let (mut trial, serve): (_, fn(_, _, _, _) -> _) = if A::IN_MEMORY.is_some() {
+            let create = || -> Result<Machine, _> { Ok(Box::new(InMemory(Alone::<A>::first()))) };
+            (Trial::of(Rc::new(create), model), member::serve::<A, A>)
+        } else {
+            let trial = Trial::on_disk(Rc::new(Alone::<A>::open), model);
+            (trial, member::serve::<A, OnFiles<A>>)
+        };
+        trial.app = Some(Application { serve, look: None });
+        AppTrial {
+            trial,
+            input: None,
+            read: None,
+        }
+    }
+}
+
+impl<A, M> AppTrial<A, M>
+where
+    A: Stored,
+    M: Model<Key: Debug, Input: Debug + 'static, Output: Debug + PartialEq + 'static>,
+{
+    /// Sets how to draw an input of the model. It must depend only on the random numbers.
+    #[must_use]
+    pub fn input(mut self, input: impl Fn(&mut Random) -> M::Input + 'static) -> Self {
+        let input = Rc::new(input);
+        self.input = Some(input.clone());
+        self.trial = self.trial.input(move |random| input(random));
+        self.with_look()
+    }
+
+    /// Sets how an input becomes a command. Inputs without a command are reads.
+    #[must_use]
+    pub fn command(mut self, command: impl Fn(&M::Input) -> Option<A::Command> + 'static) -> Self {
+        self.trial = self.trial.command(move |input| {
+            let encoded = Alone::<A>::encode(&command(input)?);
+            Some(encoded.unwrap_or_else(|why| panic!("command: {input:?} is refused: {why}")))
+        });
+        self
+    }
+
+    /// Sets how a read looks at the state, as in [`Member::read`](quorate_raft::Member::read). To test
+    /// [`App::query`](quorate_raft::App::query), call it here.
+    #[must_use]
+    pub fn read(mut self, read: impl Fn(&A, &M::Input) -> M::Output + 'static) -> Self {
+        let read = Rc::new(read);
+        self.read = Some(read.clone());
+        self.trial = self.trial.read(move |alone, input| read(&alone.app, input));
+        self.with_look()
+    }
+
+    /// Sets how the response to a command becomes an output of the model. By default it is the output.
+    #[must_use]
+    pub fn output(
+        mut self,
+        output: impl Fn(A::Response, &M::Input) -> M::Output + 'static,
+    ) -> Self {
+        self.trial = self.trial.output(output);
+        self
+    }
+
+    /// Like [`Trial::pages`].
+    #[must_use]
+    pub fn pages(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.trial = self.trial.pages(directory);
+        self
+    }
+
+    /// Like [`Trial::seeds`].
+    ///
+    /// # Panics
+    ///
+    /// At the first mistake, with a message that describes it.
+    #[track_caller]
+    pub fn seeds(&self, seeds: impl IntoIterator<Item = u64>) -> Outcome {
+        self.trial.seeds(seeds)
+    }
+
+    fn with_look(mut self) -> Self {
+        let both = self.input.clone().zip(self.read.clone());
+        if let Some((app, (input, read))) = self.trial.app.as_mut().zip(both) {
+            app.look = Some(Rc::new(move |state, random| {
+                let state = state.downcast_ref().expect("the state is an `A`");
+                Box::new(read(state, &input(random)))
+            }));
+        }
+        self
+    }
+}
+
+impl<A: Stored, M: Model> Debug for AppTrial<A, M> {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("AppTrial").finish_non_exhaustive()
+    }
+}
+
+/// The message of a mistake names the methods of a state machine. Returns what they are in an application.
+pub(super) fn advice(what: &str) -> &'static str {
+    match what.split_once(':').map_or("", |(name, _)| name) {
+        "position" => {
+            "In a `Stored` state, the note has the position. `commit` must save each note in the transaction of its commands, and sync if \
+             `must_sync` is set. `copy` must include the notes.\n"
+        }
+        "snapshot" | "read after restore" => {
+            "The snapshot of an `App` in memory is what serde writes: look for `#[serde(skip)]`. That of a `Stored` state is its `copy`.\n"
+        }
+        _ => "",
+    }
+}

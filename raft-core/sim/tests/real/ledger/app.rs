@@ -1,0 +1,212 @@
+//! A ledger that counts its commands and reports each to the record: in memory, and on the simulated disk.
+
+use std::marker::PhantomData;
+use std::path::{Path, PathBuf};
+
+use quorate_clocks::NodeId;
+use quorate_raft::{App, Note, Rest, StoreError, Stored};
+use quorate_raft_log::files::Mode;
+use quorate_raft_node::env::Env;
+use quorate_raft_sim::real::Computer;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::record::{check, with};
+
+/// A version of the program. Its values are what only this version can read.
+pub(super) trait Release:
+    Copy + Serialize + DeserializeOwned + Send + Sync + 'static
+{
+    const VERSION: u32;
+    const NOVELTY: Option<Self>;
+}
+
+#[derive(Clone, Copy, Deserialize, Serialize)]
+pub(super) enum First {}
+
+impl Release for First {
+    const VERSION: u32 = 1;
+    const NOVELTY: Option<Self> = None;
+}
+
+#[derive(Clone, Copy, Deserialize, Serialize)]
+pub(super) enum Second {
+    Novelty,
+}
+
+impl Release for Second {
+    const VERSION: u32 = 2;
+    const NOVELTY: Option<Self> = Some(Self::Novelty);
+}
+
+#[derive(Clone, Copy, Deserialize, Serialize)]
+pub(super) enum Command<R> {
+    /// Returns its place.
+    Add(Entry<R>),
+    /// Returns the last place.
+    Count,
+}
+
+#[derive(Clone, Copy, Deserialize, Serialize)]
+pub(super) struct Entry<R> {
+    pub(super) id: u64,
+    /// See [`App::number`].
+    pub(super) number: Option<(u64, u64)>,
+    /// The token of the task that writes it.
+    pub(super) token: Option<u64>,
+    pub(super) novelty: Option<R>,
+}
+
+pub(super) trait Ledger: Stored<Command = Command<Self::Release>, Response = u64> {
+    type Release: Release;
+
+    fn count(&self) -> u64;
+}
+
+macro_rules! ledger {
+    ($name:ident) => {
+        impl<R: Release> App for $name<R> {
+            type Command = Command<R>;
+            type Response = u64;
+            const VERSION: u32 = R::VERSION;
+
+            fn apply(&mut self, command: Command<R>) -> Result<u64, StoreError> {
+                if let Command::Add(entry) = command {
+                    self.count += 1;
+                    check(|record| record.apply(self.count, entry.id, entry.token));
+                }
+                Ok(self.count)
+            }
+
+            fn query(&self, command: &Command<R>) -> Result<Option<u64>, StoreError> {
+                Ok(matches!(command, Command::Count).then_some(self.count))
+            }
+
+            fn since(command: &Command<R>) -> u32 {
+                1 + u32::from(matches!(command, Command::Add(entry) if entry.novelty.is_some()))
+            }
+
+            fn number(command: &Command<R>) -> Option<(u64, u64)> {
+                match command {
+                    Command::Add(entry) => entry.number,
+                    Command::Count => None,
+                }
+            }
+        }
+
+        impl<R: Release> Ledger for $name<R> {
+            type Release = R;
+
+            fn count(&self) -> u64 {
+                self.count
+            }
+        }
+    };
+}
+
+ledger!(InMemory);
+ledger!(OnDisk);
+
+#[derive(Deserialize, Serialize)]
+pub(super) struct InMemory<R> {
+    count: u64,
+    #[serde(skip)]
+    release: PhantomData<R>,
+}
+
+impl<R> Default for InMemory<R> {
+    fn default() -> Self {
+        Self {
+            count: 0,
+            release: PhantomData,
+        }
+    }
+}
+
+/// One file has the count and the notes. A commit replaces the file if it must, and sometimes if it need not.
+pub(super) struct OnDisk<R> {
+    count: u64,
+    notes: Vec<Vec<u8>>,
+    computer: Computer,
+    directory: PathBuf,
+    release: PhantomData<R>,
+}
+
+const FILE: &str = "ledger";
+
+/// The data directory of a member. Its name tells [`OnDisk`] the computer.
+pub(super) fn directory(id: NodeId) -> PathBuf {
+    format!("/data/{}", id.0).into()
+}
+
+impl<R> OnDisk<R> {
+    fn write(&self, path: &Path) -> Result<(), StoreError> {
+        let mut bytes = self.count.to_le_bytes().to_vec();
+        for note in &self.notes {
+            bytes.extend((note.len() as u64).to_le_bytes());
+            bytes.extend(note);
+        }
+        let file = self.computer.files().open(path, Mode::Continue)?;
+        file.set_size(0)?;
+        file.write_all_at(&bytes, 0)?;
+        Ok(file.sync()?)
+    }
+}
+
+impl<R: Release> Stored for OnDisk<R> {
+    fn open(path: &Path) -> Result<Self, StoreError> {
+        let is_meant = |computer: &&Computer| path.starts_with(directory(computer.id()));
+        let computer = with(|record| record.computers.values().find(is_meant).cloned());
+        let computer = computer.expect("a state is in the directory of its member");
+        let (mut count, mut notes) = (0, Vec::new());
+        if computer.files().kind(&path.join(FILE))?.is_some() {
+            let file = computer.files().open(&path.join(FILE), Mode::Read)?;
+            let mut bytes = vec![0; file.size()? as usize];
+            file.read_exact_at(&mut bytes, 0)?;
+            let (first, mut rest) = bytes.split_first_chunk().ok_or("the file is empty")?;
+            count = u64::from_le_bytes(*first);
+            while let Some((len, more)) = rest.split_first_chunk() {
+                let split = more.split_at_checked(u64::from_le_bytes(*len) as usize);
+                let (note, more) = split.ok_or("a note is torn")?;
+                notes.push(note.to_vec());
+                rest = more;
+            }
+        }
+        if notes.len() > 1 {
+            computer.count("a start replays notes");
+        }
+        Ok(Self {
+            count,
+            notes,
+            computer,
+            directory: path.to_owned(),
+            release: PhantomData,
+        })
+    }
+
+    fn notes(&self) -> Result<Vec<Vec<u8>>, StoreError> {
+        Ok(self.notes.clone())
+    }
+
+    fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError> {
+        if note.number == 0 && !std::mem::take(&mut self.notes).is_empty() {
+            self.computer.count("a note replaces the others");
+        }
+        assert_eq!(note.number, self.notes.len() as u64, "notes have no gap");
+        self.notes.push(note.bytes.to_vec());
+        if note.must_sync || self.computer.below(4) == 0 {
+            let (files, next) = (self.computer.files(), self.directory.join("next"));
+            self.write(&next)?;
+            files.rename(&next, &self.directory.join(FILE))?;
+            if note.must_sync {
+                files.sync_directory(&self.directory)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
+        self.write(&directory.join(FILE))?;
+        Ok(Rest::none())
+    }
+}

@@ -1,0 +1,145 @@
+//! What each computer runs: a member with its callers.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use quorate_clocks::NodeId;
+use quorate_raft::seam::{self, World};
+use quorate_raft::{Error, Member, Settings};
+use quorate_raft_node::{Message, NodeOptions};
+use quorate_raft_sim::real::{Computer, Network, Ports, Program};
+
+use super::app::{Ledger, directory};
+use super::record::with;
+use super::{JOINER, Setup, callers};
+
+pub(super) struct Members<Old, New> {
+    pub(super) setup: Arc<Setup>,
+    pub(super) versions: PhantomData<(Old, New)>,
+}
+
+impl<Old: Ledger, New: Ledger> Program for Members<Old, New> {
+    type Message = Message;
+
+    fn start(&mut self, computer: Computer, network: Network<Message>) {
+        let (id, setup) = (computer.id(), Arc::clone(&self.setup));
+        let is_restart = computer.life().incarnation.0 > 1;
+        let is_upgraded = with(|record| {
+            record.computers.insert(id, computer.clone());
+            record.have_written.remove(&id);
+            record.followed.remove(&id);
+            record.waiting.remove(&id);
+            if !setup.is_upgraded || id == JOINER || is_restart && computer.below(2) == 0 {
+                record.upgraded.insert(id);
+            }
+            record.upgraded.contains(&id)
+        });
+        if is_upgraded {
+            computer.spawn(main::<New>(computer.clone(), network, setup));
+        } else {
+            computer.spawn(main::<Old>(computer.clone(), network, setup));
+        }
+    }
+
+    fn label(&self, message: &Message) -> String {
+        quorate_raft_sim::label(message)
+    }
+}
+
+async fn main<A: Ledger>(computer: Computer, network: Network<Message>, setup: Arc<Setup>) {
+    let ended = match start::<A>(&computer, &network, &setup) {
+        Ok(member) => attend(&computer, &member, &setup).await,
+        Err(error) => Err(error),
+    };
+    let id = computer.id();
+    computer.note(|| format!("{id} ends: {ended:?}"));
+    let is_replaced = with(|record| record.replaced == Some(id));
+    match ended {
+        Ok(()) => computer.count("a member shuts down"),
+        Err(Error::Removed) if is_replaced => {
+            computer.count("a member learns of its removal");
+            return computer.retire(id);
+        }
+        // The cluster does not wait for the version of a member that it has removed.
+        Err(error)
+            if is_replaced
+                && A::VERSION == 1
+                && error.to_string().contains("reached version 2") =>
+        {
+            return computer.retire(id);
+        }
+        Err(Error::Fault(_) | Error::Start(_))
+            if computer.has_failed_io() || computer.was_full() =>
+        {
+            computer.count("a member ends because of its disk");
+        }
+        Err(error) => computer.fail(format!("ends: {id}: {error}")),
+    }
+    computer.exit();
+}
+
+fn start<A: Ledger>(
+    computer: &Computer,
+    network: &Network<Message>,
+    setup: &Setup,
+) -> Result<Member<A>, Error> {
+    let id = computer.id();
+    let mut settings = Settings::new(id, directory(id), Ports::address(id));
+    let founders = (1..=setup.founders).map(NodeId);
+    settings.founders = founders.map(|id| (id, Ports::address(id))).collect();
+    settings.replaces = with(|record| record.replaced).filter(|_| id == JOINER);
+    settings.timeout = setup.timeout;
+    settings.tune = tune;
+    let world = World {
+        env: computer.env(),
+        calls: Arc::new(setup.ports.clone()),
+        log: setup.settings.log.clone(),
+        sessions: setup.sessions,
+        sync_every_bytes: [0, 500, 1 << 20][computer.below(3) as usize],
+    };
+    seam::start(&settings, world, network.open())
+}
+
+/// Takes the small limits of the seed, and keeps what the member has chosen.
+fn tune(options: &mut NodeOptions) {
+    let mut small = with(|record| record.settings.options(options.raft.id));
+    small.raft.founders = options.raft.founders.clone();
+    small.seed = options.seed;
+    // A snapshot has the sessions, and so some thousand bytes.
+    small.raft.snapshot_chunk_bytes += 500;
+    small.snapshot_bytes_per_second *= 10;
+    *options = small;
+}
+
+/// Uses a member until it ends, or until an operator stops it.
+async fn attend<A: Ledger>(
+    computer: &Computer,
+    member: &Member<A>,
+    setup: &Arc<Setup>,
+) -> Result<(), Error> {
+    setup.ports.serve(computer, seam::answerer(member));
+    let own = computer.clone();
+    member.while_leading(move |member, token| {
+        callers::lead(&own, member, token);
+        std::future::pending()
+    });
+    let (own, handle) = (computer.clone(), member.clone());
+    computer.spawn(callers::follow(own.clone(), handle.clone()));
+    computer.spawn(callers::on_member(
+        own.clone(),
+        handle.clone(),
+        Arc::clone(setup),
+    ));
+    computer.spawn(async move {
+        if handle.ready().await.is_ok() {
+            with(|record| record.were_ready.insert(own.id()));
+        }
+    });
+    let stop = async {
+        computer.sleep(computer.up_to(setup.settings.uptime)).await;
+        if !(setup.settings.is_operated && computer.may_act()) {
+            std::future::pending::<()>().await;
+        }
+    };
+    member.run_until(stop).await
+}
