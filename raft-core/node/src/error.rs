@@ -559,7 +559,8 @@ impl Fault {
         }
     }
 
-    pub(crate) fn panicked(thread: &'static str, panic: &(dyn Any + Send)) -> Self {
+    #[doc(hidden)]
+    pub fn panicked(thread: &'static str, panic: &(dyn Any + Send)) -> Self {
         let message = panic.downcast_ref::<&str>().map(ToString::to_string);
         let message = message.or_else(|| panic.downcast_ref::<String>().cloned());
         Self::Panicked {

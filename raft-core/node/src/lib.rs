@@ -43,7 +43,7 @@
 //! ```
 //!
 //! `examples/embed.rs` runs three members in one process, and `examples/tcp.rs` one process for each member. `examples/map.rs` has a large state
-//! in memory; the folders `redb` and `sqlite` have a state in a database. `examples/ranges` has many groups.
+//! in memory; the folders `redb` and `sqlite` have a state in a database.
 //!
 //! | to | use |
 //! |---|---|

@@ -97,7 +97,7 @@ impl Roster {
     }
 
     /// The addresses at which the leader may be, the most likely one first.
-    pub(super) fn addresses(&self, raft: &Status) -> Vec<String> {
+    pub(crate) fn addresses(&self, raft: &Status) -> Vec<String> {
         let mut members = Vec::from_iter(raft.membership.contacts());
         members.retain(|(id, contact)| *id != raft.id && !contact.address.is_empty());
         members.sort_by_key(|(id, _)| Some(*id) != raft.leader);

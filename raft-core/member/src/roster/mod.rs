@@ -12,7 +12,9 @@ use std::fmt;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use quorate_raft_node::{Fault, Node, NodeId, NodeStatus, RecoverFailed, Rejection, Replicated};
+use quorate_raft_node::{
+    Fault, Node, NodeId, NodeStatus, RecoverFailed, Rejection, Replicated, Status,
+};
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
 pub(crate) use self::join::Gate;
@@ -21,6 +23,7 @@ use self::wish::Wish;
 use crate::Error;
 use crate::address::host_and_port;
 use crate::calls::Link;
+use crate::groups::invite;
 
 /// The time between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -86,7 +89,8 @@ impl Roster {
     /// `add` is an id and its `host:port`. That member gets the log as a learner, and votes when it has caught up. `remove` leaves in the
     /// same step, so a replacement never changes the number of voters. To leave the cluster, remove your own id.
     ///
-    /// A member that starts with `join` or `replaces` in its settings makes this call itself.
+    /// A member that starts with `join` or `replaces` in its settings makes this call itself. In a group of [`Groups`](crate::Groups), the
+    /// call starts the new member on its host.
     ///
     /// The call retries until the timeout. A removal waits while the remaining voters that answer are no majority. After
     /// [`Error::Unknown`], the new member may be left as a learner: repeat the call, or remove the learner.
@@ -110,11 +114,19 @@ impl Roster {
         };
         let address = host_and_port(address)
             .map_err(|what| Error::Refused(format!("the address of node {}: {what}", id.0)))?;
+        let is_group = self.link.group.is_some();
         if remove == Some(id) {
-            return Err(Error::Refused(format!(
-                "node {0} cannot replace itself in one step. Start it with an empty directory, and with `replaces` set to {0}",
-                id.0
-            )));
+            let advice = if is_group {
+                "Remove it, and then add it again"
+            } else {
+                "Start it with an empty directory, and with `replaces` set to its own id"
+            };
+            let why = format!("node {} cannot replace itself in one step. {advice}", id.0);
+            return Err(Error::Refused(why));
+        }
+        if is_group {
+            let members = || self.addresses(&self.status().raft);
+            invite(&self.link, (id, &address), members, deadline).await?;
         }
         let (disk, replaces) = (None, remove);
         let add = Wish::Add {
@@ -175,6 +187,13 @@ impl Roster {
         }
         hand_over(&*self.node).await;
         self.shutdown().await
+    }
+
+    /// The status after a current read. `None` if that fails, or if a change of the members is not committed yet.
+    pub(crate) async fn current(&self, limit: Duration) -> Option<Status> {
+        catch_up(&*self.node, &*self.link.env, limit).await.ok()?;
+        let raft = self.node.fresh_status().await.ok()?.raft;
+        (raft.membership_index <= raft.commit).then_some(raft)
     }
 
     /// Waits until the node has ended, and returns the cause: `Removed`, `Fault`, `Start`, or `NotDone` after a shutdown.

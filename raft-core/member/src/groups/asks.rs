@@ -1,0 +1,84 @@
+//! What hosts ask each other about a group.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_clocks::Instant;
+use quorate_raft_node::{GroupId, NodeId};
+use quorate_tcp::CallError;
+use serde::{Deserialize, Serialize};
+
+use super::table::Table;
+use crate::calls::{Link, Topic, reply};
+use crate::{Error, Stored};
+
+/// The time between two attempts.
+pub(super) const PAUSE: Duration = Duration::from_millis(50);
+
+/// A host that has not answered after this time is asked again.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The body of a call with [`Topic::Groups`]. `host` is the id that the caller expects at the address.
+#[derive(Deserialize, Serialize)]
+pub(super) enum Ask {
+    /// Keeps an unused id for `founder`.
+    Reserve { host: NodeId, founder: NodeId },
+    /// Starts a member that joins. The group runs at some of the `addresses`.
+    Invite {
+        host: NodeId,
+        addresses: Vec<String>,
+    },
+    /// The answer is a [`Standing`](super::moves::Standing), or `None` if this host cannot tell.
+    Standing { of: NodeId },
+}
+
+impl<A: Stored> Table<A> {
+    pub(super) async fn answer(
+        self: &Arc<Self>,
+        id: GroupId,
+        ask: Ask,
+    ) -> Result<Bytes, CallError> {
+        let me = self.host.id();
+        let done = match ask {
+            Ask::Standing { of } => return reply(&self.standing_of(id, of).await),
+            Ask::Reserve { host, .. } | Ask::Invite { host, .. } if host != me => Err(
+                Error::Refused(format!("this is {me}, not {host}. Correct the address")),
+            ),
+            Ask::Reserve { founder, .. } => self.reserve(id, founder).await,
+            Ask::Invite { addresses, .. } => self.accept(id, &addresses).await,
+        };
+        match done {
+            Ok(()) => reply(&()),
+            Err(Error::NotDone(why) | Error::Unknown(why)) => Err(CallError::NotSent(why)),
+            Err(Error::Refused(why)) => Err(CallError::Refused(why)),
+            Err(error) => Err(CallError::Refused(error.to_string())),
+        }
+    }
+}
+
+/// Repeats a request until the host agrees or refuses, or until the deadline. It changes no group, so a failure is `NotDone` or `Refused`.
+pub(super) async fn insist(
+    link: &Link,
+    address: &str,
+    ask: impl Fn() -> Ask,
+    deadline: Instant,
+) -> Result<(), Error> {
+    loop {
+        let patience = deadline
+            .since(link.env.now())
+            .clamp(PATIENCE / 10, PATIENCE);
+        let why = match link.ask(address, Topic::Groups, &ask(), patience).await {
+            Ok(()) => return Ok(()),
+            Err(CallError::Refused(why)) => return Err(Error::Refused(why)),
+            Err(error) => error,
+        };
+        link.env.sleep(PAUSE).await;
+        if link.env.now() >= deadline {
+            let timeout = link.timeout;
+            return Err(Error::NotDone(format!(
+                "the host at {address} has not agreed within {timeout:.1?}: {why}"
+            )));
+        }
+    }
+}

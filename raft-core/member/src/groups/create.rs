@@ -1,0 +1,236 @@
+//! Creating a group.
+//!
+//! 1. Each host reserves the id, in the order of the hosts' ids. So of two calls that share a host, exactly one goes on.
+//! 2. The first host founds the group alone. One write saves the first state and the list of the hosts.
+//! 3. That host adds the others, as in a move. It repeats this step after each start, until it has recorded the end.
+
+use std::sync::Arc;
+
+use quorate_clocks::Instant;
+use quorate_raft_node::{GroupId, NodeId};
+
+use super::asks::{Ask, PAUSE, insist};
+use super::record::{Birth, Record};
+use super::table::{Group, Life, Table, lock, of_host, with_state};
+use crate::any_node::{AnyNode, on_node};
+use crate::replica::{Replica, State};
+use crate::{Error, Member, Stored};
+
+/// A restart forgets it. If two groups then get the same id, the host joins one and refuses the other.
+pub(super) struct Reservation {
+    founder: NodeId,
+    until: Instant,
+}
+
+impl<A: Stored> Table<A> {
+    pub(super) async fn create(
+        self: &Arc<Self>,
+        id: GroupId,
+        hosts: &[NodeId],
+        first: A,
+    ) -> Result<Member<A>, Error> {
+        let deadline = self.link.env.now().saturating_add(self.link.timeout);
+        let me = self.host.id();
+        if hosts.first() != Some(&me) {
+            return Err(Error::Refused(format!(
+                "{me} is not the first of the hosts of {id}. Create the group on that host"
+            )));
+        }
+        let reserved = match self.get(id) {
+            Some(_) => Ok(()),
+            None => self.reserve_all(id, hosts, deadline).await,
+        };
+        let birth = Birth {
+            random: self.link.env.files().random(),
+            hosts: hosts.to_vec(),
+        };
+        let group = self.exclusive(id, move |table| match table.get(id) {
+            // A reservation also fails if the same call has got further at the same time.
+            Some(group) => Ok(group),
+            None if table.host.has_removed(id).map_err(of_host)? => Err(Error::Removed),
+            None => reserved.and_then(|()| table.found(id, birth, first)),
+        });
+        let group = group.await?;
+        if group.birth.hosts != hosts {
+            return Err(Error::Refused(format!(
+                "{id} was created on other hosts: {:?}. Use another id",
+                Vec::from_iter(group.birth.hosts.iter().map(|host| host.0))
+            )));
+        }
+        self.await_hosts(&group, deadline).await
+    }
+
+    async fn reserve_all(
+        self: &Arc<Self>,
+        id: GroupId,
+        hosts: &[NodeId],
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let mut places = Vec::new();
+        for &host in hosts {
+            if places.iter().any(|(listed, _)| *listed == host) {
+                return Err(Error::Refused(format!(
+                    "the hosts of {id} name {host} twice"
+                )));
+            }
+            places.push((host, self.address_of(host)?));
+        }
+        places.sort_unstable();
+        let (link, founder) = (self.link_of(id), self.host.id());
+        for (host, address) in places {
+            insist(&link, address, || Ask::Reserve { host, founder }, deadline).await?;
+        }
+        Ok(())
+    }
+
+    fn address_of(&self, host: NodeId) -> Result<&str, Error> {
+        if host == self.host.id() {
+            return Ok(&self.options.address);
+        }
+        let address = self.addresses.get(&host).map(String::as_str);
+        address.ok_or_else(|| {
+            Error::Refused(format!(
+                "{host} has no address. Add it to `founders` in the settings of this host"
+            ))
+        })
+    }
+
+    pub(super) async fn reserve(
+        self: &Arc<Self>,
+        id: GroupId,
+        founder: NodeId,
+    ) -> Result<(), Error> {
+        self.exclusive(id, move |table| {
+            if table.get(id).is_some() || table.host.has_removed(id).map_err(of_host)? {
+                return Err(Error::Refused(format!(
+                    "{} has or had a group with the id {}. Use another id",
+                    table.host.id(),
+                    id.0
+                )));
+            }
+            let now = table.link.env.now();
+            let mut reserved = lock(&table.reserved);
+            reserved.retain(|_, reservation| now < reservation.until);
+            if let Some(other) = reserved.get(&id).filter(|other| other.founder != founder) {
+                let other = other.founder;
+                return Err(Error::NotDone(format!("{other} is creating {id}, too")));
+            }
+            let until = now.saturating_add(table.link.timeout);
+            reserved.insert(id, Reservation { founder, until });
+            Ok(())
+        })
+        .await
+    }
+
+    /// Blocks.
+    fn found(
+        self: &Arc<Self>,
+        id: GroupId,
+        birth: Birth,
+        first: A,
+    ) -> Result<Arc<Group<A>>, Error> {
+        let record = Record {
+            birth,
+            is_creating: true,
+        };
+        let (host, first, metadata) = (&self.host, Replica::first(first), record.encode());
+        let node = with_state::<A>(|state| match state {
+            State::InMemory(state) => host
+                .found_with(id, first, state, metadata)
+                .map(AnyNode::InMemory),
+            State::OnDisk(state) => host
+                .found_with(id, first, state, metadata)
+                .map(AnyNode::OnDisk),
+        });
+        match &node {
+            // The only voter need not wait for an election timeout.
+            Ok(node) => on_node!(node, |node| {
+                let node = node.clone();
+                self.link.env.spawn(Box::pin(async move {
+                    let _ = node.campaign().await;
+                }));
+            }),
+            Err(error) if host.metadata(id).map_err(of_host)?.is_empty() => {
+                return Err(error.clone());
+            }
+            // The group exists, although its state does not open.
+            Err(_) => {}
+        }
+        Ok(self.insert(id, record, node))
+    }
+
+    async fn await_hosts(&self, group: &Group<A>, deadline: Instant) -> Result<Member<A>, Error> {
+        let mut life = group.life.subscribe();
+        let is_over = |life: &Life| life.unfinished.is_none() || life.end.is_some();
+        let over = async { life.wait_for(is_over).await.map(drop) };
+        let _ = self.link.env.timeout_at(deadline, over).await;
+        let unfinished = group.life.borrow().unfinished.clone();
+        let why = match (group.member(), unfinished) {
+            (Ok(_), Some(why)) | (Err(Error::NotDone(why)), _) => why,
+            (member, _) => return member,
+        };
+        Err(Error::Unknown(format!(
+            "{} exists, but its creation is not complete: {why}",
+            group.id
+        )))
+    }
+
+    /// Adds the other hosts, if this host is creating the group.
+    pub(super) async fn complete(self: &Arc<Self>, group: &Group<A>, member: &Member<A>) {
+        if group.life.borrow().unfinished.is_none() {
+            return;
+        }
+        let (id, mut pause) = (group.id, PAUSE);
+        while !self.add_hosts(group, member).await {
+            self.link.env.sleep(pause).await;
+            pause = (2 * pause).min(self.options.raft.election_timeout);
+        }
+        let record = Record {
+            birth: group.birth.clone(),
+            is_creating: false,
+        };
+        let life = group.life.subscribe();
+        // No sync: the log has this record before any later change of the members.
+        let saved = self.exclusive(id, move |table| match life.borrow().end {
+            // The record would bring a deleted copy back.
+            Some(_) => Ok(()),
+            None => table
+                .host
+                .set_metadata(id, record.encode())
+                .map_err(of_host),
+        });
+        if saved.await.is_ok() {
+            group.life.send_modify(|life| life.unfinished = None);
+        }
+    }
+
+    /// Tries each missing host once. Returns whether none is left.
+    async fn add_hosts(&self, group: &Group<A>, member: &Member<A>) -> bool {
+        let (hosts, mut is_complete) = (&group.birth.hosts, true);
+        for &host in &hosts[1..] {
+            let Some(raft) = member.current(self.link.timeout).await else {
+                return false;
+            };
+            let members = raft.membership;
+            // The program may have changed the members meanwhile, for example to replace a host that is lost.
+            let has_enough = members.voters().members().len() >= hosts.len();
+            if has_enough || members.is_voter(host) || members.removed().contains(&host) {
+                continue;
+            }
+            let waits = |why| group.life.send_modify(|life| life.unfinished = Some(why));
+            if is_complete {
+                waits(format!("{host} has not joined yet"));
+            }
+            let added = match self.address_of(host) {
+                Ok(address) => member.change(Some((host, address)), None).await,
+                Err(error) => Err(error),
+            };
+            if let Err(error) = added {
+                tracing::warn!(group = group.id.0, host = host.0, %error, "a host has not joined a new group yet");
+                waits(format!("{host} has not joined: {error}"));
+                is_complete = false;
+            }
+        }
+        is_complete
+    }
+}

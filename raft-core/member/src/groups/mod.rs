@@ -1,0 +1,229 @@
+//! Many groups in one process.
+//!
+//! The [`table`] has this host's copies. Hosts call each other ([`asks`]) to [`create`] a group and for [`moves`].
+
+mod asks;
+mod create;
+mod moves;
+mod news;
+mod record;
+mod table;
+
+use std::fmt;
+use std::future::pending;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_raft_node::{GroupId, Host, HostOptions, NodeId, Parcel};
+use quorate_tcp::{CallError, TcpCalls};
+use tokio::sync::watch;
+
+pub(crate) use self::moves::invite;
+use self::table::{Table, blocking};
+use crate::calls::{self, Request, Topic};
+use crate::raft_thread::RaftThread;
+use crate::tcp::{self, Port};
+use crate::{Error, Member, Settings, Stored};
+
+#[doc = include_str!("groups.md")]
+pub struct Groups<A> {
+    table: Arc<Table<A>>,
+    /// The host stops when this is true, or when the last clone is dropped.
+    stop: watch::Sender<bool>,
+    /// Closed when the host has stopped.
+    running: watch::Receiver<()>,
+}
+
+impl<A: Stored> Groups<A> {
+    /// Opens the host, and restarts all groups in its directory. Call it inside a tokio runtime with I/O and time.
+    ///
+    /// [`Settings::founders`] is the table of the hosts' addresses. It founds nothing, and may differ between hosts and between starts.
+    /// `join` and `replaces` must be empty. `tune` changes the options of every group, from the defaults of a host: an election timeout
+    /// of 2 s and a heartbeat every 400 ms. All hosts need the same two times.
+    ///
+    /// A group whose state cannot be opened does not fail the call. [`next_event`](Self::next_event) reports it.
+    pub async fn open(settings: Settings) -> Result<Self, Error> {
+        if !settings.join.is_empty() || settings.replaces.is_some() {
+            return Err(Error::Start(
+                "a host of groups joins nothing by itself. Unset `join` and `replaces`, and move groups to it with `change`".to_owned(),
+            ));
+        }
+        let mut options = HostOptions::new(settings.id);
+        settings.fill(&mut options.groups, A::VERSION)?;
+        let port = tcp::bind(&settings).await?;
+        blocking(move || Self::open_on(port, options, settings)).await
+    }
+
+    fn open_on(
+        port: Port<Parcel>,
+        options: HostOptions,
+        settings: Settings,
+    ) -> Result<Self, Error> {
+        let (thread, env) = (port.thread, Arc::clone(&port.link.env));
+        let of_groups = options.groups.clone();
+        let host = {
+            let _inside = thread.runtime().enter();
+            Host::open_in(port.node_env, &settings.data, options, port.transport)
+        };
+        let host = host.map_err(Error::of_start)?;
+        let table = Table::open(host, port.link, settings.founders, of_groups)?;
+        let (stop, stopped) = watch::channel(false);
+        let (alive, running) = watch::channel(());
+        let run = run(Arc::clone(&table), port.calls, thread, stopped);
+        env.spawn(Box::pin(async move {
+            run.await;
+            drop(alive);
+        }));
+        Ok(Self {
+            table,
+            stop,
+            running,
+        })
+    }
+
+    /// The id of this host. It is also that of its member in each group.
+    pub fn id(&self) -> NodeId {
+        self.table.host.id()
+    }
+
+    /// Creates a group on `hosts`, with `first` as its state. Call it on the first of `hosts`. The others must run, and be in this host's
+    /// [`Settings::founders`]. The call returns when all of them have the state and vote.
+    ///
+    /// `first` can have any size. For a state on disk, open it in a directory of your own, and delete that directory after the call.
+    /// The host ends its open transaction with [`Stored::commit`], and takes a [`Stored::copy`].
+    ///
+    /// A repeated call with the same `hosts` returns the existing group, and drops `first`.
+    ///
+    /// | error | meaning |
+    /// |---|---|
+    /// | [`Error::NotDone`] | a host did not answer until the timeout. Nothing was created |
+    /// | [`Error::Refused`] | `hosts` is wrong, or one of them has or had another group with this id |
+    /// | [`Error::Unknown`] | the group exists, but a host has not joined until the timeout. This host keeps trying, also after a restart. Repeat the call to wait longer, or add another host in its place with [`change`](crate::Roster::change) |
+    /// | [`Error::Removed`] | a group with this id was here, and has moved away or was deleted |
+    /// | [`Error::Start`], [`Error::Fault`] | the state cannot be saved or opened here |
+    pub async fn create(
+        &self,
+        id: GroupId,
+        hosts: &[NodeId],
+        first: A,
+    ) -> Result<Member<A>, Error> {
+        self.table.create(id, hosts, first).await
+    }
+
+    /// This host's member of a group, if it runs.
+    pub fn get(&self, id: GroupId) -> Option<Member<A>> {
+        self.table.member(id).ok()
+    }
+
+    /// The groups of which this host has a copy, sorted by id. This includes copies that have failed.
+    pub fn ids(&self) -> Vec<GroupId> {
+        self.table.all().iter().map(|group| group.id).collect()
+    }
+
+    /// Waits until a group starts or ends on this host, and returns its member or the cause of its end. `None` after a shutdown.
+    ///
+    /// The first events name the groups that [`open`](Self::open) has found. [`Error::Removed`] means that the copy is deleted. After any
+    /// other error, the copy stays, and the next `open` starts it again.
+    ///
+    /// At most one event waits for each group, and it has the newest state. So a slow reader misses steps, but never keeps a wrong view:
+    /// a member replaces the one before. If more than 1,024 events wait, a group that has come and gone between two calls has none.
+    /// Each event goes to one caller, and dropping the future loses none.
+    pub async fn next_event(&self) -> Option<(GroupId, Result<Member<A>, Error>)> {
+        let mut stopped = self.stop.subscribe();
+        tokio::select! {
+            biased;
+            _ = stopped.wait_for(|is_stopped| *is_stopped) => None,
+            id = self.table.news.next() => Some((id, self.table.member(id))),
+        }
+    }
+
+    /// Stops this host's member of a group, and deletes its copy **without asking the group**. Succeeds for an unknown id, too.
+    ///
+    /// To delete a group, call it on each of its hosts. To take one host out of a group, use [`change`](crate::Roster::change).
+    pub async fn delete(&self, id: GroupId) -> Result<(), Error> {
+        match self.table.get(id) {
+            Some(group) => self.table.delete(&group).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Stops all members, closes the port and unlocks the directory. Leaders first hand over, all at the same time.
+    pub async fn shutdown(&self) {
+        self.stop.send_replace(true);
+        // Nothing is ever sent, so this ends with an error.
+        let _ = self.running.clone().changed().await;
+    }
+
+    /// Waits for `stop`, such as `tokio::signal::ctrl_c()`, and then [shuts down](Self::shutdown). Returns earlier after a shutdown
+    /// through another handle, but not after the end of a group.
+    pub async fn run_until(&self, stop: impl Future) {
+        let mut running = self.running.clone();
+        tokio::select! {
+            biased;
+            _ = running.changed() => {}
+            _ = stop => self.shutdown().await,
+        }
+    }
+}
+
+async fn run<A: Stored>(
+    table: Arc<Table<A>>,
+    calls: TcpCalls,
+    thread: RaftThread,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let served = Arc::clone(&table);
+    let serve = calls.serve(move |origin, bytes| {
+        let table = Arc::clone(&served);
+        calls::answer(origin, bytes, |request| route(table, request))
+    });
+    let work = async {
+        tokio::select! {
+            biased;
+            _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
+            () = table.sweep() => {}
+        }
+        table.shutdown().await;
+    };
+    // Callers get their answers while the leaders hand over.
+    tokio::select! {
+        biased;
+        () = work => {}
+        () = async { serve.await; pending().await } => {}
+    }
+    drop(thread);
+}
+
+async fn route<A: Stored>(table: Arc<Table<A>>, request: Request) -> Result<Bytes, CallError> {
+    let Some(id) = request.group else {
+        return Err(CallError::Refused(
+            "this is a host of groups. Name one with `Client::group`".to_owned(),
+        ));
+    };
+    if request.topic == Topic::Groups {
+        return table.answer(id, request.body()?).await;
+    }
+    match table.member(id) {
+        Ok(member) => member.handle(request).await,
+        // The caller tries another host, or this one again.
+        Err(_) => Err(CallError::NotSent(format!("{id} does not run here"))),
+    }
+}
+
+impl<A> Clone for Groups<A> {
+    fn clone(&self) -> Self {
+        Self {
+            table: Arc::clone(&self.table),
+            stop: self.stop.clone(),
+            running: self.running.clone(),
+        }
+    }
+}
+
+impl<A> fmt::Debug for Groups<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Groups")
+            .field("id", &self.table.host.id())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,203 @@
+//! How a host gets a copy of a group, and how it learns that the group has left.
+//!
+//! A host starts or deletes a copy only after a current read in the group has shown its [`Standing`]. Most removed members need no such
+//! read, because the leader or their own log tells them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_clocks::Instant;
+use quorate_raft_node::{GroupId, Index, NodeId};
+use serde::{Deserialize, Serialize};
+
+use super::asks::{Ask, insist};
+use super::record::{Birth, Record};
+use super::table::{Group, Table, of_host};
+use crate::calls::{Link, Topic};
+use crate::{Error, Stored};
+
+/// How long a host waits for its current read, and the caller for twice as long.
+const READ_PATIENCE: Duration = Duration::from_secs(1);
+
+/// The number of election timeouts between two searches for copies that the group has left behind.
+const SWEEP_EVERY: u32 = 5;
+
+/// What the committed members of a group say about a host.
+#[derive(Deserialize, Serialize)]
+pub(super) struct Standing {
+    birth: Birth,
+    cluster: Option<u128>,
+    is_member: bool,
+    /// Whether the group knows a copy on that host.
+    has_taken_part: bool,
+}
+
+/// Returns when `host` has a durable member that can be added to the group of `link`. The group runs at some of the `addresses`.
+pub(crate) async fn invite(
+    link: &Link,
+    (host, address): (NodeId, &str),
+    addresses: impl Fn() -> Vec<String>,
+    deadline: Instant,
+) -> Result<(), Error> {
+    let ask = || Ask::Invite {
+        host,
+        addresses: addresses(),
+    };
+    insist(link, address, ask, deadline).await
+}
+
+impl<A: Stored> Table<A> {
+    pub(super) async fn standing_of(&self, id: GroupId, host: NodeId) -> Option<Standing> {
+        let group = self.get(id)?;
+        let member = group.member().ok()?;
+        member.status().raft.leader?;
+        let raft = member.current(READ_PATIENCE).await?;
+        let members = &raft.membership;
+        let has_disk = members
+            .contact(host)
+            .is_some_and(|told| told.disk.is_some());
+        Some(Standing {
+            birth: group.birth.clone(),
+            cluster: raft.cluster.map(|cluster| cluster.0),
+            is_member: members.contains(host),
+            has_taken_part: has_disk || members.is_voter(host),
+        })
+    }
+
+    /// Asks for this host's standing, until one of the hosts can tell. Skips the `silent` ones, and adds to them.
+    async fn ask_standing(
+        &self,
+        id: GroupId,
+        addresses: &[String],
+        silent: &mut BTreeSet<String>,
+    ) -> Option<Standing> {
+        let (link, ask) = (self.link_of(id), Ask::Standing { of: self.host.id() });
+        for address in addresses {
+            if !silent.contains(address) {
+                match link
+                    .ask(address, Topic::Groups, &ask, 2 * READ_PATIENCE)
+                    .await
+                {
+                    Ok(Some(standing)) => return Some(standing),
+                    Ok(None) => {}
+                    Err(_) => drop(silent.insert(address.clone())),
+                }
+            }
+        }
+        None
+    }
+
+    /// Answers an invitation.
+    pub(super) async fn accept(
+        self: &Arc<Self>,
+        id: GroupId,
+        addresses: &[String],
+    ) -> Result<(), Error> {
+        // Before the read, so that its result is never held against a copy that has started later.
+        let old = self.get(id);
+        let standing = self.ask_standing(id, addresses, &mut BTreeSet::new()).await;
+        let (me, now) = (self.host.id(), self.link.env.now());
+        let standing = standing.ok_or_else(|| {
+            Error::NotDone(format!("{me} reaches no member of {id} that has a leader"))
+        })?;
+        let repair = format!("Remove {me} from the group, and then add it again");
+        match old {
+            Some(old) if old.birth != standing.birth => Err(Error::Refused(format!(
+                "{me} has another group with the id {}. Use another host",
+                id.0
+            ))),
+            Some(old) if standing.is_member || is_empty(&old) => {
+                old.life.send_modify(|life| life.invited_at = now);
+                let ended =
+                    |end| Error::Refused(format!("{id} has ended on {me} ({end}). {repair}"));
+                old.member().map(drop).map_err(ended)
+            }
+            // It was removed without learning it. With its old log, it could still take that removal for a new one.
+            Some(old) => {
+                self.delete(&old).await?;
+                self.join(id, standing.birth).await
+            }
+            None if standing.has_taken_part => Err(Error::Refused(format!(
+                "{me} has lost its copy of {id}. {repair}"
+            ))),
+            None => self.join(id, standing.birth).await,
+        }
+    }
+
+    async fn join(self: &Arc<Self>, id: GroupId, birth: Birth) -> Result<(), Error> {
+        self.exclusive(id, move |table| {
+            if table.get(id).is_some() {
+                return Err(Error::NotDone(format!("{id} has just started here")));
+            }
+            let record = Record {
+                birth,
+                is_creating: false,
+            };
+            // First, so that no crash leaves a copy without its record.
+            let host = &table.host;
+            host.set_metadata(id, record.encode()).map_err(of_host)?;
+            let synced = host.sync().map_err(|error| Error::Start(error.to_string()));
+            let node = synced.and_then(|()| table.start(id));
+            table.insert(id, record, node).member().map(drop)
+        })
+        .await
+    }
+
+    /// Deletes the copies that no leader will reach: of failed members that were replaced, of groups that have left all hosts that this
+    /// one knows as members, and of moves that were given up. Never returns.
+    pub(super) async fn sweep(self: &Arc<Self>) {
+        let every = self
+            .options
+            .raft
+            .election_timeout
+            .saturating_mul(SWEEP_EVERY);
+        loop {
+            self.link.env.sleep(every).await;
+            let mut silent = BTreeSet::new();
+            for group in self.all() {
+                // Thousands of groups without an `await` would delay the program's tasks.
+                tokio::task::consume_budget().await;
+                if self.is_left_behind(&group, &mut silent).await
+                    && let Err(error) = self.delete(&group).await
+                {
+                    tracing::warn!(group = group.id.0, %error, "cannot delete the copy of a removed member");
+                }
+            }
+        }
+    }
+
+    async fn is_left_behind(&self, group: &Group<A>, silent: &mut BTreeSet<String>) -> bool {
+        // The host that has invited an empty copy may still add it, until its timeout.
+        let is_awaited = || {
+            let waited = self.link.env.now().since(group.life.borrow().invited_at);
+            waited < self.link.timeout && is_empty(group)
+        };
+        let (mut addresses, mut cluster) = (Vec::new(), None);
+        if let Ok(member) = &group.started {
+            let status = member.status();
+            let raft = &status.raft;
+            let takes_part = raft.leader.is_some() && raft.membership.is_voter(raft.id);
+            if takes_part && !status.stopped || is_awaited() {
+                return false;
+            }
+            (addresses, cluster) = (member.addresses(raft), raft.cluster.map(|id| id.0));
+        }
+        addresses.extend(self.addresses.values().cloned());
+        let mut listed = BTreeSet::from([self.options.address.clone()]);
+        addresses.retain(|address| listed.insert(address.clone()));
+        let Some(standing) = self.ask_standing(group.id, &addresses, silent).await else {
+            return false;
+        };
+        // A recovery has a new cluster id. If it was a mistake, the members that it called lost have the only current copies.
+        let is_own = standing.birth == group.birth
+            && cluster.is_none_or(|own| standing.cluster == Some(own));
+        is_own && !standing.is_member && !is_awaited()
+    }
+}
+
+/// Whether a copy runs, and has never heard from its group.
+fn is_empty<A: Stored>(group: &Group<A>) -> bool {
+    let raft = group.member().map(|member| member.status().raft);
+    raft.is_ok_and(|raft| !raft.is_admitted && raft.last.index == Index::ZERO)
+}

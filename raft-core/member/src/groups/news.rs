@@ -1,0 +1,99 @@
+//! The groups that have started or ended since the program last heard of them.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Mutex;
+
+use quorate_raft_node::GroupId;
+use tokio::sync::Notify;
+
+use super::table::lock;
+
+/// Beyond this many events, groups that have come and gone are forgotten. So a program need not read the events.
+const MAX_WAITING: usize = 1_024;
+
+#[derive(Default)]
+pub(super) struct News {
+    state: Mutex<State>,
+    pushed: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    /// The oldest first.
+    queue: VecDeque<GroupId>,
+    /// The same groups.
+    waiting: BTreeSet<GroupId>,
+    /// The groups that have a copy here.
+    present: BTreeSet<GroupId>,
+    /// The groups that had a copy at their last event.
+    told: BTreeSet<GroupId>,
+}
+
+impl News {
+    pub(super) fn changed(&self, id: GroupId) {
+        let mut state = lock(&self.state);
+        state.present.insert(id);
+        self.push(&mut state, id);
+    }
+
+    pub(super) fn deleted(&self, id: GroupId) {
+        let mut state = lock(&self.state);
+        state.present.remove(&id);
+        if state.told.contains(&id) || state.queue.len() <= MAX_WAITING {
+            self.push(&mut state, id);
+        } else if state.waiting.remove(&id) {
+            state.queue.retain(|waiting| *waiting != id);
+        }
+    }
+
+    fn push(&self, state: &mut State, id: GroupId) {
+        if state.waiting.insert(id) {
+            state.queue.push_back(id);
+            self.pushed.notify_waiters();
+        }
+    }
+
+    pub(super) async fn next(&self) -> GroupId {
+        loop {
+            // Before the look at the queue, so that no push is missed.
+            let pushed = self.pushed.notified();
+            if let Some(id) = self.pop() {
+                return id;
+            }
+            pushed.await;
+        }
+    }
+
+    fn pop(&self) -> Option<GroupId> {
+        let mut state = lock(&self.state);
+        let id = state.queue.pop_front()?;
+        state.waiting.remove(&id);
+        if state.present.contains(&id) {
+            state.told.insert(id);
+        } else {
+            state.told.remove(&id);
+        }
+        Some(id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_groups_that_came_and_went_unseen_are_forgotten() {
+        let (news, [seen, stays]) = (News::default(), [0, 1].map(GroupId));
+        news.changed(seen);
+        assert_eq!(news.pop(), Some(seen));
+        for id in (2..5_000).map(GroupId) {
+            news.changed(id);
+            news.deleted(id);
+        }
+        news.deleted(seen);
+        news.changed(stays);
+        news.changed(stays);
+        let events = Vec::from_iter(std::iter::from_fn(|| news.pop()));
+        assert_eq!(events[MAX_WAITING..], [seen, stays]);
+    }
+}

@@ -1,0 +1,52 @@
+//! The metadata that a host saves with each copy: format u8 = 1, then a [`Record`] as MessagePack.
+
+use bytes::Bytes;
+use quorate_raft_node::NodeId;
+use serde::{Deserialize, Serialize};
+
+use crate::codec;
+
+const FORMAT: u8 = 1;
+
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub(super) struct Record {
+    pub(super) birth: Birth,
+    /// Only on the first host, until it has added the others.
+    pub(super) is_creating: bool,
+}
+
+/// The call that has created a group. It tells two groups with the same id apart. A cluster id cannot: it comes later, and a recovery
+/// changes it.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub(super) struct Birth {
+    pub(super) random: u64,
+    pub(super) hosts: Vec<NodeId>,
+}
+
+impl Record {
+    pub(super) fn encode(&self) -> Bytes {
+        codec::write_own(vec![FORMAT], self).into()
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        codec::read(bytes.strip_prefix(&[FORMAT])?).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_has_these_bytes() {
+        let bytes = b"\x01\x82\xa5birth\x82\xa6random\x07\xa5hosts\x92\x01\x02\xabis_creating\xc3";
+        let (random, hosts) = (7, vec![NodeId(1), NodeId(2)]);
+        let record = Record {
+            birth: Birth { random, hosts },
+            is_creating: true,
+        };
+        assert_eq!(record.encode(), bytes[..]);
+        assert_eq!(Record::decode(bytes), Some(record));
+        assert_eq!(Record::decode(&[b"\x02", &bytes[1..]].concat()), None);
+    }
+}

@@ -1,0 +1,258 @@
+//! This host's copies of groups, from their start to their deletion.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use quorate_clocks::Instant;
+use quorate_raft_node::{Fault, GroupId, Host, NodeId, NodeOptions, StartError};
+use tokio::sync::watch;
+
+use super::create::Reservation;
+use super::news::News;
+use super::record::{Birth, Record};
+use crate::any_node::AnyNode;
+use crate::calls::Link;
+use crate::entry::SessionLimits;
+use crate::replica::State;
+use crate::{Error, Member, Stored};
+
+/// Groups share this many locks. So at most this many threads of the program's runtime wait for files.
+const LOCKS: usize = 64;
+
+pub(super) struct Table<A> {
+    pub(super) host: Host,
+    /// Names no group.
+    pub(super) link: Link,
+    pub(super) addresses: BTreeMap<NodeId, String>,
+    pub(super) options: NodeOptions,
+    pub(super) news: News,
+    pub(super) reserved: Mutex<BTreeMap<GroupId, Reservation>>,
+    groups: Mutex<BTreeMap<GroupId, Arc<Group<A>>>>,
+    /// A copy is started and deleted only under its lock.
+    locks: [Arc<tokio::sync::Mutex<()>>; LOCKS],
+}
+
+/// One copy of a group. A group that returns to this host gets a new one.
+pub(super) struct Group<A> {
+    pub(super) id: GroupId,
+    pub(super) birth: Birth,
+    /// Stays after the end of the member.
+    pub(super) started: Result<Member<A>, Error>,
+    pub(super) life: watch::Sender<Life>,
+}
+
+pub(super) struct Life {
+    pub(super) end: Option<Error>,
+    /// Why the creation is not complete.
+    pub(super) unfinished: Option<String>,
+    /// The start, or the last invitation.
+    pub(super) invited_at: Instant,
+}
+
+impl<A> Group<A> {
+    pub(super) fn member(&self) -> Result<Member<A>, Error> {
+        let end = self.life.borrow().end.clone();
+        end.map_or_else(|| self.started.clone(), Err)
+    }
+}
+
+impl<A: Stored> Table<A> {
+    /// Starts all groups of the host. Blocks.
+    pub(super) fn open(
+        host: Host,
+        link: Link,
+        addresses: BTreeMap<NodeId, String>,
+        options: NodeOptions,
+    ) -> Result<Arc<Self>, Error> {
+        let record = |id| {
+            let metadata = host.metadata(id).map_err(Error::of_start)?;
+            let record = Record::decode(&metadata).ok_or_else(|| {
+                Error::Start(format!(
+                    "the directory has {id} from a plain `Host` or a newer quorate-raft. Start the program that wrote it"
+                ))
+            });
+            Ok((id, record?))
+        };
+        let records: Result<Vec<_>, Error> = host.groups().into_iter().map(record).collect();
+        let table = Arc::new(Self {
+            host,
+            link,
+            addresses,
+            options,
+            news: News::default(),
+            reserved: Mutex::default(),
+            groups: Mutex::default(),
+            locks: std::array::from_fn(|_| Arc::default()),
+        });
+        for (id, record) in records? {
+            table.insert(id, record, table.start(id));
+        }
+        Ok(table)
+    }
+
+    pub(super) fn get(&self, id: GroupId) -> Option<Arc<Group<A>>> {
+        lock(&self.groups).get(&id).cloned()
+    }
+
+    pub(super) fn all(&self) -> Vec<Arc<Group<A>>> {
+        lock(&self.groups).values().cloned().collect()
+    }
+
+    pub(super) fn member(&self, id: GroupId) -> Result<Member<A>, Error> {
+        self.get(id).ok_or(Error::Removed)?.member()
+    }
+
+    pub(super) fn link_of(&self, id: GroupId) -> Link {
+        Link {
+            group: Some(id),
+            ..self.link.clone()
+        }
+    }
+
+    /// Runs `work` on a thread that may block, under the lock of a group. Once `work` has begun, dropping the future does not stop it.
+    pub(super) async fn exclusive<T: Send + 'static>(
+        self: &Arc<Self>,
+        id: GroupId,
+        work: impl FnOnce(&Arc<Self>) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let guard = Arc::clone(&self.locks[id.0 as usize % LOCKS]).lock_owned();
+        let (guard, table) = (guard.await, Arc::clone(self));
+        blocking(move || {
+            let _guard = guard;
+            work(&table)
+        })
+        .await
+    }
+
+    /// Starts the node of a copy that exists, or of one that joins. Blocks.
+    pub(super) fn start(&self, id: GroupId) -> Result<AnyNode, Error> {
+        with_state::<A>(|state| match state {
+            State::InMemory(state) => self.host.group(id, [], state).map(AnyNode::InMemory),
+            State::OnDisk(state) => self.host.group(id, [], state).map(AnyNode::OnDisk),
+        })
+    }
+
+    /// Adds a copy that the host has, even if its node has not started.
+    pub(super) fn insert(
+        self: &Arc<Self>,
+        id: GroupId,
+        record: Record,
+        node: Result<AnyNode, Error>,
+    ) -> Arc<Group<A>> {
+        // A joining host asks the contacts about the group. The members may not have recorded this host's address yet.
+        let contacts = vec![self.options.address.clone()];
+        let limits = SessionLimits::default();
+        let life = Life {
+            end: None,
+            unfinished: record.is_creating.then(|| "it has just begun".to_owned()),
+            invited_at: self.link.env.now(),
+        };
+        let group = Arc::new(Group {
+            id,
+            birth: record.birth,
+            started: node.map(|node| Member::around(node, self.link_of(id), contacts, limits)),
+            life: watch::Sender::new(life),
+        });
+        lock(&self.groups).insert(id, Arc::clone(&group));
+        lock(&self.reserved).remove(&id);
+        if group.started.is_ok() {
+            self.news.changed(id);
+        }
+        let follow = Arc::clone(self).follow(Arc::clone(&group));
+        self.link.env.spawn(Box::pin(follow));
+        group
+    }
+
+    /// Waits for the end of a member, and deletes a removed one.
+    async fn follow(self: Arc<Self>, group: Arc<Group<A>>) {
+        let end = match &group.started {
+            Ok(member) => tokio::select! {
+                biased;
+                end = member.end() => end,
+                // On the heap only while it runs, so that an idle group stays small.
+                end = async { Box::pin(self.complete(&group, member)).await; pending().await } => end,
+            },
+            Err(error) => error.clone(),
+        };
+        let id = group.id;
+        // `delete` may have stopped the member.
+        let is_deleted = matches!(group.member(), Err(Error::Removed));
+        if is_deleted || matches!(end, Error::Removed) {
+            if let Err(error) = Box::pin(self.delete(&group)).await {
+                tracing::warn!(group = id.0, %error, "cannot delete the copy of a removed member");
+            }
+            return;
+        }
+        if group.started.is_err() {
+            tracing::error!(group = id.0, error = %end, "a group does not run on this host");
+        }
+        group.life.send_modify(|life| {
+            if life.end.is_none() {
+                life.end = Some(end);
+                self.news.changed(id);
+            }
+        });
+    }
+
+    /// Stops a member, and deletes its copy.
+    pub(super) async fn delete(self: &Arc<Self>, group: &Arc<Group<A>>) -> Result<(), Error> {
+        let (id, group) = (group.id, Arc::clone(group));
+        group
+            .life
+            .send_modify(|life| life.end = Some(Error::Removed));
+        if let Ok(member) = &group.started {
+            let _ = member.shutdown().await;
+        }
+        self.exclusive(id, move |table| {
+            // Another call may have deleted this copy, and a new one may have started since.
+            if table.get(id).is_some_and(|now| Arc::ptr_eq(&now, &group)) {
+                let removed = table.host.remove(id);
+                removed.map_err(|error| Error::Unknown(error.to_string()))?;
+                lock(&table.groups).remove(&id);
+                table.news.deleted(id);
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    pub(super) async fn shutdown(&self) {
+        // The host would block this thread until all file work has ended.
+        let mut guards = Vec::new();
+        for lock in &self.locks {
+            guards.push(lock.lock().await);
+        }
+        self.host.shutdown().await;
+    }
+}
+
+/// Lets `start` use an empty state. A panic of the application is the failure of one group.
+pub(super) fn with_state<A: Stored>(
+    start: impl FnOnce(State) -> Result<AnyNode, StartError>,
+) -> Result<AnyNode, Error> {
+    match catch_unwind(AssertUnwindSafe(|| start(State::of::<A>()))) {
+        Ok(started) => started.map_err(of_host),
+        Err(panic) => Err(Error::Fault(Fault::panicked("state", &*panic))),
+    }
+}
+
+pub(super) fn of_host(error: StartError) -> Error {
+    match error {
+        StartError::HostStopped => Error::NotDone(error.to_string()),
+        error => Error::of_start(error),
+    }
+}
+
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|error| Err(Error::Unknown(error.to_string())))
+}
+
+/// No code panics in the middle of a change under these locks.
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
