@@ -204,6 +204,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-transport",
             "quorate-tcp",
             "quorate-paxos",
+            "quorate-raft",
             "quorate-raft-log",
             "quorate-raft-core",
             "quorate-raft-node",

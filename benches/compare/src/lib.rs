@@ -17,6 +17,8 @@ mod keys;
 #[cfg(feature = "logs")]
 mod logs;
 mod measure;
+#[cfg(feature = "members")]
+mod members;
 mod omni_paxos;
 mod output;
 mod raft_cores;
@@ -42,9 +44,10 @@ use clap::{Parser, Subcommand};
     version,
     args_conflicts_with_subcommands = true,
     args_override_self = true,
-    after_help = "Three comparisons need other options of cargo:\n  \
+    after_help = "Four comparisons need other options of cargo:\n  \
         --bin raft-cores                    replication by Raft cores: Quorate, omnipaxos and raft-rs\n  \
         --features logs -- logs             appends to logs: Quorate, raft-engine and redb\n  \
+        --features members -- members       typed writes that run exactly once, beside plain proposals\n  \
         --features openraft -- openraft     replication by Raft nodes: Quorate and openraft"
 )]
 struct Arguments {
@@ -85,6 +88,9 @@ enum Command {
     /// Raft logs: the time to append and sync an entry
     #[cfg(feature = "logs")]
     Logs(table::Arguments),
+    /// Raft members: the time of a typed write that runs exactly once, beside a plain proposal
+    #[cfg(feature = "members")]
+    Members(table::Arguments),
     /// Raft nodes: the time to replicate an entry, with runtime and log
     #[cfg(feature = "openraft")]
     Openraft(table::Arguments),
@@ -102,6 +108,17 @@ enum Command {
 fn processor_time() -> std::time::Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     std::time::Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
+
+/// Returns a folder in memory if the machine has one, so that the speed of its disk does not matter.
+#[cfg(any(feature = "members", feature = "openraft"))]
+fn log_folder() -> std::path::PathBuf {
+    let memory = std::path::PathBuf::from("/dev/shm");
+    if memory.is_dir() {
+        memory
+    } else {
+        std::env::temp_dir()
+    }
 }
 
 fn exit_with(error: &str) -> ! {
@@ -133,6 +150,8 @@ pub fn compare() {
         Command::Keys(arguments) => keys::report(&arguments),
         #[cfg(feature = "logs")]
         Command::Logs(arguments) => logs::report(&arguments),
+        #[cfg(feature = "members")]
+        Command::Members(arguments) => members::report(&arguments),
         #[cfg(feature = "openraft")]
         Command::Openraft(arguments) => raft_nodes::report(&arguments),
         Command::Reads(arguments) => reads::report(&arguments),

@@ -6,11 +6,11 @@ mod open_raft;
 mod quorate_node;
 mod store;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_benches::Replicated;
 
+use crate::log_folder;
 use crate::measure::System;
 use crate::table::{self, Table};
 use open_raft::OpenRaftCluster;
@@ -58,16 +58,6 @@ pub(crate) fn report(arguments: &table::Arguments) {
         ],
     });
     table::report_micros(&what, tables.into(), arguments);
-}
-
-/// Returns a folder in memory if the machine has one, so that the speed of its disk does not matter.
-fn log_folder() -> PathBuf {
-    let memory = PathBuf::from("/dev/shm");
-    if memory.is_dir() {
-        memory
-    } else {
-        std::env::temp_dir()
-    }
 }
 
 fn system<R: Replicated + 'static>(
