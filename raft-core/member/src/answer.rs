@@ -34,7 +34,9 @@ pub(crate) enum Failure {
     Fenced,
     /// With the members that the leader knows to have a lower version, which is 0 for a silent one.
     NeedsUpgrade(Vec<(NodeId, u32)>),
-    OldNumber { newest: u64 },
+    OldNumber {
+        newest: u64,
+    },
     NumberInUse,
     TooManyWriters,
 }

@@ -135,7 +135,8 @@ impl Book {
                     None => self.remember(command.numbered, run(&command.bytes)?),
                 };
                 let kept = outcome.0.clone();
-                self.sessions.complete(now, session, ticket.sequence, kept)?;
+                self.sessions
+                    .complete(now, session, ticket.sequence, kept)?;
                 outcome
             }
             Ok(SessionBegin::Replay(outcome)) => Outcome(outcome),

@@ -85,7 +85,9 @@ impl<A: App> Client<A> {
         }
         let cluster = cluster_number(&settings.cluster);
         let calls = match settings.tls {
-            Some(tls) => TcpCalls::with_tls(cluster, tls).map_err(|why| refused(why.to_string()))?,
+            Some(tls) => {
+                TcpCalls::with_tls(cluster, tls).map_err(|why| refused(why.to_string()))?
+            }
             None => TcpCalls::new(cluster),
         };
         let link = Link {
@@ -166,7 +168,9 @@ impl Remote {
             let ask = &Ask::Read { since, command };
             let mut retries = Retries::new(&self.link);
             match retries.repeat(|patience| self.ask(ask, patience)).await? {
-                Answer::Settled(outcome) => outcome.open().map_err(Error::NotDone)?.map_err(error_of),
+                Answer::Settled(outcome) => {
+                    outcome.open().map_err(Error::NotDone)?.map_err(error_of)
+                }
                 other => Err(Error::NotDone(format!("the answer is {other:?}"))),
             }
         })
@@ -176,7 +180,11 @@ impl Remote {
     async fn ask(&self, ask: &Ask, patience: Duration) -> Result<Answer, Missed> {
         let address = self.known().addresses[0].clone();
         self.refresh(&address, patience).await;
-        let missed = match self.link.ask(&address, Topic::Commands, ask, patience).await {
+        let missed = match self
+            .link
+            .ask(&address, Topic::Commands, ask, patience)
+            .await
+        {
             Ok(Reply::Answer(answer)) => return Ok(answer),
             Ok(Reply::TooOld(member)) => Missed::Final(Error::NeedsUpgrade(vec![member])),
             Ok(Reply::Members(_)) => Missed::Unknown(format!("{address} sent another answer")),
@@ -202,12 +210,15 @@ impl Remote {
             known.refresh_at = now.saturating_add(REFRESH);
         }
         let patience = patience.min(REFRESH_PATIENCE);
-        let reply = self.link.ask(address, Topic::Commands, &Ask::Members, patience);
+        let reply = self
+            .link
+            .ask(address, Topic::Commands, &Ask::Members, patience);
         let reply = reply.await;
         let mut known = self.known();
         match reply {
             Ok(Reply::Members(members)) if !members.is_empty() => {
-                let is_kept = |known: &String| members.contains(known) || self.named.contains(known);
+                let is_kept =
+                    |known: &String| members.contains(known) || self.named.contains(known);
                 known.addresses.retain(is_kept);
                 for member in members {
                     if !known.addresses.contains(&member) {

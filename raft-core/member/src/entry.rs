@@ -30,12 +30,19 @@ pub(crate) const MAX_HEAD_BYTES: usize = 128;
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Entry {
     /// Opens a session.
-    Open { key: u64 },
+    Open {
+        key: u64,
+    },
     Write(Ticket, Command),
     /// A leader's marker. It hands out a fencing token, and sets the limits, so that all members use the same ones.
-    Lead { floor: u64, limits: SessionLimits },
+    Lead {
+        floor: u64,
+        limits: SessionLimits,
+    },
     /// Advances the time of the sessions by what the leader's monotonic clock has measured.
-    Tick { elapsed: Duration },
+    Tick {
+        elapsed: Duration,
+    },
     /// The version that each member has announced to the leader, or 0.
     Versions(Vec<(NodeId, u32)>),
 }
@@ -146,7 +153,10 @@ impl Entry {
                 put(&mut out, &[ticket.session.id]);
                 out.extend(ticket.session.key.to_le_bytes());
                 put(&mut out, &[ticket.sequence, ticket.first_open]);
-                put(&mut out, &[command.since.into(), command.token.unwrap_or(0)]);
+                put(
+                    &mut out,
+                    &[command.since.into(), command.token.unwrap_or(0)],
+                );
                 out.push(command.numbered.is_some().into());
                 if let Some(numbered) = command.numbered {
                     put(&mut out, &[numbered.writer, numbered.number]);

@@ -54,7 +54,10 @@ impl Leader<'_> {
         if let Answer::Number(token) = self.commit(&Entry::Lead { floor, limits }).await {
             self.local.token.send_replace(Some(token));
         }
-        tokio::join!(self.tick(limits.idle / TICKS), self.record_versions(version));
+        tokio::join!(
+            self.tick(limits.idle / TICKS),
+            self.record_versions(version)
+        );
     }
 
     /// Only a monotonic clock advances the time, so a wrong calendar ends no session.
@@ -100,7 +103,10 @@ impl Leader<'_> {
     async fn commit(&self, entry: &Entry) -> Answer {
         loop {
             let bytes = entry.encode();
-            match on_node!(&self.local.node, |node| node.propose_in_term(self.term, bytes).await) {
+            match on_node!(&self.local.node, |node| node
+                .propose_in_term(self.term, bytes)
+                .await)
+            {
                 Ok(applied) => return applied.response,
                 Err(_) => self.local.link.env.sleep(PAUSE).await,
             }

@@ -1,4 +1,8 @@
 //! A replicated service from one method.
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "tests use real files")
+)]
 
 mod address;
 mod alone;
@@ -12,6 +16,7 @@ mod client;
 mod codec;
 mod entry;
 mod error;
+mod groups;
 mod leading;
 mod local;
 mod member;
@@ -29,6 +34,7 @@ pub use app::{App, Note, Stored};
 pub use changes::{Change, Changes};
 pub use client::{Client, ClientSettings};
 pub use error::Error;
+pub use groups::Groups;
 pub use member::Member;
 /// Types of the node, so that you need not depend on `quorate-raft-node`.
 pub use quorate_raft_node::{

@@ -118,7 +118,8 @@ impl Local {
             let staleness = self.read_once(ReadLevel::Local, |_, at| at.staleness);
             if !matches!(staleness.await, Ok(Some(_))) {
                 let view = Arc::new(|_: &Replica, _| ());
-                let read = |patience| self.attempt_read(ReadLevel::Anywhere, view.clone(), patience);
+                let read =
+                    |patience| self.attempt_read(ReadLevel::Anywhere, view.clone(), patience);
                 Retries::new(&self.link).repeat(read).await?;
             }
             self.has_caught_up.store(true, Ordering::Relaxed);
@@ -163,10 +164,9 @@ impl Route for Local {
             }
             Ok(Err(ProposeFailed::NotLeader { .. })) => Missed::NotDone(self.no_leader()),
             Ok(Err(failed)) if failed.is_retryable() => Missed::NotDone(failed.to_string()),
-            Ok(Err(_)) | Err(_) => Missed::Unknown(format!(
-                "no majority confirmed the command to {}",
-                self.id
-            )),
+            Ok(Err(_)) | Err(_) => {
+                Missed::Unknown(format!("no majority confirmed the command to {}", self.id))
+            }
         })
     }
 }

@@ -86,7 +86,9 @@ impl<A: Stored> Member<A> {
         level: ReadLevel,
         view: impl Fn(&A, ReadAt) -> R + Send + Sync + 'static,
     ) -> Result<R, Error> {
-        let read = self.local.read(level, move |replica, at| view(replica.app(), at));
+        let read = self
+            .local
+            .read(level, move |replica, at| view(replica.app(), at));
         read.await
     }
 

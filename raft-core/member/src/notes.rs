@@ -55,7 +55,9 @@ impl Notes {
         let mut reader = Reader::new(note);
         let format = reader.u8()?;
         if format != FORMAT {
-            Err(format!("it has format {format}, which needs a newer quorate-raft"))?;
+            Err(format!(
+                "it has format {format}, which needs a newer quorate-raft"
+            ))?;
         }
         let number = varint(&mut reader)?;
         if number != self.count {

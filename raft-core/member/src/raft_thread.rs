@@ -24,7 +24,10 @@ impl RaftThread {
         Self::spawn().map_err(|source| StartError::Thread { name, source })
     }
 
-    #[allow(clippy::disallowed_types, reason = "the simulator does not use this thread")]
+    #[allow(
+        clippy::disallowed_types,
+        reason = "the simulator does not use this thread"
+    )]
     fn spawn() -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();

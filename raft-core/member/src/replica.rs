@@ -28,6 +28,7 @@ use crate::{Note, Stored, codec};
 const FORMAT: u8 = 1;
 
 /// A replica before its node has started.
+#[allow(clippy::large_enum_variant, reason = "it exists only during a start")]
 pub(crate) enum State {
     InMemory(Replica),
     OnDisk(Durable<Replica>),
@@ -95,8 +96,9 @@ impl Replica {
         bytes: &Bytes,
         is_noted: bool,
     ) -> Result<Answer, StoreError> {
-        let entry = Entry::decode(bytes)
-            .ok_or("it is from another program, or from a newer quorate-raft. Upgrade this member")?;
+        let entry = Entry::decode(bytes).ok_or(
+            "it is from another program, or from a newer quorate-raft. Upgrade this member",
+        )?;
         let mut ran = None;
         let answer = self.book.apply(&entry, |command| {
             let outcome = self.app.apply(command)?;
@@ -233,7 +235,9 @@ impl<A: Stored> AnyApp for A {
 
     fn apply(&mut self, command: &[u8]) -> Result<Outcome, StoreError> {
         let command = Command::read::<A>(command).map_err(|error| {
-            format!("{error}. Upgrade this member. Next time, raise `App::VERSION` with a new command")
+            format!(
+                "{error}. Upgrade this member. Next time, raise `App::VERSION` with a new command"
+            )
         })?;
         Ok(Outcome::of(&crate::App::apply(self, command)?))
     }

@@ -21,9 +21,18 @@ use crate::writer::{Missed, Route};
 pub(crate) enum Ask {
     /// The addresses of the members.
     Members,
-    Open { key: u64 },
-    Write { ticket: Ticket, since: u32, command: Bytes },
-    Read { since: u32, command: Bytes },
+    Open {
+        key: u64,
+    },
+    Write {
+        ticket: Ticket,
+        since: u32,
+        command: Bytes,
+    },
+    Read {
+        since: u32,
+        command: Bytes,
+    },
 }
 
 #[derive(Deserialize, Serialize)]
@@ -57,7 +66,9 @@ pub(crate) fn answer<'a>(
                 // The client may be another program. A command that this member cannot read would stop all members.
                 let mut command = check(command).map_err(CallError::Refused)?;
                 command.since = command.since.max(since);
-                local.attempt(&Entry::Write(ticket, command), patience).await
+                local
+                    .attempt(&Entry::Write(ticket, command), patience)
+                    .await
             }
             Ask::Read { command, .. } => {
                 let command = check(command).map_err(CallError::Refused)?;
@@ -77,7 +88,10 @@ pub(crate) fn answer<'a>(
 
 async fn read(local: &Local, command: Bytes, patience: Duration) -> Result<Answer, Missed> {
     let view = Arc::new(move |replica: &Replica, _| replica.query(&command));
-    match local.attempt_read(ReadLevel::Linearizable, view, patience).await? {
+    match local
+        .attempt_read(ReadLevel::Linearizable, view, patience)
+        .await?
+    {
         Ok(Some(outcome)) => Ok(Answer::Settled(outcome)),
         Ok(None) => Err(Missed::Final(Error::Refused(
             "`App::query` does not answer this command. Use `Client::write`".to_owned(),
@@ -88,6 +102,12 @@ async fn read(local: &Local, command: Bytes, patience: Duration) -> Result<Answe
 
 fn addresses(local: &Local) -> Vec<String> {
     let members = on_node!(&local.node, |node| node.status()).raft.membership;
-    let addresses = members.contacts().iter().map(|(_, contact)| &contact.address);
-    addresses.filter(|address| !address.is_empty()).cloned().collect()
+    let addresses = members
+        .contacts()
+        .iter()
+        .map(|(_, contact)| &contact.address);
+    addresses
+        .filter(|address| !address.is_empty())
+        .cloned()
+        .collect()
 }

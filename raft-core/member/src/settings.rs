@@ -88,13 +88,20 @@ impl Settings {
     /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of [`TlsOptions`] | no TLS |
     ///
     /// Without any of the first four, the program is the only member of its cluster, with the id 1, at `127.0.0.1:7001`.
-    #[allow(clippy::disallowed_methods, reason = "the simulator passes its own settings")]
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "the simulator passes its own settings"
+    )]
     pub fn from_env() -> Result<Self, Error> {
         Self::from_variables(|name| std::env::var_os(name)).map_err(Error::Start)
     }
 
     fn from_variables(get: impl Fn(&str) -> Option<OsString>) -> Result<Self, String> {
-        let path = |name: &str| get(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+        let path = |name: &str| {
+            get(name)
+                .filter(|value| !value.is_empty())
+                .map(PathBuf::from)
+        };
         let text = |name: &str| {
             let value = get(name)?.to_string_lossy().trim().to_owned();
             Some(value).filter(|value| !value.is_empty())
@@ -113,7 +120,9 @@ impl Settings {
         let mut founders = BTreeMap::new();
         for founder in list("QUORATE_FOUNDERS") {
             let Some((id, address)) = founder.split_once('=') else {
-                return Err(format!("QUORATE_FOUNDERS has {founder:?}; write ID=HOST:PORT"));
+                return Err(format!(
+                    "QUORATE_FOUNDERS has {founder:?}; write ID=HOST:PORT"
+                ));
             };
             let id = id_in("QUORATE_FOUNDERS", id)?;
             if founders.insert(id, address.trim().to_owned()).is_some() {
@@ -144,7 +153,9 @@ impl Settings {
                 key,
                 authorities,
             }),
-            _ => Err("set all of QUORATE_TLS_DOMAIN, QUORATE_TLS_CERT, QUORATE_TLS_KEY and QUORATE_TLS_CA, or none")?,
+            _ => Err(
+                "set all of QUORATE_TLS_DOMAIN, QUORATE_TLS_CERT, QUORATE_TLS_KEY and QUORATE_TLS_CA, or none",
+            )?,
         };
         Ok(Self {
             advertise,
@@ -184,7 +195,9 @@ impl Settings {
             (Some(address), _) => check("advertise", address),
             (None, Some(address)) => Ok(address.clone()),
             (None, None) => host_and_port(&self.listen).map_err(|what| {
-                Error::Start(format!("in `listen`, {what}, or set `advertise` (QUORATE_ADVERTISE)"))
+                Error::Start(format!(
+                    "in `listen`, {what}, or set `advertise` (QUORATE_ADVERTISE)"
+                ))
             }),
         }
     }

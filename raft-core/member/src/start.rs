@@ -26,14 +26,21 @@ impl<A: Stored> Member<A> {
     /// reason.
     pub async fn start(settings: Settings) -> Result<Self, Error> {
         let gate = Gate::new(settings.is_founder());
-        let (node, calls, link) = on_tcp(settings.clone(), gate.clone(), State::of::<A>, A::VERSION).await?;
+        let (node, calls, link) =
+            on_tcp(settings.clone(), gate.clone(), State::of::<A>, A::VERSION).await?;
         let member = Self::joined(node, link, gate, &settings, SessionLimits::default());
         let serve = calls.serve(answerer(&member));
         member.local().link.env.spawn(Box::pin(serve));
         Ok(member)
     }
 
-    fn joined(node: AnyNode, link: Link, gate: Gate, settings: &Settings, limits: SessionLimits) -> Self {
+    fn joined(
+        node: AnyNode,
+        link: Link,
+        gate: Gate,
+        settings: &Settings,
+        limits: SessionLimits,
+    ) -> Self {
         let member = Self::around(node, link, settings.contacts(), limits);
         if !settings.is_founder()
             && let Ok(address) = settings.address()
@@ -66,7 +73,14 @@ fn on_tcp(
             let node = {
                 let _inside = thread.runtime().enter();
                 let log = LogOptions::default();
-                open(&settings, node_env, log, gate.around(transport), state(), version)?
+                open(
+                    &settings,
+                    node_env,
+                    log,
+                    gate.around(transport),
+                    state(),
+                    version,
+                )?
             };
             on_node!(&node, |node| thread.end_with(node.failed()));
             Ok(node)
@@ -109,7 +123,14 @@ pub fn start<A: Stored>(
     };
     let env = Arc::clone(&world.env);
     let gate = Gate::new(settings.is_founder());
-    let node = open(settings, env, world.log, gate.around(transport), state, A::VERSION)?;
+    let node = open(
+        settings,
+        env,
+        world.log,
+        gate.around(transport),
+        state,
+        A::VERSION,
+    )?;
     let link = Link {
         env: world.env,
         calls: world.calls,
@@ -136,7 +157,12 @@ fn open(
             data.display()
         ))
     };
-    if is_lost && env.files().kind(data).is_ok_and(|kind| kind != Some(Kind::Directory)) {
+    if is_lost
+        && env
+            .files()
+            .kind(data)
+            .is_ok_and(|kind| kind != Some(Kind::Directory))
+    {
         return Err(nobody_to_ask());
     }
     let opened = Log::open_in(Arc::clone(env.files()), data, log);

@@ -29,7 +29,9 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(settings: &Settings) -> Resul
     settings.address()?;
     let listen = &settings.listen;
     let failed = |error| Error::Start(format!("cannot listen on {listen}: {error}"));
-    let listener = tokio::net::TcpListener::bind(listen).await.map_err(failed)?;
+    let listener = tokio::net::TcpListener::bind(listen)
+        .await
+        .map_err(failed)?;
     let local = listener.local_addr().map_err(failed)?;
     if settings.tls.is_none() && !local.ip().is_loopback() {
         tracing::warn!(%local, "connections are not encrypted or authenticated. Set `Settings::tls`, or protect this port");
@@ -47,7 +49,9 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(settings: &Settings) -> Resul
         let transport = transport.map_err(|error| Error::Start(error.to_string()))?;
         Ok((transport, System::current().map_err(Error::of_start)?))
     });
-    let bound: Result<_, Error> = bound.await.map_err(|error| Error::Start(error.to_string()))?;
+    let bound: Result<_, Error> = bound
+        .await
+        .map_err(|error| Error::Start(error.to_string()))?;
     let (transport, node_env) = bound?;
     let calls = transport.calls();
     let link = Link {

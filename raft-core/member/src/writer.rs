@@ -152,7 +152,9 @@ impl Writer {
             let older = match outcome.open().map_err(Error::Unknown)? {
                 Ok(response) => return Ok(response),
                 // The members announce their versions within a second after a start or an election.
-                Err(Failure::NeedsUpgrade(older)) if older.iter().all(|(_, told)| *told == 0) => older,
+                Err(Failure::NeedsUpgrade(older)) if older.iter().all(|(_, told)| *told == 0) => {
+                    older
+                }
                 Err(failure) => return Err(error_of(failure)),
             };
             // The session has recorded the refusal, so no attempt of that number can run.
@@ -269,9 +271,9 @@ pub(crate) fn error_of(failure: Failure) -> Error {
             Error::ResponseLost("it has over 4 KiB, so it was not kept for its writer".to_owned())
         }
         Failure::ResponseNotEncoded(why) => Error::ResponseLost(format!("cannot encode it: {why}")),
-        Failure::Forgotten => Error::Unknown(
-            "an answer was lost, and the session had no room to keep it".to_owned(),
-        ),
+        Failure::Forgotten => {
+            Error::Unknown("an answer was lost, and the session had no room to keep it".to_owned())
+        }
         Failure::Fenced => {
             Error::Refused("the task's term has ended, and a newer leader has a token".to_owned())
         }
@@ -280,7 +282,8 @@ pub(crate) fn error_of(failure: Failure) -> Error {
             "the writer has reached number {newest}. An earlier call may have run the command"
         )),
         Failure::NumberInUse => Error::Refused(
-            "another command of the writer has run with this number. Give each a higher one".to_owned(),
+            "another command of the writer has run with this number. Give each a higher one"
+                .to_owned(),
         ),
         Failure::TooManyWriters => Error::Refused(format!(
             "`App::number` has named {MAX_WRITERS} writers, which is the limit. Use one of their ids"

@@ -91,10 +91,12 @@ impl DurableStateMachine for OnDisk {
     }
 }
 
+type States<S> = fn(&Arc<dyn FileSystem>, Bytes) -> (<S as Replicated>::View, S);
+
 /// Lets a founder die at each file operation. The next start founds the group again, with another first state.
 async fn crash_everywhere<S: Replicated>(
     bytes: usize,
-    states: fn(&Arc<dyn FileSystem>, Bytes) -> (S::View, S),
+    states: States<S>,
     content: fn(&S::View) -> Bytes,
 ) {
     let [before, after] = [1, 2].map(|byte| Bytes::from(vec![byte; bytes]));
