@@ -145,6 +145,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-transport",
         ],
     ),
+    ("quorate-banks", &["quorate-raft", "quorate-raft-sim"]),
     ("quorate-redb-state", &["quorate-raft-node"]),
     ("quorate-sqlite-state", &["quorate-raft-node"]),
     (

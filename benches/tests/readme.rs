@@ -7,7 +7,7 @@ use std::path::Path;
 fn the_code_in_the_readme_is_in_the_example() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let readme = fs::read_to_string(root.join("README.md")).unwrap();
-    let example = fs::read_to_string(root.join("raft-core/node/examples/embed.rs")).unwrap();
+    let example = fs::read_to_string(root.join("raft-core/member/examples/bank.rs")).unwrap();
     let mut blocks = 0;
     for block in readme.split("```rust\n").skip(1) {
         let block = block.split("```").next().unwrap();
@@ -18,7 +18,7 @@ fn the_code_in_the_readme_is_in_the_example() {
         let (wanted, found) = (lines(block), lines(&example));
         assert!(
             found.windows(wanted.len()).any(|window| window == wanted),
-            "raft-core/node/examples/embed.rs does not contain this code of README.md:\n{block}"
+            "raft-core/member/examples/bank.rs does not contain this code of README.md:\n{block}"
         );
         blocks += 1;
     }

@@ -111,7 +111,7 @@ pub trait App: Sized + Send + 'static {
 /// the member records how far it has come and what it has answered. So after a crash, no command is skipped or applied twice. Reads run
 /// only between two transactions.
 ///
-/// An error is a fault of the disk, and stops this member. `raft-core/member/redb` in the repository is a complete example.
+/// An error is a fault of the disk, and stops this member. `raft-core/member/banks` in the repository has complete programs on redb and SQLite.
 pub trait Stored: App {
     #[doc(hidden)]
     const IN_MEMORY: Option<InMemory<Self>> = None;

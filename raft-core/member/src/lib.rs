@@ -1,4 +1,74 @@
-//! A replicated service from one method.
+//! A replicated service from one method: typed commands that run exactly once, on Raft.
+//!
+//! A state that must survive the loss of a machine needs copies, and all copies must apply the same commands in the same order. A caller
+//! whose answer is lost must retry, and the retry must not run again. You write an [`App`], which says what a command does. This crate
+//! does the rest.
+//!
+//! ```no_run
+//! use quorate_raft::{App, Error, Member, ReadLevel, Settings, StoreError};
+//!
+//! #[derive(Default, serde::Deserialize, serde::Serialize)]
+//! struct Counter(u64);
+//!
+//! impl App for Counter {
+//!     type Command = u64;
+//!     type Response = u64;
+//!
+//!     fn apply(&mut self, more: u64) -> Result<u64, StoreError> {
+//!         self.0 = self.0.saturating_add(more);
+//!         Ok(self.0)
+//!     }
+//! }
+//!
+//! #[tokio::main]
+//! async fn main() -> Result<(), Error> {
+//!     let counter = Member::<Counter>::start(Settings::from_env()?).await?;
+//!     counter.write(5).await?;
+//!     println!("{}", counter.read(ReadLevel::Linearizable, |counter, _| counter.0).await?);
+//!     counter.run_until(tokio::signal::ctrl_c()).await
+//! }
+//! ```
+//!
+//! | to | use |
+//! |---|---|
+//! | found a cluster, restart, join, or replace a member | [`Member::start`] with [`Settings`] |
+//! | run a command exactly once | [`Member::write`], or [`Client::write`] in another process |
+//! | repeat a command safely after its caller has restarted | [`App::number`] |
+//! | read the state | [`Member::read`], or [`Client::read`] |
+//! | keep the state in a storage engine | [`Stored`] |
+//! | run a task on the leader | [`Member::while_leading`] |
+//! | follow the applied commands | [`Member::changes`] |
+//! | change the commands in a rolling upgrade | [`App::VERSION`](App#upgrades) |
+//! | remove a member, recover, or stop | the methods of [`Roster`], which every `Member` has |
+//! | run many groups in one process | [`Groups`] |
+//! | test your type while everything fails | `quorate_raft_sim::Trial::app` |
+//!
+//! # Exactly once
+//!
+//! Each member and each client has a session, and numbers its writes. The sessions are part of the replicated state, and remember each
+//! response until its caller has it. So a call can retry through elections, lost answers and restarts of members. The promise ends with the
+//! call: after [`Error::Unknown`] or the death of the caller, the command runs at most once.
+//!
+//! # Limits
+//!
+//! | what | limit | at the limit |
+//! |---|---|---|
+//! | a command | 1 MiB | [`Error::Refused`] |
+//! | open writes of a member or a client | 4,096 | [`Error::NotDone`] at once |
+//! | open reads of a member | 65,536 | `NotDone` at once |
+//! | connections and open calls of clients | see `quorate_tcp::TcpCalls` | the member refuses at once, and the client retries until its timeout |
+//! | sessions | 65,536, each for about 10 minutes after its last write | the oldest one ends, and its caller opens another. A write that has lost an answer is `Unknown` |
+//! | responses that are kept for retries | 8 MiB for a session, 256 MiB in all | a write that has lost an answer is `Unknown` |
+//! | writers with [numbers](App::number) | 16,384 | `Refused` |
+//! | subscribers of a member | 1,024, each with 16 MiB of changes | `NotDone`; a full stream ends |
+//!
+//! * Raft and its connections run on a thread of their own, so a busy runtime or a flood of calls delays no heartbeat.
+//! * A state in memory is encoded for each snapshot, and commands wait meanwhile. Use [`Stored`] for a large state.
+//! * A member's directory is that of a node of `quorate-raft-node`, with entries, snapshots and notes in format 1 of this crate. A member
+//!   refuses a newer format by name, and cannot open the data of another state machine.
+//! * Never start a member on a copy of its directory. It has forgotten its newest votes, so the cluster can lose commands.
+//!
+//! The feature `metrics` reports each member's status through the `metrics` facade, as `quorate-raft-node` describes.
 #![cfg_attr(
     test,
     allow(clippy::disallowed_methods, reason = "tests use real files")

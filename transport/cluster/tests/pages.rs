@@ -73,6 +73,7 @@ fn the_code_of_each_guide_is_in_its_example() {
     let lines =
         |text: &str| -> Vec<String> { text.lines().map(str::trim).map(Into::into).collect() };
     for (folder, guide, example) in [
+        ("raft-core/member", "EMBEDDING.md", "examples/bank.rs"),
         ("raft-core/node", "EMBEDDING.md", "examples/tcp.rs"),
         ("transport/sim", "TESTING.md", "examples/primary_backup.rs"),
     ] {

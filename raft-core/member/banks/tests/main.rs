@@ -1,0 +1,4 @@
+//! The tests of the banks, as one program.
+
+mod kills;
+mod trials;

@@ -1,0 +1,38 @@
+//! A replicated bank. Each account begins with 100.
+use quorate_raft::{App, Error, Member, ReadLevel, Settings, StoreError};
+use serde::{Deserialize, Serialize};
+
+#[derive(Default, Deserialize, Serialize)]
+struct Bank(std::collections::BTreeMap<String, u64>);
+
+#[derive(Deserialize, Serialize)]
+struct Transfer {
+    from: String,
+    to: String,
+    amount: u64,
+}
+
+impl App for Bank {
+    type Command = Transfer;
+    type Response = Option<u64>; // what the payer has left, or `None` if it has too little
+
+    fn apply(&mut self, transfer: Transfer) -> Result<Option<u64>, StoreError> {
+        let balance = self.0.entry(transfer.from).or_insert(100);
+        let Some(left) = balance.checked_sub(transfer.amount) else {
+            return Ok(None);
+        };
+        *balance = left;
+        *self.0.entry(transfer.to).or_insert(100) += transfer.amount;
+        Ok(Some(left))
+    }
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Error> {
+    let bank = Member::<Bank>::start(Settings::from_env()?).await?;
+    let (from, to, amount) = ("ann".into(), "bob".into(), 5);
+    bank.write(Transfer { from, to, amount }).await?; // runs exactly once, on any member
+    let balances = bank.read(ReadLevel::Linearizable, |bank, _| bank.0.clone());
+    println!("{:?}", balances.await?);
+    bank.run_until(tokio::signal::ctrl_c()).await
+}
