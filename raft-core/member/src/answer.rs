@@ -34,10 +34,8 @@ pub(crate) enum Failure {
     Fenced,
     /// With the members that the leader knows to have a lower version, which is 0 for a silent one.
     NeedsUpgrade(Vec<(NodeId, u32)>),
-    OldNumber {
-        newest: u64,
-    },
-    NumberInUse,
+    /// With the newest number of the writer.
+    NumberUsed(u64),
     TooManyWriters,
 }
 

@@ -8,8 +8,8 @@ use serde::de::DeserializeOwned;
 
 use crate::codec;
 
-/// As in `rmp-serde`.
-const MAX_STATE_DEPTH: usize = 1_024;
+/// Every member must be able to read a snapshot on the stack of its apply thread.
+const MAX_STATE_DEPTH: usize = 256;
 
 /// Your state, and what a command does to it. Every member applies the same commands in the same order.
 ///
@@ -52,7 +52,8 @@ const MAX_STATE_DEPTH: usize = 1_024;
 /// ```
 ///
 /// * A new command fails with [`Error::NeedsUpgrade`](crate::Error::NeedsUpgrade) until every member has announced its version. From then
-///   on, a program with a lower version stops. So there is no way back after the last member is upgraded.
+///   on, a program with a lower version stops. So there is no way back after the last member is upgraded. A new cluster begins at
+///   version 1, so all its founders must run once before it accepts newer commands.
 /// * If you forget to raise the version, an old member stops at the first variant or field that it does not know. After an upgrade, it
 ///   continues there. Serde hides unknown fields inside `flatten`, `untagged` and `tag`, and unknown variants with `other`. With these
 ///   attributes, only the version protects you.
@@ -64,6 +65,9 @@ const MAX_STATE_DEPTH: usize = 1_024;
 ///
 /// Commands, responses and a state in memory are saved as MessagePack. Like JSON, it has one value for "nothing". So `Some(None)` and
 /// `Some(())` come back as `None`: use an enum instead. A `Vec<u8>` is a list of numbers, and `bytes::Bytes` is faster.
+///
+/// A state may be nested 256 levels deep. Each snapshot is read back before it replaces the log. If that fails, the member logs a warning
+/// and keeps its log.
 pub trait App: Sized + Send + 'static {
     /// A change of the state. At most 1 MiB when encoded, and nested at most 64 levels deep.
     type Command: Serialize + DeserializeOwned + Send + 'static;
@@ -94,9 +98,11 @@ pub trait App: Sized + Send + 'static {
     ///
     /// A write runs once within one call. With a number, it also runs once if a new call repeats it, for example after the writer has
     /// restarted: the call returns the first response. A writer sends its next command only after the answer to the last one. A lower
-    /// number is refused, and so is another command with the same number.
+    /// number fails with [`Error::NumberUsed`](crate::Error::NumberUsed). So does the same number if the command has other bytes, which a
+    /// `HashMap` or a `HashSet` in it can cause.
     ///
-    /// The members remember the newest number of 16,384 writers for good, with responses of up to 4 KiB. Further writers are refused.
+    /// The members remember the newest number of 16,384 writers for good, with responses of up to 4 KiB. Further writers are refused. So
+    /// give a writer the same id at each start.
     fn number(command: &Self::Command) -> Option<(u64, u64)> {
         let _ = command;
         None

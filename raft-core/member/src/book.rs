@@ -157,15 +157,14 @@ impl Book {
                 None if self.writers.len() >= MAX_WRITERS => {
                     return Some(Failure::TooManyWriters.into());
                 }
-                Some(last) if numbered.number < last.number => {
-                    let newest = last.number;
-                    return Some(Failure::OldNumber { newest }.into());
-                }
                 Some(last) if numbered.number > last.number => {}
-                Some(last) if numbered.fingerprint == last.fingerprint => {
+                Some(last)
+                    if (numbered.number, numbered.fingerprint)
+                        == (last.number, last.fingerprint) =>
+                {
                     return Some(last.outcome.clone());
                 }
-                Some(_) => return Some(Failure::NumberInUse.into()),
+                Some(last) => return Some(Failure::NumberUsed(last.number).into()),
                 None => {}
             }
         }

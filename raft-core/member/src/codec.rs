@@ -2,6 +2,7 @@
 
 use std::io::Cursor;
 
+use quorate_clocks::codec::{Reader, Truncated};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -23,8 +24,8 @@ pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 
 /// Fails unless `T` uses all of the bytes. `max_depth` limits the nesting, and with it the stack.
 pub(crate) fn read_all<T: DeserializeOwned>(bytes: &[u8], max_depth: usize) -> Result<T, String> {
+    check_depth(bytes, max_depth)?;
     let mut reader = rmp_serde::Deserializer::new(Cursor::new(bytes));
-    reader.set_max_depth(max_depth);
     let mut unknown = None;
     let value = serde_ignored::deserialize(&mut reader, |path| {
         unknown.get_or_insert_with(|| format!("unknown field `{path}`"));
@@ -34,5 +35,101 @@ pub(crate) fn read_all<T: DeserializeOwned>(bytes: &[u8], max_depth: usize) -> R
         (Some(unknown), _) => Err(unknown),
         (None, 0) => Ok(value),
         (None, left) => Err(format!("{left} bytes follow the value")),
+    }
+}
+
+/// Needs no recursion. The limit of `rmp-serde` does not count enums, so a long chain of variants would overflow the stack.
+fn check_depth(bytes: &[u8], max_depth: usize) -> Result<(), String> {
+    // Each level takes at least a byte.
+    if bytes.len() <= max_depth {
+        return Ok(());
+    }
+    let mut reader = Reader::new(bytes);
+    // How many values each open list or map still has.
+    let mut open: Vec<u64> = Vec::new();
+    // If the bytes end early, the decoder says so.
+    while let Ok(values) = skip_head(&mut reader) {
+        if let Some(left) = open.last_mut() {
+            *left -= 1;
+        }
+        if values > 0 {
+            open.push(values);
+        }
+        if open.len() > max_depth {
+            return Err(format!("it is nested more than {max_depth} levels deep"));
+        }
+        while open.pop_if(|left| *left == 0).is_some() {}
+    }
+    Ok(())
+}
+
+/// Skips a plain value, or the head of a list or map. Returns the number of values inside it.
+fn skip_head(reader: &mut Reader<'_>) -> Result<u64, Truncated> {
+    let marker = reader.u8()?;
+    let mut length = |bytes: u64| {
+        let digits = reader.bytes(bytes)?.iter();
+        Ok(digits.fold(0, |length, digit| length << 8 | u64::from(*digit)))
+    };
+    let bytes = match marker {
+        0x80..=0x8f => return Ok(2 * u64::from(marker - 0x80)), // map
+        0x90..=0x9f => return Ok(u64::from(marker - 0x90)),     // list
+        0xdc..=0xdd => return length(2 << (marker - 0xdc)),     // list
+        0xde..=0xdf => return Ok(2 * length(2 << (marker - 0xde))?), // map
+        0xa0..=0xbf => u64::from(marker - 0xa0),                // text
+        0xd9..=0xdb => length(1 << (marker - 0xd9))?,           // text
+        0xc4..=0xc6 => length(1 << (marker - 0xc4))?,           // bytes
+        0xc7..=0xc9 => 1 + length(1 << (marker - 0xc7))?,       // extension
+        0xd4..=0xd8 => 1 + (1 << (marker - 0xd4)),              // extension
+        0xca..=0xcb => 4 << (marker - 0xca),                    // float
+        0xcc..=0xd3 => 1 << (marker & 3),                       // integer
+        _ => 0,
+    };
+    reader.bytes(bytes).map(|_| 0)
+}
+
+#[cfg(test)]
+mod depth_tests {
+    use std::collections::BTreeMap;
+
+    use serde::Deserialize;
+
+    use super::*;
+
+    #[derive(Debug, Deserialize, Serialize)]
+    enum Filter {
+        All,
+        Not(Box<Self>),
+    }
+
+    #[test]
+    fn a_chain_of_variants_is_refused_before_it_overflows_the_stack() {
+        let chain = |length| [b"\x81\xa3Not".repeat(length), b"\xa3All".to_vec()].concat();
+        assert!(read_all::<Filter>(&chain(64), 64).is_ok());
+        for length in [65, 200_000] {
+            let refused = read_all::<Filter>(&chain(length), 64).unwrap_err();
+            assert_eq!(refused, "it is nested more than 64 levels deep");
+        }
+    }
+
+    #[test]
+    fn only_lists_and_maps_count_as_levels() {
+        // Their bytes look like the heads of lists.
+        let integers = (
+            0x91_u8,
+            0x9191_u16,
+            0x9191_9191_u32,
+            u64::MAX / 255 * 0x91,
+            -0x6f_i8,
+            -0x6e6f_i16,
+        );
+        let floats = (f32::from_bits(0x9191_9191), f64::from_bits(integers.3));
+        let long = [2, 40, 300, 70_000].map(|length| {
+            let map = BTreeMap::from_iter((0..length).map(|key| (key, ())));
+            let bytes = bytes::Bytes::from(vec![0x91; length]);
+            ("ё".repeat(length), bytes, vec![true; length], map)
+        });
+        let bytes = write_own(Vec::new(), &(integers, floats, long, [[[0]]]));
+        assert_eq!(check_depth(&bytes, 4), Ok(()));
+        assert!(check_depth(&bytes, 3).is_err());
     }
 }

@@ -10,6 +10,7 @@ use quorate_raft_node::{Fault, NodeId, StartError};
 /// | [`Refused`](Self::Refused) | no, and it never will | remove the cause that the text names |
 /// | [`NeedsUpgrade`](Self::NeedsUpgrade) | no, and it never will | upgrade or remove the members that it names |
 /// | [`Removed`](Self::Removed), [`Start`](Self::Start), [`Fault`](Self::Fault) | no, and it never will | use another member |
+/// | [`NumberUsed`](Self::NumberUsed) | not in this call, but maybe in an earlier one | go on after the number that it names |
 /// | [`ResponseLost`](Self::ResponseLost) | yes, once | read the state |
 /// | [`Unknown`](Self::Unknown) | at most once, maybe later | repeat it only if it has a [number](crate::App::number), or if that is harmless |
 ///
@@ -32,6 +33,11 @@ pub enum Error {
     /// These members have not announced the [version](crate::App::since) that the command needs.
     #[error("the command needs a newer `App::VERSION` on {}. Start, upgrade or remove them first", list(.0))]
     NeedsUpgrade(Vec<NodeId>),
+    /// A command of this [writer](crate::App::number) has run with the same or a higher number. The value is its newest number.
+    #[error(
+        "the writer has used its numbers up to {0}. This call has not run the command, but an earlier one may have"
+    )]
+    NumberUsed(u64),
     /// The member was removed from its cluster.
     #[error(
         "this member was removed from its cluster. To take part again, join with an empty directory"

@@ -118,14 +118,16 @@ impl Replica {
             .commit(&self.book, must_sync, |note| self.app.commit(note))
     }
 
-    fn write_snapshot(&self) -> Result<Bytes, String> {
+    /// Also returns where the state of the application begins.
+    fn write_snapshot(&self) -> Result<(Bytes, usize), String> {
         let book = codec::write_own(Vec::new(), &self.book);
         let mut out = vec![FORMAT];
         out.extend(self.app.version().to_le_bytes());
         out.extend((book.len() as u64).to_le_bytes());
         out.extend(book);
+        let state_at = out.len();
         self.app.write(&mut out)?;
-        Ok(out.into())
+        Ok((out.into(), state_at))
     }
 
     fn read_snapshot(&mut self, data: &[u8]) -> Result<(), StoreError> {
@@ -176,14 +178,19 @@ impl StateMachine for Replica {
     }
 
     fn snapshot(&self) -> Bytes {
-        self.write_snapshot().expect("the state can be encoded")
+        self.write_snapshot().expect("the state can be encoded").0
     }
 
+    /// The snapshot replaces the log. So the thread that saves it first checks that a member can start from it.
     fn freeze(&self) -> Frozen {
-        match self.write_snapshot() {
-            Ok(bytes) => bytes.into(),
-            Err(error) => Frozen::new(|_| Err(io::Error::other(error))),
-        }
+        let (snapshot, check) = (self.write_snapshot(), self.app.checker());
+        Frozen::new(move |out| {
+            let (bytes, state_at) = snapshot.map_err(io::Error::other)?;
+            check(&bytes[state_at..]).map_err(|error| {
+                io::Error::other(format!("the state cannot be read back: {error}"))
+            })?;
+            out.write_all(&bytes)
+        })
     }
 
     fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {
@@ -224,6 +231,8 @@ trait AnyApp: Any + Send {
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
     fn write(&self, out: &mut Vec<u8>) -> Result<(), String>;
     fn read(&mut self, bytes: &[u8], unknown: Unknown) -> Result<(), String>;
+    /// A function that reads a state, and drops it.
+    fn checker(&self) -> fn(&[u8]) -> Result<(), String>;
 }
 
 const IS_ON_DISK: &str = "a state on disk has no snapshots in memory";
@@ -262,5 +271,9 @@ impl<A: Stored> AnyApp for A {
     fn read(&mut self, bytes: &[u8], unknown: Unknown) -> Result<(), String> {
         *self = (A::IN_MEMORY.ok_or(IS_ON_DISK)?.read)(bytes, unknown)?;
         Ok(())
+    }
+
+    fn checker(&self) -> fn(&[u8]) -> Result<(), String> {
+        |bytes| (A::IN_MEMORY.ok_or(IS_ON_DISK)?.read)(bytes, Unknown::Refuse).map(drop)
     }
 }

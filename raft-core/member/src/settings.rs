@@ -39,8 +39,10 @@ pub struct Settings {
     /// The `host:port` at which others reach this member. The default is its address in `founders`, or else `listen`.
     pub advertise: Option<String>,
     /// The name of the cluster. Members and clients with another name are refused. The default is `quorate-raft`.
+    ///
+    /// Give each cluster its own name if an address can pass from one to another. A client cannot tell two clusters with one name apart.
     pub cluster: String,
-    /// The first members of the cluster, with their `host:port`. All founders need the same list.
+    /// The first members of the cluster, with their `host:port`. All founders need the same list, also after the members have changed.
     pub founders: BTreeMap<NodeId, String>,
     /// The `host:port` of members to ask for a place, besides the founders. Any member will do.
     pub join: Vec<String>,

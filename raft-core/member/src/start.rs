@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_raft_log::files::Kind;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{
-    Config, Durable, Log, LogOptions, LogStore, Message, Node, NodeOptions, Transport,
+    Config, Durable, Log, LogOptions, LogStore, Membership, Message, Node, NodeOptions, Transport,
 };
 
 use crate::any_node::{AnyNode, on_node};
@@ -170,8 +170,21 @@ fn open(
     if is_lost && log.identity().is_ok_and(|identity| identity.is_empty()) {
         return Err(nobody_to_ask());
     }
-    // A directory with data knows its founders, or that it has joined later. The settings may have changed since.
     let founder = Config::new(id, settings.founders.keys().copied());
+    let saved = log.founders(id, &Membership::default());
+    let saved = saved.map_err(|error| Error::of_start(error.into()))?;
+    if !saved.members().is_empty()
+        && !settings.founders.is_empty()
+        && saved.members() != founder.founders.members()
+    {
+        return Err(Error::Start(format!(
+            "{} belongs to a cluster that was founded by {saved}, but `founders` names {}. Keep the first list, even if the members have \
+             changed. For a new cluster, use an empty directory",
+            data.display(),
+            founder.founders
+        )));
+    }
+    // A founder that has replaced itself has joined, and its directory has no founders.
     let is_founder = settings.is_founder() && log.founders(id, &founder.founders).is_ok();
     let mut options = NodeOptions::new(if is_founder {
         founder

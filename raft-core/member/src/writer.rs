@@ -278,13 +278,7 @@ pub(crate) fn error_of(failure: Failure) -> Error {
             Error::Refused("the task's term has ended, and a newer leader has a token".to_owned())
         }
         Failure::NeedsUpgrade(older) => Error::NeedsUpgrade(ids(&older)),
-        Failure::OldNumber { newest } => Error::Refused(format!(
-            "the writer has reached number {newest}. An earlier call may have run the command"
-        )),
-        Failure::NumberInUse => Error::Refused(
-            "another command of the writer has run with this number. Give each a higher one"
-                .to_owned(),
-        ),
+        Failure::NumberUsed(newest) => Error::NumberUsed(newest),
         Failure::TooManyWriters => Error::Refused(format!(
             "`App::number` has named {MAX_WRITERS} writers, which is the limit. Use one of their ids"
         )),

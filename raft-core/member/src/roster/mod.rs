@@ -89,8 +89,9 @@ impl Roster {
     /// `add` is an id and its `host:port`. That member gets the log as a learner, and votes when it has caught up. `remove` leaves in the
     /// same step, so a replacement never changes the number of voters. To leave the cluster, remove your own id.
     ///
-    /// A member that starts with `join` or `replaces` in its settings makes this call itself. In a group of [`Groups`](crate::Groups), the
-    /// call starts the new member on its host.
+    /// A member that starts with `join` or `replaces` in its settings makes this call itself. So start a replacement with `replaces`: with
+    /// `join` alone, it may vote before this call has removed the other member. In a group of [`Groups`](crate::Groups), the call starts the
+    /// new member on its host.
     ///
     /// The call retries until the timeout. A removal waits while the remaining voters that answer are no majority. After
     /// [`Error::Unknown`], the new member may be left as a learner: repeat the call, or remove the learner.
