@@ -5,9 +5,10 @@ mod hosts;
 
 use std::fmt::Debug;
 use std::fs;
+use std::future::pending;
 use std::time::Duration;
 
-use hosts::{BROKEN, FIRST, GROUP, Hosts, Lines, Sum, lines};
+use hosts::{BROKEN, FIRST, GROUP, Hosts, Lines, Newer, Sum, lines};
 use quorate_raft::{Error, GroupId, Groups, NodeId};
 use quorate_test_kit::{soon, until};
 use tempfile::tempdir;
@@ -50,8 +51,9 @@ async fn a_large_first_state_moves_away_and_back() {
 async fn a_creation_and_a_move_go_on_after_a_restart() {
     let (mut hosts, first) = (Hosts::<Sum>::start(4).await, tempdir().unwrap());
     fs::write(hosts.path(2).join(BROKEN), "").unwrap();
+    // A host acknowledges a state before it opens it, so the calls can succeed before the fault.
     tokio::select! {
-        _ = hosts.create(Sum::first(&first, 1_000)) => panic!("the second host cannot have joined"),
+        () = async { hosts.create(Sum::first(&first, 1_000)).await; pending().await } => {}
         _ = hosts.next_end(2) => {}
     }
     drop(first);
@@ -61,7 +63,7 @@ async fn a_creation_and_a_move_go_on_after_a_restart() {
 
     fs::write(hosts.path(4).join(BROKEN), "").unwrap();
     tokio::select! {
-        moved = hosts.change(2, 4, Some(3)) => panic!("the new host cannot have joined: {moved:?}"),
+        () = async { hosts.change(2, 4, Some(3)).await.unwrap(); pending().await } => {}
         _ = hosts.next_end(4) => {}
     }
     hosts.restart().await;
@@ -98,6 +100,9 @@ async fn a_fault_ends_one_group_on_one_host() {
     let first = tempdir().unwrap();
     let created = hosts.host(1).create(other, &FIRST, Sum::first(&first, 20));
     created.await.unwrap();
+    for id in [GROUP, other] {
+        hosts.host(3).get(id).unwrap().ready().await.unwrap();
+    }
     fs::write(hosts.path(3).join(BROKEN), "").unwrap();
     assert_eq!(member.write(0).await.unwrap(), 10);
     assert!(matches!(hosts.next_end(3).await, (GROUP, Error::Fault(_))));
@@ -204,6 +209,34 @@ async fn a_lost_copy_returns_after_its_removal() {
     member.change(None, Some(NodeId(3))).await.unwrap();
     hosts.change(1, 3, None).await.unwrap();
     assert_eq!(lines(&hosts.member(3)).await, ["a"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_refuses_the_directory_of_another_one() {
+    let mut hosts = Hosts::start(1).await;
+    let created = hosts.host(1).create(GROUP, &FIRST[..1], one_line("a"));
+    created.await.unwrap();
+    hosts.stop(1).await;
+    let mut mistaken = hosts.settings(4);
+    mistaken.data = hosts.path(1);
+    let opened = Groups::<Lines>::open(mistaken).await;
+    assert!(matches!(opened, Err(Error::Start(why)) if why.contains("belongs to n1, but n4")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_older_host_takes_no_part_in_a_newer_group() {
+    let hosts = Hosts::<Newer>::start(1).await;
+    let older = Groups::<Lines>::open(hosts.settings(2)).await.unwrap();
+    let expected = "needs `App::VERSION` 2, but n2 has 1";
+    assert_refused(
+        hosts.host(1).create(GROUP, &FIRST[..2], Newer).await,
+        expected,
+    );
+    let created = hosts.host(1).create(GROUP, &FIRST[..1], Newer);
+    // The command waits until the group has reached the version.
+    created.await.unwrap().write(()).await.unwrap();
+    assert_refused(hosts.change(1, 2, Some(1)).await, expected);
+    assert_eq!(older.ids(), []);
 }
 
 #[tokio::test(flavor = "multi_thread")]

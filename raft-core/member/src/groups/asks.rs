@@ -22,8 +22,12 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// The body of a call with [`Topic::Groups`]. `host` is the id that the caller expects at the address.
 #[derive(Deserialize, Serialize)]
 pub(super) enum Ask {
-    /// Keeps an unused id for `founder`.
-    Reserve { host: NodeId, founder: NodeId },
+    /// Keeps an unused id for `founder`, whose first state has this [`App::VERSION`](crate::App::VERSION).
+    Reserve {
+        host: NodeId,
+        founder: NodeId,
+        version: u32,
+    },
     /// Starts a member that joins. The group runs at some of the `addresses`.
     Invite {
         host: NodeId,
@@ -34,6 +38,17 @@ pub(super) enum Ask {
 }
 
 impl<A: Stored> Table<A> {
+    /// An older host would become a voter, and then stop at the group's state.
+    pub(super) fn check_version(&self, id: GroupId, needed: u32) -> Result<(), Error> {
+        if needed > A::VERSION.max(1) {
+            let (me, own) = (self.host.id(), A::VERSION);
+            return Err(Error::Refused(format!(
+                "{id} needs `App::VERSION` {needed}, but {me} has {own}. Upgrade that host first"
+            )));
+        }
+        Ok(())
+    }
+
     pub(super) async fn answer(
         self: &Arc<Self>,
         id: GroupId,
@@ -45,7 +60,9 @@ impl<A: Stored> Table<A> {
             Ask::Reserve { host, .. } | Ask::Invite { host, .. } if host != me => Err(
                 Error::Refused(format!("this is {me}, not {host}. Correct the address")),
             ),
-            Ask::Reserve { founder, .. } => self.reserve(id, founder).await,
+            Ask::Reserve {
+                founder, version, ..
+            } => self.reserve(id, founder, version).await,
             Ask::Invite { addresses, .. } => self.accept(id, &addresses).await,
         };
         match done {

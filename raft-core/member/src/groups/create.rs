@@ -78,7 +78,12 @@ impl<A: Stored> Table<A> {
         places.sort_unstable();
         let (link, founder) = (self.link_of(id), self.host.id());
         for (host, address) in places {
-            insist(&link, address, || Ask::Reserve { host, founder }, deadline).await?;
+            let ask = || Ask::Reserve {
+                host,
+                founder,
+                version: A::VERSION,
+            };
+            insist(&link, address, ask, deadline).await?;
         }
         Ok(())
     }
@@ -99,7 +104,9 @@ impl<A: Stored> Table<A> {
         self: &Arc<Self>,
         id: GroupId,
         founder: NodeId,
+        version: u32,
     ) -> Result<(), Error> {
+        self.check_version(id, version)?;
         self.exclusive(id, move |table| {
             if table.get(id).is_some() || table.host.has_removed(id).map_err(of_host)? {
                 return Err(Error::Refused(format!(
@@ -130,6 +137,7 @@ impl<A: Stored> Table<A> {
         first: A,
     ) -> Result<Arc<Group<A>>, Error> {
         let record = Record {
+            host: self.host.id(),
             birth,
             is_creating: true,
         };
@@ -186,6 +194,7 @@ impl<A: Stored> Table<A> {
             pause = (2 * pause).min(self.options.raft.election_timeout);
         }
         let record = Record {
+            host: self.host.id(),
             birth: group.birth.clone(),
             is_creating: false,
         };

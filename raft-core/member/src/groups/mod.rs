@@ -41,7 +41,8 @@ impl<A: Stored> Groups<A> {
     /// `join` and `replaces` must be empty. `tune` changes the options of every group, from the defaults of a host: an election timeout
     /// of 2 s and a heartbeat every 400 ms. All hosts need the same two times.
     ///
-    /// A group whose state cannot be opened does not fail the call. [`next_event`](Self::next_event) reports it.
+    /// A group whose state cannot be opened does not fail the call. [`next_event`](Self::next_event) reports it. A directory with the
+    /// groups of another host fails the call.
     pub async fn open(settings: Settings) -> Result<Self, Error> {
         if !settings.join.is_empty() || settings.replaces.is_some() {
             return Err(Error::Start(
@@ -97,7 +98,7 @@ impl<A: Stored> Groups<A> {
     /// | error | meaning |
     /// |---|---|
     /// | [`Error::NotDone`] | a host did not answer until the timeout. Nothing was created |
-    /// | [`Error::Refused`] | `hosts` is wrong, or one of them has or had another group with this id |
+    /// | [`Error::Refused`] | `hosts` is wrong, or one of them has a lower [`App::VERSION`](crate::App::VERSION), or has or had another group with this id |
     /// | [`Error::Unknown`] | the group exists, but a host has not joined until the timeout. This host keeps trying, also after a restart. Repeat the call to wait longer, or add another host in its place with [`change`](crate::Roster::change) |
     /// | [`Error::Removed`] | a group with this id was here, and has moved away or was deleted |
     /// | [`Error::Start`], [`Error::Fault`] | the state cannot be saved or opened here |

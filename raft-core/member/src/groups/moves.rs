@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use quorate_raft_node::{GroupId, Index, NodeId};
+use quorate_raft_node::{GroupId, Index, NodeId, Position, ReadLevel};
 use serde::{Deserialize, Serialize};
 
 use super::asks::{Ask, insist};
@@ -28,6 +28,8 @@ const SWEEP_EVERY: u32 = 5;
 pub(super) struct Standing {
     birth: Birth,
     cluster: Option<u128>,
+    /// The [`App::VERSION`](crate::App::VERSION) that the group has reached.
+    version: u32,
     is_member: bool,
     /// Whether the group knows a copy on that host.
     has_taken_part: bool,
@@ -53,6 +55,9 @@ impl<A: Stored> Table<A> {
         let member = group.member().ok()?;
         member.status().raft.leader?;
         let raft = member.current(READ_PATIENCE).await?;
+        let version = member
+            .local()
+            .read_once(ReadLevel::Local, |replica, _| replica.book.version());
         let members = &raft.membership;
         let has_disk = members
             .contact(host)
@@ -60,6 +65,7 @@ impl<A: Stored> Table<A> {
         Some(Standing {
             birth: group.birth.clone(),
             cluster: raft.cluster.map(|cluster| cluster.0),
+            version: version.await.ok()?,
             is_member: members.contains(host),
             has_taken_part: has_disk || members.is_voter(host),
         })
@@ -96,11 +102,13 @@ impl<A: Stored> Table<A> {
     ) -> Result<(), Error> {
         // Before the read, so that its result is never held against a copy that has started later.
         let old = self.get(id);
+        let last = old.as_deref().and_then(last_entry);
         let standing = self.ask_standing(id, addresses, &mut BTreeSet::new()).await;
         let (me, now) = (self.host.id(), self.link.env.now());
         let standing = standing.ok_or_else(|| {
             Error::NotDone(format!("{me} reaches no member of {id} that has a leader"))
         })?;
+        self.check_version(id, standing.version)?;
         let repair = format!("Remove {me} from the group, and then add it again");
         match old {
             Some(old) if old.birth != standing.birth => Err(Error::Refused(format!(
@@ -112,6 +120,10 @@ impl<A: Stored> Table<A> {
                 let ended =
                     |end| Error::Refused(format!("{id} has ended on {me} ({end}). {repair}"));
                 old.member().map(drop).map_err(ended)
+            }
+            // Another call may have added it after the read.
+            Some(old) if last_entry(&old) != last => {
+                Err(Error::NotDone(format!("{id} has just reached {me}")))
             }
             // It was removed without learning it. With its old log, it could still take that removal for a new one.
             Some(old) => {
@@ -131,6 +143,7 @@ impl<A: Stored> Table<A> {
                 return Err(Error::NotDone(format!("{id} has just started here")));
             }
             let record = Record {
+                host: table.host.id(),
                 birth,
                 is_creating: false,
             };
@@ -186,14 +199,20 @@ impl<A: Stored> Table<A> {
         addresses.extend(self.addresses.values().cloned());
         let mut listed = BTreeSet::from([self.options.address.clone()]);
         addresses.retain(|address| listed.insert(address.clone()));
+        let last = last_entry(group);
         let Some(standing) = self.ask_standing(group.id, &addresses, silent).await else {
             return false;
         };
         // A recovery has a new cluster id. If it was a mistake, the members that it called lost have the only current copies.
         let is_own = standing.birth == group.birth
             && cluster.is_none_or(|own| standing.cluster == Some(own));
-        is_own && !standing.is_member && !is_awaited()
+        // A copy that has received entries meanwhile may have been added after the read.
+        is_own && !standing.is_member && last_entry(group) == last && !is_awaited()
     }
+}
+
+fn last_entry<A: Stored>(group: &Group<A>) -> Option<Position> {
+    Some(group.started.as_ref().ok()?.status().raft.last)
 }
 
 /// Whether a copy runs, and has never heard from its group.

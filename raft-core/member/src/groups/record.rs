@@ -10,6 +10,8 @@ const FORMAT: u8 = 1;
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(super) struct Record {
+    /// The host that has this copy.
+    pub(super) host: NodeId,
     pub(super) birth: Birth,
     /// Only on the first host, until it has added the others.
     pub(super) is_creating: bool,
@@ -39,9 +41,10 @@ mod tests {
 
     #[test]
     fn a_record_has_these_bytes() {
-        let bytes = b"\x01\x82\xa5birth\x82\xa6random\x07\xa5hosts\x92\x01\x02\xabis_creating\xc3";
+        let bytes = b"\x01\x83\xa4host\x01\xa5birth\x82\xa6random\x07\xa5hosts\x92\x01\x02\xabis_creating\xc3";
         let (random, hosts) = (7, vec![NodeId(1), NodeId(2)]);
         let record = Record {
+            host: NodeId(1),
             birth: Birth { random, hosts },
             is_creating: true,
         };

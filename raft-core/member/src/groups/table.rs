@@ -72,8 +72,16 @@ impl<A: Stored> Table<A> {
                 Error::Start(format!(
                     "the directory has {id} from a plain `Host` or a newer quorate-raft. Start the program that wrote it"
                 ))
-            });
-            Ok((id, record?))
+            })?;
+            // No group has the wrong id as a member, so the host would delete its copies.
+            if record.host != host.id() {
+                return Err(Error::Start(format!(
+                    "the directory belongs to {}, but {} was started on it. Correct `id` or `data`",
+                    record.host,
+                    host.id()
+                )));
+            }
+            Ok((id, record))
         };
         let records: Result<Vec<_>, Error> = host.groups().into_iter().map(record).collect();
         let table = Arc::new(Self {

@@ -155,6 +155,19 @@ pub(super) async fn lines(member: &Member<Lines>) -> Vec<String> {
     read.await.unwrap()
 }
 
+#[derive(Default, Deserialize, Serialize)]
+pub(super) struct Newer;
+
+impl App for Newer {
+    type Command = ();
+    type Response = ();
+    const VERSION: u32 = 2;
+
+    fn apply(&mut self, (): ()) -> Result<(), StoreError> {
+        Ok(())
+    }
+}
+
 /// With this file in the directory of a host, a [`Sum`] that has been saved panics when it is opened, and fails to add 0.
 pub(super) const BROKEN: &str = "broken";
 
