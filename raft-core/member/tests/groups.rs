@@ -51,7 +51,7 @@ async fn a_large_first_state_moves_away_and_back() {
 async fn a_creation_and_a_move_go_on_after_a_restart() {
     let (mut hosts, first) = (Hosts::<Sum>::start(4).await, tempdir().unwrap());
     fs::write(hosts.path(2).join(BROKEN), "").unwrap();
-    // A host acknowledges a state before it opens it, so the calls can succeed before the fault.
+    // The call may succeed before the fault.
     tokio::select! {
         () = async { hosts.create(Sum::first(&first, 1_000)).await; pending().await } => {}
         _ = hosts.next_end(2) => {}
@@ -63,9 +63,10 @@ async fn a_creation_and_a_move_go_on_after_a_restart() {
 
     fs::write(hosts.path(4).join(BROKEN), "").unwrap();
     tokio::select! {
-        () = async { hosts.change(2, 4, Some(3)).await.unwrap(); pending().await } => {}
+        moved = hosts.change(2, 4, Some(3)) => panic!("host 4 has not opened the state: {moved:?}"),
         _ = hosts.next_end(4) => {}
     }
+    assert!(hosts.member(3).status().raft.membership.is_voter(NodeId(3)));
     hosts.restart().await;
     hosts.change(1, 4, Some(3)).await.unwrap();
     hosts.await_voters(4, &[1, 2, 4]).await;

@@ -18,7 +18,7 @@ use quorate_raft_node::{GroupId, Host, HostOptions, NodeId, Parcel};
 use quorate_tcp::{CallError, TcpCalls};
 use tokio::sync::watch;
 
-pub(crate) use self::moves::invite;
+pub(crate) use self::moves::{await_state, invite};
 use self::table::{Table, blocking};
 use crate::calls::{self, Request, Topic};
 use crate::raft_thread::RaftThread;

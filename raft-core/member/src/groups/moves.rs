@@ -49,6 +49,24 @@ pub(crate) async fn invite(
     insist(link, address, ask, deadline).await
 }
 
+/// Returns when `host` has served a current read. It acknowledges a snapshot before it opens it, and the old copy must outlive that.
+pub(crate) async fn await_state(
+    link: &Link,
+    (host, address): (NodeId, &str),
+    deadline: Instant,
+) -> Result<(), Error> {
+    let ask = Ask::Standing { of: host };
+    while link.env.now() < deadline {
+        let standing = link.ask(address, Topic::Groups, &ask, 2 * READ_PATIENCE);
+        if let Ok(Some(Standing { .. })) = standing.await {
+            return Ok(());
+        }
+        link.env.sleep(READ_PATIENCE / 20).await;
+    }
+    let why = format!("it has not opened the state within {:?}", link.timeout);
+    Err(Error::NotDone(why))
+}
+
 impl<A: Stored> Table<A> {
     pub(super) async fn standing_of(&self, id: GroupId, host: NodeId) -> Option<Standing> {
         let group = self.get(id)?;

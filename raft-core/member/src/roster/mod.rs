@@ -23,7 +23,7 @@ use self::wish::Wish;
 use crate::Error;
 use crate::address::host_and_port;
 use crate::calls::Link;
-use crate::groups::invite;
+use crate::groups::{await_state, invite};
 
 /// The time between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -132,13 +132,19 @@ impl Roster {
         let (disk, replaces) = (None, remove);
         let add = Wish::Add {
             id,
-            address,
+            address: address.clone(),
             disk,
             replaces,
         };
         self.insist(&add, deadline).await?;
-        let promote = Wish::Promote { id, disk, replaces };
-        match self.insist(&promote, deadline).await {
+        let promote = async {
+            if is_group {
+                await_state(&self.link, (id, &address), deadline).await?;
+            }
+            self.insist(&Wish::Promote { id, disk, replaces }, deadline)
+                .await
+        };
+        match promote.await {
             Err(Error::NotDone(why) | Error::Unknown(why) | Error::Refused(why)) => Err(
                 Error::Unknown(format!("node {} was added as a learner, but {why}", id.0)),
             ),
