@@ -98,6 +98,8 @@ mod serve;
 mod settings;
 mod start;
 mod tcp;
+#[cfg(test)]
+mod tests;
 mod writer;
 
 pub use app::{App, Note, Stored};

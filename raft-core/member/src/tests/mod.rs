@@ -1,0 +1,118 @@
+//! The parts of a member, without a node.
+
+mod book;
+mod changes;
+mod formats;
+mod notes;
+mod writer;
+
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use quorate_raft_node::env::System;
+use quorate_tcp::CallError;
+use quorate_test_kit::PATIENCE;
+use serde::{Deserialize, Serialize};
+
+use crate::answer::{Answer, Outcome};
+use crate::book::Book;
+use crate::calls::{Boxed, Calls, Link};
+use crate::entry::{Command, Entry, Numbered, Session, Ticket};
+use crate::{App, StoreError};
+
+#[derive(Default, Deserialize, Serialize)]
+struct Counter {
+    sum: u64,
+}
+
+impl App for Counter {
+    type Command = u64;
+    type Response = u64;
+
+    fn apply(&mut self, more: u64) -> Result<u64, StoreError> {
+        self.sum += more;
+        Ok(self.sum)
+    }
+}
+
+/// A book whose commands respond with the number of commands that have run.
+struct Ledger {
+    book: Book,
+    runs: u64,
+}
+
+impl Ledger {
+    fn new() -> Self {
+        let book = Book::new();
+        Self { book, runs: 0 }
+    }
+
+    fn apply(&mut self, entry: &Entry) -> Answer {
+        let run = |_: &Bytes| {
+            self.runs += 1;
+            Ok(Outcome::of(&self.runs))
+        };
+        self.book.apply(entry, run).unwrap()
+    }
+
+    fn open(&mut self, key: u64) -> Session {
+        match self.apply(&Entry::Open { key }) {
+            Answer::Number(id) => Session { id, key },
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Writes after acknowledging all earlier numbers.
+    fn write(&mut self, session: Session, sequence: u64, command: Command) -> Answer {
+        self.apply(&write(session, sequence, command))
+    }
+}
+
+fn write(session: Session, sequence: u64, command: Command) -> Entry {
+    let ticket = Ticket {
+        session,
+        sequence,
+        first_open: sequence,
+    };
+    Entry::Write(ticket, command)
+}
+
+fn plain() -> Command {
+    Command::of::<Counter>(&5).unwrap()
+}
+
+fn numbered(writer: u64, number: u64, fingerprint: u128) -> Command {
+    let numbered = Some(Numbered {
+        writer,
+        number,
+        fingerprint,
+    });
+    Command {
+        numbered,
+        ..plain()
+    }
+}
+
+fn response(value: u64) -> Answer {
+    Answer::Settled(Outcome::of(&value))
+}
+
+/// Records the requests, and refuses them.
+#[derive(Default)]
+struct Recorder(Mutex<Vec<Bytes>>);
+
+impl Calls for Recorder {
+    fn call<'a>(&'a self, _: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
+        self.0.lock().unwrap().push(request);
+        Box::pin(async { Err(CallError::Refused("recorded".to_owned())) })
+    }
+}
+
+fn link() -> Link {
+    Link {
+        env: System::without_runtime(),
+        calls: Arc::new(Recorder::default()),
+        group: None,
+        timeout: PATIENCE,
+    }
+}

@@ -1,0 +1,103 @@
+//! The book of a state on disk.
+
+use std::time::Duration;
+
+use super::*;
+use crate::entry::SessionLimits;
+use crate::notes::Notes;
+use crate::{Index, NodeId, Term, codec};
+
+/// Saves one note for each entry.
+pub(super) struct Disk {
+    pub(super) ledger: Ledger,
+    notes: Notes,
+    pub(super) saved: Vec<Vec<u8>>,
+}
+
+impl Disk {
+    pub(super) fn new() -> Self {
+        Self {
+            ledger: Ledger::new(),
+            notes: Notes::default(),
+            saved: Vec::new(),
+        }
+    }
+
+    pub(super) fn apply(&mut self, entry: &Entry) -> Answer {
+        let runs = self.ledger.runs;
+        let (answer, bytes) = (self.ledger.apply(entry), entry.encode());
+        let ran = (self.ledger.runs > runs).then(|| Outcome::of(&self.ledger.runs));
+        let head = &bytes[..bytes.len() - entry.command_bytes()];
+        self.notes.add(head, ran.as_ref());
+        self.notes.applied.term = Term(1);
+        self.notes.applied.index = Index(self.notes.applied.index.0 + 1);
+        let committed = self.notes.commit(&self.ledger.book, false, |note| {
+            self.saved.truncate(note.number as usize);
+            self.saved.push(note.bytes.to_vec());
+            Ok(())
+        });
+        committed.unwrap();
+        answer
+    }
+
+    fn restart(&mut self) {
+        let (notes, book) = Notes::read(self.saved.clone()).unwrap();
+        let bytes = |book: &Book| codec::write_own(Vec::new(), book);
+        assert_eq!(bytes(&book), bytes(&self.ledger.book));
+        assert_eq!(notes.applied, self.notes.applied);
+        (self.notes, self.ledger.book) = (notes, book);
+    }
+}
+
+#[test]
+fn sessions_commit_with_the_state_so_a_retry_after_a_restart_does_not_run() {
+    let mut disk = Disk::new();
+    let session = disk.ledger.open(1);
+    for sequence in 0..3 {
+        let entry = write(session, sequence, plain());
+        disk.apply(&entry);
+        disk.restart();
+        assert_eq!(disk.apply(&entry), response(sequence + 1));
+    }
+}
+
+#[test]
+fn notes_replay_to_the_same_book_and_are_replaced_when_they_outgrow_it() {
+    let mut disk = Disk::new();
+    let session = disk.ledger.open(1);
+    let (limits, elapsed) = (SessionLimits::default(), Duration::from_secs(50));
+    for step in 0..1_500 {
+        disk.apply(&match step % 7 {
+            0 => Entry::Open { key: step },
+            1 => Entry::Lead { floor: 9, limits },
+            2 => Entry::Tick { elapsed },
+            3 => Entry::Versions(vec![(NodeId(1), 2), (NodeId(2), (step / 700) as u32)]),
+            4 => write(session, step, plain()),
+            _ => write(session, step, numbered(1, step / 14, 0)),
+        });
+        if step % 100 == 0 {
+            disk.restart();
+        }
+    }
+    disk.restart();
+    assert!(disk.saved.len() < 1_000, "{}", disk.saved.len());
+}
+
+#[test]
+fn missing_or_reordered_notes_are_an_error_that_names_the_rule() {
+    let mut disk = Disk::new();
+    for key in 0..3 {
+        disk.apply(&Entry::Open { key });
+    }
+    for (order, expected) in [
+        (&[1, 2][..], "note 0: it has the number 1"),
+        (&[0, 2], "note 1: it has the number 2"),
+        (&[0, 2, 1], "note 1: it has the number 2"),
+        (&[0, 1, 1], "note 2: it has the number 1"),
+    ] {
+        let saved = order.iter().map(|at: &usize| disk.saved[*at].clone());
+        let why = Notes::read(saved.collect()).err().unwrap().to_string();
+        assert!(why.contains(expected), "{why}");
+        assert!(why.contains("`Stored::notes` must return all"), "{why}");
+    }
+}
