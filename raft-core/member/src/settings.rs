@@ -5,7 +5,9 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::fmt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_raft_node::{NodeId, NodeOptions};
@@ -56,8 +58,16 @@ pub struct Settings {
     pub tls: Option<TlsOptions>,
     /// How long a write, a read or a change of the members retries. The default is 30 s.
     pub timeout: Duration,
-    /// Changes the options of the Raft node, such as timeouts and the frequency of snapshots. The default changes nothing.
-    pub tune: fn(&mut NodeOptions),
+    tune: Tune,
+}
+
+#[derive(Clone)]
+struct Tune(Arc<dyn Fn(&mut NodeOptions) + Send + Sync>);
+
+impl fmt::Debug for Tune {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
 }
 
 impl Settings {
@@ -74,8 +84,18 @@ impl Settings {
             replaces: None,
             tls: None,
             timeout: TIMEOUT,
-            tune: |_| {},
+            tune: Tune(Arc::new(|_| {})),
         }
+    }
+
+    /// Sets a function that changes the options of the Raft node, such as timeouts and the frequency of snapshots. It replaces the one before.
+    ///
+    /// ```
+    /// # let mut settings = quorate_raft::Settings::new(quorate_raft::NodeId(1), "data", "n1.example:7000");
+    /// settings.tune(|options| options.snapshot_every = 1_000_000);
+    /// ```
+    pub fn tune(&mut self, tune: impl Fn(&mut NodeOptions) + Send + Sync + 'static) {
+        self.tune = Tune(Arc::new(tune));
     }
 
     /// Reads the settings from environment variables. An empty variable counts as unset.
@@ -209,7 +229,7 @@ impl Settings {
 
     /// Completes the options of a node whose application has this version.
     pub(crate) fn fill(&self, options: &mut NodeOptions, version: u32) -> Result<(), Error> {
-        (self.tune)(options);
+        (self.tune.0)(options);
         options.address = self.address()?;
         options.state_version = version;
         // The user's limit is for the command alone.

@@ -78,10 +78,10 @@ impl Cluster {
             settings.founders = founders.collect();
         }
         settings.timeout = PATIENCE;
-        settings.tune = |options| {
+        settings.tune(|options| {
             options.raft.election_timeout = ELECTION_TIMEOUT;
             options.raft.heartbeat_interval = ELECTION_TIMEOUT / 5;
-        };
+        });
         settings
     }
 

@@ -13,8 +13,7 @@ fn read(variables: &str) -> Result<Settings, String> {
 
 #[track_caller]
 fn assert_reads(variables: &str, expected: &Settings) {
-    let mut settings = read(variables).unwrap();
-    settings.tune = expected.tune;
+    let settings = read(variables).unwrap();
     assert_eq!(format!("{settings:?}"), format!("{expected:?}"));
 }
 

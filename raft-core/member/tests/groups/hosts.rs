@@ -40,10 +40,10 @@ impl<A: Stored> Hosts<A> {
         let mut settings = Settings::new(NodeId(id), self.path(id), self.address(id));
         settings.founders = FIRST.map(|id| (id, self.address(id.0).to_owned())).into();
         settings.timeout = PATIENCE;
-        settings.tune = |options| {
+        settings.tune(|options| {
             options.raft.election_timeout = Duration::from_millis(400);
             options.raft.heartbeat_interval = Duration::from_millis(80);
-        };
+        });
         settings
     }
 

@@ -66,7 +66,7 @@ fn prepare(computer: &Computer, ports: &Ports, members: u64) -> (Settings, World
     let founders = (1..=members).map(NodeId);
     settings.founders = founders.map(|id| (id, Ports::address(id))).collect();
     settings.timeout = TIMEOUTS[computer.below(2) as usize];
-    settings.tune = tune;
+    settings.tune(tune);
     let link = ports.link(computer, settings.timeout);
     let world = World {
         env: link.env,

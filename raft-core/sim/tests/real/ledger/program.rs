@@ -89,7 +89,7 @@ fn start<A: Ledger>(
     settings.founders = founders.map(|id| (id, Ports::address(id))).collect();
     settings.replaces = with(|record| record.replaced).filter(|_| id == JOINER);
     settings.timeout = setup.timeout;
-    settings.tune = tune;
+    settings.tune(tune);
     let world = World {
         env: computer.env(),
         calls: Arc::new(setup.ports.clone()),
