@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_raft_node::GroupId;
 use quorate_raft_node::env::System;
-use quorate_tcp::{CallError, TcpCalls, TlsOptions};
+use quorate_tcp::{CallError, TcpCalls};
 
 use crate::address::{cluster_number, host_and_port};
 use crate::answer::Answer;
@@ -56,7 +56,8 @@ pub struct ClientSettings {
     /// As in [`Settings::cluster`](crate::Settings::cluster).
     pub cluster: String,
     /// Required if the members use TLS. A certificate for the name `client.<domain>` allows commands, but no changes of the members.
-    pub tls: Option<TlsOptions>,
+    #[cfg(feature = "tls")]
+    pub tls: Option<crate::TlsOptions>,
     /// How long a call retries. The default is 30 s.
     pub timeout: Duration,
 }
@@ -67,6 +68,7 @@ impl ClientSettings {
         Self {
             addresses: Vec::from_iter(addresses.into_iter().map(|address| address.to_string())),
             cluster: CLUSTER.to_owned(),
+            #[cfg(feature = "tls")]
             tls: None,
             timeout: TIMEOUT,
         }
@@ -84,11 +86,13 @@ impl<A: App> Client<A> {
             host_and_port(address).map_err(refused)?;
         }
         let cluster = cluster_number(&settings.cluster);
+        let calls = TcpCalls::new(cluster);
+        #[cfg(feature = "tls")]
         let calls = match settings.tls {
             Some(tls) => {
                 TcpCalls::with_tls(cluster, tls).map_err(|why| refused(why.to_string()))?
             }
-            None => TcpCalls::new(cluster),
+            None => calls,
         };
         let link = Link {
             env: System::without_runtime(),

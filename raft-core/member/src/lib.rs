@@ -68,7 +68,8 @@
 //!   refuses a newer format by name, and cannot open the data of another state machine.
 //! * Never start a member on a copy of its directory. It has forgotten its newest votes, so the cluster can lose commands.
 //!
-//! The feature `metrics` reports each member's status through the `metrics` facade, as `quorate-raft-node` describes.
+//! The feature `tls` is on by default, and needs a C compiler. The feature `metrics` reports each member's status through the `metrics`
+//! facade, as `quorate-raft-node` describes.
 #![cfg_attr(
     test,
     allow(clippy::disallowed_methods, reason = "tests use real files")
@@ -114,6 +115,7 @@ pub use quorate_raft_node::{
     Membership, NodeId, NodeOptions, NodeStatus, Pace, Position, ReadAt, ReadLevel, Recovery,
     Rejection, Rest, Role, Status, StoreError, Term, Times,
 };
+#[cfg(feature = "tls")]
 pub use quorate_tcp::TlsOptions;
 pub use roster::Roster;
 pub use settings::Settings;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_raft_node::{NodeId, NodeOptions};
+#[cfg(feature = "tls")]
 use quorate_tcp::TlsOptions;
 
 use crate::Error;
@@ -55,6 +56,7 @@ pub struct Settings {
     pub replaces: Option<NodeId>,
     /// Certificates for members and clients, which are read at the start. Without them, whoever reaches the port can read and change
     /// everything.
+    #[cfg(feature = "tls")]
     pub tls: Option<TlsOptions>,
     /// How long a write, a read or a change of the members retries. The default is 30 s.
     pub timeout: Duration,
@@ -82,6 +84,7 @@ impl Settings {
             founders: BTreeMap::new(),
             join: Vec::new(),
             replaces: None,
+            #[cfg(feature = "tls")]
             tls: None,
             timeout: TIMEOUT,
             tune: Tune(Arc::new(|_| {})),
@@ -110,7 +113,7 @@ impl Settings {
     /// | `QUORATE_LISTEN` | `0.0.0.0:7000` | the address at which others reach this member |
     /// | `QUORATE_ADVERTISE` | `n2:7000` | its address among the founders, or else `QUORATE_LISTEN` |
     /// | `QUORATE_CLUSTER` | `bank` | `quorate-raft` |
-    /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of [`TlsOptions`] | no TLS |
+    /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of `TlsOptions` | no TLS |
     ///
     /// Without any of the first four, the program is the only member of its cluster, with the id 1, at `127.0.0.1:7001`.
     #[allow(
@@ -170,6 +173,11 @@ impl Settings {
         let listen = listen.ok_or("set QUORATE_LISTEN to the HOST:PORT of this member")?;
         let data = path("QUORATE_DATA").unwrap_or_else(|| format!("quorate-data/{id}").into());
         let files = ["QUORATE_TLS_CERT", "QUORATE_TLS_KEY", "QUORATE_TLS_CA"].map(path);
+        #[cfg(not(feature = "tls"))]
+        if files.iter().any(Option::is_some) {
+            Err("the variables QUORATE_TLS_* need the feature `tls` of quorate-raft")?;
+        }
+        #[cfg(feature = "tls")]
         let tls = match (text("QUORATE_TLS_DOMAIN"), files) {
             (None, [None, None, None]) => None,
             (Some(domain), [Some(certificate), Some(key), Some(authorities)]) => Some(TlsOptions {
@@ -188,6 +196,7 @@ impl Settings {
             founders,
             join,
             replaces,
+            #[cfg(feature = "tls")]
             tls,
             ..Self::new(id, data, listen)
         })

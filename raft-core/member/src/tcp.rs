@@ -33,15 +33,21 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(settings: &Settings) -> Resul
         .await
         .map_err(failed)?;
     let local = listener.local_addr().map_err(failed)?;
-    if settings.tls.is_none() && !local.ip().is_loopback() {
-        tracing::warn!(%local, "connections are not encrypted or authenticated. Set `Settings::tls`, or protect this port");
-    }
     let cluster = cluster_number(&settings.cluster);
     let mut options = TcpOptions::new(settings.id, cluster, local, settings.founders.clone());
+    #[cfg(feature = "tls")]
+    let has_tls = {
+        options.tls.clone_from(&settings.tls);
+        options.tls.is_some()
+    };
+    #[cfg(not(feature = "tls"))]
+    let has_tls = false;
+    if !has_tls && !local.ip().is_loopback() {
+        tracing::warn!(%local, "connections are not encrypted or authenticated. Set `Settings::tls`, or protect this port");
+    }
     options.listener = Some(listener.into_std().map_err(failed)?);
     // It grows with each start, so that the peers drop the connections of the last process at once.
     options.incarnation = Incarnation(env.wall().as_nanos());
-    options.tls.clone_from(&settings.tls);
 
     let thread = RaftThread::start().map_err(Error::of_start)?;
     let bound = thread.runtime().spawn(async {
