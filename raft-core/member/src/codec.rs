@@ -1,10 +1,9 @@
 //! MessagePack with the names of fields and variants. A positional format would misread a type whose parts were reordered.
 
-use std::io::Cursor;
-
 use quorate_clocks::codec::{Reader, Truncated};
-use serde::Serialize;
+use rmp_serde::decode::Error::InvalidMarkerRead;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 /// Appends `value` to `out`.
 pub(crate) fn write(out: &mut Vec<u8>, value: &impl Serialize) -> Result<(), String> {
@@ -25,16 +24,18 @@ pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 /// Fails unless `T` uses all of the bytes. `max_depth` limits the nesting, and with it the stack.
 pub(crate) fn read_all<T: DeserializeOwned>(bytes: &[u8], max_depth: usize) -> Result<T, String> {
     check_depth(bytes, max_depth)?;
-    let mut reader = rmp_serde::Deserializer::new(Cursor::new(bytes));
+    let mut reader = rmp_serde::Deserializer::from_read_ref(bytes);
     let mut unknown = None;
     let value = serde_ignored::deserialize(&mut reader, |path| {
         unknown.get_or_insert_with(|| format!("unknown field `{path}`"));
     });
     let value = value.map_err(|error| error.to_string())?;
-    match (unknown, bytes.len() as u64 - reader.position()) {
-        (Some(unknown), _) => Err(unknown),
-        (None, 0) => Ok(value),
-        (None, left) => Err(format!("{left} bytes follow the value")),
+    // This reader copies nothing, but does not tell its position. Reading a `bool` fails with this error only if no byte is left.
+    let is_at_end = matches!(bool::deserialize(&mut reader), Err(InvalidMarkerRead(_)));
+    match unknown {
+        Some(unknown) => Err(unknown),
+        None if is_at_end => Ok(value),
+        None => Err("further bytes follow the value".to_owned()),
     }
 }
 
@@ -88,10 +89,8 @@ fn skip_head(reader: &mut Reader<'_>) -> Result<u64, Truncated> {
 }
 
 #[cfg(test)]
-mod depth_tests {
+mod tests {
     use std::collections::BTreeMap;
-
-    use serde::Deserialize;
 
     use super::*;
 
@@ -131,5 +130,13 @@ mod depth_tests {
         let bytes = write_own(Vec::new(), &(integers, floats, long, [[[0]]]));
         assert_eq!(check_depth(&bytes, 4), Ok(()));
         assert!(check_depth(&bytes, 3).is_err());
+    }
+
+    #[test]
+    fn any_byte_after_the_value_is_refused() {
+        assert_eq!(read_all(&[7], 1), Ok(7_u8));
+        for byte in 0..=u8::MAX {
+            assert!(read_all::<u8>(&[7, byte], 1).is_err(), "{byte}");
+        }
     }
 }

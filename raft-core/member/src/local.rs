@@ -150,10 +150,12 @@ impl Local {
 impl Route for Local {
     async fn attempt(&self, entry: &Entry, patience: Duration) -> Result<Answer, Missed> {
         let bytes = entry.encode();
-        let proposed = async { on_node!(&self.node, |node| node.propose_anywhere(bytes).await) };
+        // Each write allocates and copies its future. The boxes keep that future small, so the allocator serves it from its cache.
+        let proposed: Boxed<'static, _> =
+            on_node!(&self.node, |node| Box::pin(node.propose_anywhere(bytes)));
         Err(match self.link.env.timeout(patience, proposed).await {
             Ok(Ok(applied)) => return Ok(self.without_old_news(applied.response)),
-            Ok(Err(ProposeFailed::Stopped)) => Missed::Final(self.roster.end().await),
+            Ok(Err(ProposeFailed::Stopped)) => Missed::Final(Box::pin(self.roster.end()).await),
             Ok(Err(ProposeFailed::TooLarge { limit_bytes, .. })) => {
                 Missed::Final(Error::Refused(format!(
                     "the command has {} bytes, and the limit is {}. Send a smaller one, or raise `raft.max_command_bytes` with \

@@ -103,7 +103,8 @@ impl Replica {
         let answer = self.book.apply(&entry, |command| {
             let outcome = self.app.apply(command)?;
             self.subscribers.publish(index, command, &outcome);
-            Ok(ran.insert(outcome).clone())
+            ran = is_noted.then(|| outcome.clone());
+            Ok(outcome)
         })?;
         check_version(&self.book, self.app.version())?;
         if is_noted {
