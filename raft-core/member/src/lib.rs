@@ -62,10 +62,10 @@
 //! | writers with [numbers](App::number) | 16,384 | `Refused` |
 //! | subscribers of a member | 1,024, each with 16 MiB of changes | `NotDone`; a full stream ends |
 //!
-//! * Raft and its connections run on a thread of their own, so a busy runtime or a flood of calls delays no heartbeat.
+//! * Raft and its connections run on a thread of their own, so a busy runtime delays no heartbeat. Calls are served on your runtime.
 //! * A state in memory is encoded for each snapshot, and commands wait meanwhile. Use [`Stored`] for a large state.
 //! * A member's directory is that of a node of `quorate-raft-node`, with entries, snapshots and notes in format 1 of this crate. A member
-//!   refuses a newer format by name, and cannot open the data of another state machine.
+//!   refuses a newer format by name, and data that this crate did not write.
 //! * Never start a member on a copy of its directory. It has forgotten its newest votes, so the cluster can lose commands.
 //!
 //! The feature `tls` is on by default, and needs a C compiler. The feature `metrics` reports each member's status through the `metrics`

@@ -5,7 +5,9 @@
 use std::io;
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{HardState, Index, Membership, Persist, Position, Snapshot, Term};
+use quorate_raft_core::{
+    DiskRecord, HardState, Index, Membership, Persist, Position, Snapshot, Term,
+};
 use quorate_raft_log::{Log, StoreError};
 
 use super::save::save;
@@ -22,8 +24,10 @@ pub fn found_log(log: &mut Log, id: NodeId, last: Index, state: Frozen) -> Resul
         what: SaveWhat::State(state),
     };
     let first = save_first(&folder, &Pace::new(0), job)?;
-    log.disk_record()?;
+    let disk = log.disk_record()?.disk;
     log.claim(id, &first.membership)?;
+    // A new disk would end at the greeting of a node from the cluster that the state comes from.
+    log.remember(&DiskRecord::of_member(disk))?;
     let term = first.position.term;
     log.write(&Persist {
         hard_state: Some(HardState { term, vote: None }),

@@ -202,6 +202,32 @@ async fn a_cluster_from_a_backup_ignores_old_nodes_that_start_later() {
 }
 
 #[tokio::test]
+async fn old_nodes_cannot_end_a_restored_node_with_their_name() {
+    let cluster = Cluster::new();
+    let ids = [1, 2, 3];
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    put(&[&one, &two, &three], "old").await;
+    let file = cluster.dir.path().join("backup.jsonl");
+    backup(one.http.address(), &file);
+    drop(one);
+    remove(&cluster.data(1));
+    let mut restore = quorate(&["restore", "--id", "1", "--cluster", "quorate", "--data"]);
+    assert!(
+        restore
+            .arg(cluster.data(1))
+            .arg(&file)
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    let one = cluster.start(1, &[]);
+    put(&[&one], "new").await;
+    assert_eq!(get(&[&one]).await, "new");
+    put(&[&two, &three], "old").await;
+}
+
+#[tokio::test]
 async fn a_lost_node_is_replaced() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
