@@ -3,7 +3,7 @@
 //! One task has the cores of all groups in a [`MultiRaft`], and lends each to its driver when there is work ([`task`]). The drivers are those
 //! of single nodes, with a shared log, shared threads and a shared transport ([`switch`]).
 
-#[cfg(test)]
+#[cfg(all(test, not(loom)))]
 mod crashes;
 mod door;
 mod folders;
