@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::{NodeId, ProposeFailed, ReadAt, ReadFailed, ReadLevel};
+use quorate_raft_node::{ProposeFailed, ReadAt, ReadFailed, ReadLevel};
 use tokio::sync::watch;
 
 use crate::answer::{Answer, Failure};
@@ -22,7 +22,6 @@ pub(crate) struct Local {
     pub(crate) link: Link,
     /// The fencing token, while this member leads.
     pub(crate) token: watch::Sender<Option<u64>>,
-    id: NodeId,
     writer: Writer,
     has_caught_up: AtomicBool,
 }
@@ -30,7 +29,6 @@ pub(crate) struct Local {
 impl Local {
     pub(crate) fn new(node: AnyNode, link: Link, contacts: Vec<String>) -> Self {
         Self {
-            id: on_node!(&node, |node| node.id()),
             roster: on_node!(&node, |node| Roster::new(node, link.clone(), contacts)),
             node,
             link,
@@ -86,7 +84,10 @@ impl Local {
                 }
                 Ok(Err(failed)) => return Err(self.missed_read(failed).await),
                 Err(_) => {
-                    let why = format!("{} has not answered a read within {patience:.1?}", self.id);
+                    let why = format!(
+                        "{} has not answered a read within {patience:.1?}",
+                        self.roster.id()
+                    );
                     return Err(Missed::Unknown(why));
                 }
             }
@@ -130,7 +131,7 @@ impl Local {
     fn no_leader(&self) -> String {
         format!(
             "{} reached no leader that had room. Check that a majority of the members runs",
-            self.id
+            self.roster.id()
         )
     }
 
@@ -139,7 +140,7 @@ impl Local {
         if let Answer::Settled(outcome) = &answer
             && !outcome.is_response()
             && let Ok(Err(Failure::NeedsUpgrade(older))) = outcome.open()
-            && older.iter().any(|(id, _)| *id == self.id)
+            && older.iter().any(|(id, _)| *id == self.roster.id())
         {
             return Answer::Settled(Failure::NeedsUpgrade(Vec::new()).into());
         }
@@ -166,9 +167,10 @@ impl Route for Local {
             }
             Ok(Err(ProposeFailed::NotLeader { .. })) => Missed::NotDone(self.no_leader()),
             Ok(Err(failed)) if failed.is_retryable() => Missed::NotDone(failed.to_string()),
-            Ok(Err(_)) | Err(_) => {
-                Missed::Unknown(format!("no majority confirmed the command to {}", self.id))
-            }
+            Ok(Err(_)) | Err(_) => Missed::Unknown(format!(
+                "no majority confirmed the command to {}",
+                self.roster.id()
+            )),
         })
     }
 }

@@ -54,8 +54,8 @@ pub struct Settings {
     pub join: Vec<String>,
     /// The lost member whose place this one takes. It may be the own id, after the loss of a disk.
     pub replaces: Option<NodeId>,
-    /// Certificates for members and clients, which are read at the start. Without them, whoever reaches the port can read and change
-    /// everything.
+    /// Certificates for members and clients, which are read at the start. Without TLS, every process that reaches the port can read and
+    /// change the state.
     #[cfg(feature = "tls")]
     pub tls: Option<TlsOptions>,
     /// How long a write, a read or a change of the members retries. The default is 30 s.

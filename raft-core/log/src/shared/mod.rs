@@ -230,7 +230,7 @@ impl SharedLog {
         self.0.sync(last)
     }
 
-    /// The last value of [`set_metadata`](Self::set_metadata). Empty if there is none.
+    /// Returns the metadata that [`set_metadata`](Self::set_metadata) saved last for the group, or empty bytes.
     #[doc(hidden)]
     pub fn metadata(&self, group: GroupId) -> Bytes {
         let front = self.0.front();

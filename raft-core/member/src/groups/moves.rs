@@ -11,7 +11,7 @@ use quorate_clocks::Instant;
 use quorate_raft_node::{GroupId, Index, NodeId, Position, ReadLevel};
 use serde::{Deserialize, Serialize};
 
-use super::asks::{Ask, insist};
+use super::asks::{Ask, PAUSE, insist};
 use super::record::{Birth, Record};
 use super::table::{Group, Table, of_host};
 use crate::calls::{Link, Topic};
@@ -61,7 +61,7 @@ pub(crate) async fn await_state(
         if let Ok(Some(Standing { .. })) = standing.await {
             return Ok(());
         }
-        link.env.sleep(READ_PATIENCE / 20).await;
+        link.env.sleep(PAUSE).await;
     }
     let why = format!("it has not opened the state within {:?}", link.timeout);
     Err(Error::NotDone(why))

@@ -1,4 +1,4 @@
-//! Gives a [`Stored`] state a real directory for its directory on the simulated disk.
+//! Runs a [`Stored`] state in a real temporary directory, which stands in for its directory on the simulated disk.
 
 use core::borrow::Borrow;
 use std::path::{Path, PathBuf};
