@@ -48,6 +48,7 @@
 //! | let the other members notice a lost disk | [`Log::disk_record`], [`Log::remember`] |
 //! | keep the logs of many groups in one place, with one sync | [`SharedLog`] |
 //! | keep the log in another storage engine | [`LogStore`], and [`contract`] to test it |
+//! | test without files | [`MemoryLog`] |
 //! | refuse to start on an empty directory, because a volume is not mounted | [`LogOptions::must_exist`] |
 //!
 //! # Guarantees
@@ -116,6 +117,7 @@ mod format;
 mod identity;
 mod index;
 mod log;
+mod memory;
 mod options;
 mod own_disk;
 mod owner;
@@ -139,6 +141,7 @@ mod tests;
 
 pub use error::{OpenError, ReadError, StoreError, WriteError};
 pub use log::{Log, Opened};
+pub use memory::{MemoryDisk, MemoryLog};
 pub use options::LogOptions;
 pub use owner::ClaimError;
 pub use prepared::{PreparedSnapshot, SnapshotFile, SnapshotWriter};

@@ -103,6 +103,12 @@ pub trait LogStore: Send + 'static {
     fn random_for_disk_id(&self) -> u64 {
         System.random()
     }
+
+    /// Whether every method returns without waiting for a disk or a lock. A node calls such a store on its own task, without a thread.
+    #[doc(hidden)]
+    fn never_blocks(&self) -> bool {
+        false
+    }
 }
 
 // The inherent methods of `Log` have the same names, so call them as `Self::write(self, …)`. `self.write(…)` can be the trait's.

@@ -1,14 +1,15 @@
 //! The test kit accepts correct stores, and names the rule that another one breaks.
 
-mod memory;
+mod flawed;
 
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-use memory::{BARE_ENTRIES, BARE_SNAPSHOTS, Disk, MemoryLog, Mistake};
+use flawed::{BARE_ENTRIES, BARE_SNAPSHOTS, Disk, FlawedLog, Mistake};
 use quorate_raft_core::multi::GroupId;
+use quorate_raft_core::{Entry, Index, Payload, Persist, Position, Term};
 use quorate_raft_log::contract::{self, Violation};
-use quorate_raft_log::{Log, LogOptions, LogStore, OpenError, SharedLog, StoreError};
+use quorate_raft_log::{Log, LogOptions, LogStore, MemoryDisk, OpenError, SharedLog, StoreError};
 
 fn open_log(directory: &Path) -> Result<Log, OpenError> {
     let options = LogOptions {
@@ -20,7 +21,7 @@ fn open_log(directory: &Path) -> Result<Log, OpenError> {
 
 fn check_memory(mistake: Mistake, seed: u64) -> Result<(), Violation> {
     let disk = Disk::default();
-    let open = || Ok::<_, StoreError>(MemoryLog::open(&disk, mistake));
+    let open = || Ok::<_, StoreError>(FlawedLog::open(&disk, mistake));
     contract::check(seed, open)?;
     contract::check_failures(seed, open, |fails| {
         disk.fails.store(fails, Ordering::Relaxed)
@@ -49,6 +50,37 @@ fn a_correct_store_passes() {
 }
 
 #[test]
+fn the_log_in_memory_passes() {
+    for seed in 0..20 {
+        let disk = MemoryDisk::default();
+        contract::check(seed, || disk.open()).unwrap();
+    }
+}
+
+// The kit accepts a store that purges nothing, and checks rule 9 only between processes.
+#[test]
+fn the_log_in_memory_frees_purged_entries_and_opens_only_once() {
+    let disk = MemoryDisk::default();
+    let mut log = disk.open().unwrap();
+    for index in [1, 2, 3].map(Index) {
+        let term = Term(1);
+        let (position, payload) = (Position { term, index }, Payload::Empty);
+        let persist = Persist {
+            entries: vec![Entry { position, payload }].into(),
+            ..Persist::default()
+        };
+        log.write(&persist).unwrap();
+    }
+    log.purge(Index(2)).unwrap();
+    let refused = disk.open().unwrap_err().to_string();
+    assert!(refused.contains("open already"), "{refused}");
+
+    drop(log);
+    let kept = disk.open().unwrap().entries(Index(1), Index(3), usize::MAX);
+    assert_eq!(kept.unwrap().len(), 1);
+}
+
+#[test]
 fn each_broken_rule_is_named() {
     for mistake in [1, 2, 3, 4, 5, 6, 7, 10] {
         for seed in 0..10 {
@@ -74,7 +106,7 @@ fn a_store_that_loses_the_records_of_a_membership_is_caught() {
 #[test]
 fn a_disk_that_never_fails_proves_nothing() {
     let disk = Disk::default();
-    let open = || Ok::<_, StoreError>(MemoryLog::open(&disk, 0));
+    let open = || Ok::<_, StoreError>(FlawedLog::open(&disk, 0));
     let checked = contract::check_failures(1, open, |_| {});
     assert_eq!(checked, Err(Violation::NeverFailed));
 }
@@ -101,7 +133,7 @@ fn a_store_that_dies_with_its_process_is_caught() {
     let test = "contract::a_store_that_dies_with_its_process_is_caught";
     let disk = Disk::default();
     let violation = killed(test, |directory| {
-        let mut store = MemoryLog::open(&disk, 0);
+        let mut store = FlawedLog::open(&disk, 0);
         store.lock = Some(open_log(directory)?);
         Ok(store)
     });

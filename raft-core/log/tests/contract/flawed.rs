@@ -29,7 +29,7 @@ pub(crate) type Mistake = u32;
 pub(crate) const BARE_SNAPSHOTS: Mistake = 101;
 pub(crate) const BARE_ENTRIES: Mistake = 102;
 
-pub(crate) struct MemoryLog {
+pub(crate) struct FlawedLog {
     disk: Disk,
     content: Content,
     is_changed: bool,
@@ -39,7 +39,7 @@ pub(crate) struct MemoryLog {
     pub(crate) lock: Option<Log>,
 }
 
-impl MemoryLog {
+impl FlawedLog {
     pub(crate) fn open(disk: &Disk, mistake: Mistake) -> Self {
         Self {
             content: disk.content.lock().unwrap().clone(),
@@ -52,7 +52,7 @@ impl MemoryLog {
     }
 }
 
-impl LogStore for MemoryLog {
+impl LogStore for FlawedLog {
     fn hard_state(&mut self) -> Result<HardState, StoreError> {
         Ok(self.content.hard_state)
     }
