@@ -11,7 +11,6 @@ use quorate_transport::{
 };
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{sleep, timeout};
@@ -23,7 +22,7 @@ use crate::handshake::{HandshakeError, read_hello};
 use crate::inbox::{Arrivals, Arrived};
 use crate::peers::Known;
 use crate::registry::{Admission, NotAdmitted};
-use crate::setup::{Setup, closed};
+use crate::setup::{Setup, closed, has_one_thread};
 use crate::socket;
 use crate::stats::count;
 use crate::stream::Stream;
@@ -208,7 +207,7 @@ impl<M: Wire> Inbound<M> {
         let allowance = caller.allowance(group);
         let mut decoder = FrameDecoder::new(caller.max_frame_bytes);
         let mut arrived = Vec::new();
-        let one_thread = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
+        let one_thread = has_one_thread();
         loop {
             let read = match stream.read_buf(decoder.read_buffer()).await {
                 Ok(0) if decoder.buffered_bytes() > 0 => {

@@ -13,9 +13,9 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::outbox::{BATCH_BYTES, Batch, Outbox};
+use crate::outbox::{Batch, Outbox};
 use crate::presence::Restarts;
-use crate::setup::{Setup, closed};
+use crate::setup::{Setup, closed, has_one_thread};
 use crate::stats::{Counters, count};
 use crate::stream::Stream;
 
@@ -65,7 +65,7 @@ impl Connection {
             version,
             incarnation,
         } = self;
-        let _open = Open::new(outbox, version);
+        let _open = Open::new(outbox, version, &stream);
         let (limit, counters) = (setup.write_timeout, &*setup.counters);
         let (mut urgent, mut steady) = (Batch::default(), Batch::default());
         let mut restarted = pin!(restarts.newer_than(incarnation));
@@ -102,9 +102,8 @@ impl Connection {
                 return end;
             }
             frames.sent();
-            // Free the memory of a very large message.
-            urgent.pieces.shrink(2 * BATCH_BYTES);
-            steady.pieces.shrink(2 * BATCH_BYTES);
+            urgent.shrink();
+            steady.shrink();
         }
         // All accepted messages are written by now, because the loop checks the outbox before it checks for the close.
         let _ = timeout(limit, stream.shutdown()).await;
@@ -116,8 +115,10 @@ impl Connection {
 struct Open<'a>(&'a Outbox);
 
 impl<'a> Open<'a> {
-    fn new(outbox: &'a Outbox, version: u8) -> Self {
-        outbox.open(version);
+    fn new(outbox: &'a Outbox, version: u8, stream: &Stream) -> Self {
+        // With more threads, another one can write while the sender encodes.
+        let socket = has_one_thread().then(|| stream.plain_socket()).flatten();
+        outbox.open(version, socket);
         Self(outbox)
     }
 }

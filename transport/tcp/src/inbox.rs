@@ -1,7 +1,7 @@
 //! The queues of received messages, with limits for their number and, per peer, for their bytes.
 
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::vec;
 
 use quorate_clocks::NodeId;
@@ -71,23 +71,32 @@ pub(crate) fn inbox<M>(frames: usize, counters: Arc<Counters>) -> (Arrivals<M>, 
 }
 
 impl<M> Inbox<M> {
-    pub(crate) fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<Received<M>>> {
-        if self.arrived.len() == 0 {
-            let Some(batch) = ready!(self.queue.poll_recv(cx)) else {
-                return Poll::Ready(None);
-            };
-            self.from = batch.from;
-            self.arrived = batch.arrived.into_iter();
-            self.held = batch.held;
-        }
-        let next = self.arrived.next();
-        if self.arrived.len() == 0 {
+    /// Whether [`next`](Self::next) has a message. If not, the next one wakes `cx`.
+    #[inline]
+    pub(crate) fn has_next(&mut self, cx: &mut Context<'_>) -> bool {
+        self.arrived.len() > 0 || self.take_batch(cx)
+    }
+
+    /// Returns the next message of the current batch.
+    #[inline]
+    pub(crate) fn next(&mut self) -> Option<Received<M>> {
+        if self.arrived.len() == 1 {
             self.held = Held::default();
         }
-        Poll::Ready(next.map(|Arrived { message, .. }| Received {
-            from: self.from,
-            message,
-        }))
+        let Arrived { message, .. } = self.arrived.next()?;
+        let from = self.from;
+        Some(Received { from, message })
+    }
+
+    fn take_batch(&mut self, cx: &mut Context<'_>) -> bool {
+        // `None` means that the runtime shuts down, since the acceptor keeps the queue open. So nothing will arrive.
+        let Poll::Ready(Some(batch)) = self.queue.poll_recv(cx) else {
+            return false;
+        };
+        self.from = batch.from;
+        self.arrived = batch.arrived.into_iter();
+        self.held = batch.held;
+        true
     }
 }
 

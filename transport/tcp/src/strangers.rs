@@ -77,6 +77,8 @@ impl Strangers {
 
 #[cfg(test)]
 mod tests {
+    use std::task::{Context, Waker};
+
     use quorate_clocks::Incarnation;
     use quorate_transport::LaneGroup;
 
@@ -108,8 +110,8 @@ mod tests {
         let _second = meet(2).unwrap();
         assert_eq!(held(), 2, "a message waits");
 
-        let received = std::future::poll_fn(|cx| inbox.poll_recv(cx)).await;
-        assert_eq!(received.unwrap().from, NodeId(1));
+        assert!(inbox.has_next(&mut Context::from_waker(Waker::noop())));
+        assert_eq!(inbox.next().unwrap().from, NodeId(1));
         let _third = meet(3).unwrap();
         assert_eq!(held(), 2, "nothing is left of the first");
         // So the incarnation is forgotten too.

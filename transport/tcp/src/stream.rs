@@ -28,10 +28,17 @@ impl Stream {
             Self::Tls(stream) => stream.get_mut().0,
         };
         // A TLS stream only lends its socket, so a duplicate replaces it.
-        let duplicate = std::net::TcpStream::from(socket.as_fd().try_clone_to_owned()?);
-        duplicate.set_nonblocking(true)?;
-        *socket = TcpStream::from_std(duplicate)?;
+        *socket = TcpStream::from_std(duplicate(socket)?)?;
         Ok(())
+    }
+
+    /// Returns a second handle to the socket. `None` with TLS, or if the process has too many open files.
+    pub(crate) fn plain_socket(&self) -> Option<std::net::TcpStream> {
+        match self {
+            Self::Plain(socket) => duplicate(socket).ok(),
+            #[cfg(feature = "tls")]
+            Self::Tls(_) => None,
+        }
     }
 
     /// Writes a part of `batch`, and returns its length. Does not copy payloads.
@@ -56,6 +63,12 @@ impl Stream {
         batch.advance(written);
         Poll::Ready(Ok(written))
     }
+}
+
+fn duplicate(socket: &TcpStream) -> io::Result<std::net::TcpStream> {
+    let duplicate = std::net::TcpStream::from(socket.as_fd().try_clone_to_owned()?);
+    duplicate.set_nonblocking(true)?;
+    Ok(duplicate)
 }
 
 /// Calls a method of the inner stream.

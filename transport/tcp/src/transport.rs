@@ -37,7 +37,8 @@ const PROMPT_RUN: u32 = 32;
 
 /// A [`Transport`] over TCP. The [crate's front page](crate) has an example.
 ///
-/// [`send`](Transport::send) never waits and works outside of a runtime: a background task writes the messages. It fails with
+/// [`send`](Transport::send) never waits and works outside of a runtime: a background task writes the messages. On a
+/// single-threaded runtime without TLS, `send` also passes each 64 KiB of copied messages to the socket. It fails with
 ///
 /// * [`Refused::Unreachable`] while there is no connection to the peer,
 /// * [`Refused::Full`] if the queue of that lane is full,
@@ -272,6 +273,7 @@ impl<M: Wire + Send + 'static> Transport for TcpTransport<M> {
         self.setup.max_frame_bytes
     }
 
+    #[inline]
     fn send(&mut self, transmit: Transmit<M>) -> Result<(), Refused<M>> {
         // An atomic read. Peers change rarely.
         if self.changes.has_changed().unwrap_or(false) {
@@ -324,23 +326,25 @@ impl<M: Wire + Send + 'static> Transport for TcpTransport<M> {
         self.reports_new_connections = true;
     }
 
+    #[inline]
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<M>> {
-        if self.prompt_run >= PROMPT_RUN {
+        let is_bulks_turn = self.prompt_run >= PROMPT_RUN;
+        if is_bulks_turn {
             self.prompt_run = 0;
-            if let Poll::Ready(Some(received)) = self.bulk.poll_recv(cx) {
-                return Poll::Ready(received);
-            }
         }
-        // `None` means that the runtime shuts down, since the acceptor keeps the queue open. So nothing will arrive.
-        if let Poll::Ready(Some(received)) = self.prompt.poll_recv(cx) {
+        let inbox = if is_bulks_turn && self.bulk.has_next(cx) {
+            &mut self.bulk
+        } else if self.prompt.has_next(cx) {
             self.prompt_run += 1;
-            return Poll::Ready(received);
-        }
-        self.prompt_run = 0;
-        if let Poll::Ready(Some(received)) = self.bulk.poll_recv(cx) {
-            return Poll::Ready(received);
-        }
-        Poll::Pending
+            &mut self.prompt
+        } else {
+            self.prompt_run = 0;
+            if !self.bulk.has_next(cx) {
+                return Poll::Pending;
+            }
+            &mut self.bulk
+        };
+        inbox.next().map_or(Poll::Pending, Poll::Ready)
     }
 
     /// Does the same as [`TcpTransport::close`].
