@@ -150,9 +150,9 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Transport",
         about: "The time of a round, in which messages go to another thread and back over loopback TCP. The rivals are echo programs on \
                 plain tokio. The floors echo raw bytes and know no messages.",
-        obstacle: "The echo programs use their socket directly, and read each message into the same buffer. Quorate returns messages that \
-                   the receiver owns, as tokio-util does. It also checks a CRC-32, which takes a sixth of its time, and passes each message \
-                   through bounded queues.",
+        obstacle: "The echo programs answer on the same socket and in the same task. Quorate has a connection for each direction, and a \
+                   round passes through six tasks. These fixed costs decide the short rounds. In long rounds, the CRC-32 costs \
+                   most, then the lock of the queue and the ownership of each message.",
         arguments: "transport",
         quick: "--runs 5",
         ..USUAL
