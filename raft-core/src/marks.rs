@@ -114,8 +114,14 @@ impl Marks {
         made: impl Iterator<Item = (u64, Instant)>,
         current: Option<(Instant, Index)>,
     ) {
+        self.made.clear();
         self.made.extend(made);
         self.current = current;
+    }
+
+    /// The number of marks that have not returned.
+    pub(crate) fn count_made(&self) -> usize {
+        self.made.len()
     }
 
     /// The two newest marks that have not returned, the older one first.

@@ -15,7 +15,8 @@ impl Raft {
     #[inline]
     pub fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
         if self.acquaintance.is_some() {
-            return self.poll_trusted();
+            let may_send = self.next_peer.0 != ALL_SENT || self.gate.has_transmit();
+            return if may_send { self.poll_trusted() } else { None };
         }
         self.poll_any()
     }
@@ -295,7 +296,9 @@ impl Raft {
             _ => (self.election_at, self.forwarded.due()),
         };
         let due = other.map_or(due, |other| due.min(other));
-        if self.acquaintance.is_none() {
+        let is_settled = || self.acquaintance.is_surely_settled() && self.leader.is_some();
+        if !self.acquaintance.is_some() || is_settled() {
+            debug_assert_eq!(self.ask_due(), None);
             return Some(due);
         }
         Some(self.ask_due().map_or(due, |ask| due.min(ask)))

@@ -16,14 +16,13 @@
 //! | leadership transfer (thesis §3.10) | `transfer` |
 //! | who may take part, and the recovery of a lost quorum | `admission` |
 
-use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_transport::{Receipt, Transmit, Write};
 
-use crate::admission::Acquaintance;
+use crate::admission::Summarized;
 use crate::forward::Forwarded;
 use crate::gate::Gate;
 use crate::log::Log;
@@ -132,9 +131,9 @@ pub struct Raft {
     pub(crate) standing_changed: bool,
     /// Why the role, term or leader last changed.
     pub(crate) cause: Cause,
-    /// The clusters and disks of the members. `None` without an [`Identity`](crate::Identity): then every node is
+    /// The clusters and disks of the members. Empty without an [`Identity`](crate::Identity): then every node is
     /// trusted.
-    pub(crate) acquaintance: Option<Box<Acquaintance>>,
+    pub(crate) acquaintance: Summarized,
     pub(crate) counters: Uncompared<Counters>,
     /// Only used by `poll_write_ref` and `poll_event_ref`.
     pub(crate) lent: Uncompared<Lent>,
@@ -239,7 +238,7 @@ impl Raft {
             reported: (Role::Follower, hard_state.term, None),
             standing_changed: false,
             cause: Cause::Started,
-            acquaintance: None,
+            acquaintance: Summarized::default(),
             counters: Uncompared::default(),
             lent: Uncompared::default(),
             next_peer: Uncompared::default(),
@@ -256,7 +255,11 @@ impl Raft {
             self.counters.0.dropped_messages += 1;
             return;
         }
-        if self.acquaintance.is_some() && !message.needs_no_trust() && !self.check_trust(from) {
+        if self.acquaintance.is_some()
+            && !self.acquaintance.surely_reaches(from)
+            && !message.needs_no_trust()
+            && !self.check_trust(from)
+        {
             self.counters.0.dropped_messages += 1;
             return;
         }
@@ -296,11 +299,12 @@ impl Raft {
         self.close_proposals();
         self.expire_forwarded();
         // First, because a member that is admitted here may be due to stand for election.
-        if self.acquaintance.is_some() {
+        if self.acquaintance.may_be_due(self.now) {
             // A change of the members may leave somebody to ask.
             self.record_news();
             self.ask_peers();
             self.continue_recovery();
+            self.acquaintance.summarize(&self.others);
         }
         if self.role == Role::Leader {
             if self.now >= self.quorum_check_at {

@@ -173,7 +173,7 @@ impl Raft {
         if self.commit < self.term_start {
             return;
         }
-        if self.acquaintance.is_some() {
+        if self.acquaintance.is_some() && !self.acquaintance.is_surely_settled() {
             self.send_verdicts(confirmed);
         }
         let index = self.commit;
@@ -311,7 +311,8 @@ impl Reads {
         confirmed_sent_at: Option<Instant>,
     ) {
         self.round = round;
-        self.sent = unanswered.into_iter().collect();
+        self.sent.clear();
+        self.sent.extend(unanswered);
         self.confirmed_sent_at = confirmed_sent_at;
     }
 

@@ -20,7 +20,7 @@ use crate::entries::Batch;
 use crate::queue::Queue;
 use crate::status::Uncompared;
 use crate::wire::{
-    decode_entries, decode_membership, encode_entries, encode_membership, invalid, put_varint,
+    decode_entries, encode_entries, encode_membership, invalid, put_varint, take_membership,
     take_varint,
 };
 use crate::{
@@ -67,6 +67,11 @@ impl Target for Packed {
 pub(crate) trait Source {
     fn number(&mut self) -> Result<u64, WireError>;
     fn byte(&mut self) -> Result<u8, WireError>;
+    /// Takes a part that borrows nothing from the source.
+    fn read<T>(
+        &mut self,
+        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, WireError>,
+    ) -> Result<T, WireError>;
     /// Takes a part that has a codec of its own.
     fn part<T>(
         &mut self,
@@ -81,6 +86,17 @@ impl Source for Bytes {
 
     fn byte(&mut self) -> Result<u8, WireError> {
         self.try_get_u8().map_err(truncated)
+    }
+
+    fn read<T>(
+        &mut self,
+        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, WireError>,
+    ) -> Result<T, WireError> {
+        let mut reader = Reader::new(self);
+        let part = decode(&mut reader)?;
+        let taken = reader.position();
+        self.advance(taken);
+        Ok(part)
     }
 
     fn part<T>(
@@ -98,6 +114,13 @@ impl Source for Reader<'_> {
 
     fn byte(&mut self) -> Result<u8, WireError> {
         Ok(self.u8()?)
+    }
+
+    fn read<T>(
+        &mut self,
+        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, WireError>,
+    ) -> Result<T, WireError> {
+        decode(self)
     }
 
     fn part<T>(
@@ -181,7 +204,7 @@ impl Saved for u32 {
     }
 
     fn load(from: &mut impl Source) -> Result<Self, WireError> {
-        from.part(|bytes| bytes.try_get_u32_le().map_err(truncated))
+        from.read(|from| Ok(from.u32()?))
     }
 }
 
@@ -246,7 +269,7 @@ impl Saved for u128 {
     }
 
     fn load(from: &mut impl Source) -> Result<Self, WireError> {
-        from.part(|bytes| bytes.try_get_u128_le().map_err(truncated))
+        from.read(|from| Ok(from.u128()?))
     }
 }
 
@@ -277,7 +300,8 @@ impl Saved for String {
     }
 
     fn load(from: &mut impl Source) -> Result<Self, WireError> {
-        let text = Vec::from(Bytes::load(from)?);
+        let len = from.number()?;
+        let text = from.read(|from| Ok(from.bytes(len)?.to_vec()))?;
         Self::from_utf8(text).map_err(|_| invalid("a text is not UTF-8".into()))
     }
 }
@@ -401,7 +425,7 @@ impl Saved for Membership {
     }
 
     fn load(from: &mut impl Source) -> Result<Self, WireError> {
-        from.part(decode_membership)
+        from.read(take_membership)
     }
 }
 

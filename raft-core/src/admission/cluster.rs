@@ -96,7 +96,7 @@ impl Raft {
             let recorded = members.contact(peer.id).and_then(|contact| contact.disk);
             Some(peer.id) == except || recorded.is_some() && recorded == peer.disk
         };
-        if let Some(own) = &mut self.acquaintance {
+        if let Some(own) = self.acquaintance.as_mut() {
             own.peers.forget_others(stays, self.now);
         }
     }
@@ -149,7 +149,7 @@ impl Raft {
 
     /// Stops voting for a while, because `peer` has recovered the cluster without this member (rule 11).
     pub(super) fn give_way_to(&mut self, peer: NodeId) {
-        if let Some(own) = &mut self.acquaintance {
+        if let Some(own) = self.acquaintance.as_mut() {
             let until = self.now + self.config.election_timeout * SUPERSEDED_FOR;
             own.superseded = Some((peer, until));
         }

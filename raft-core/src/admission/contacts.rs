@@ -136,7 +136,7 @@ impl Raft {
         mut contact: Contact,
         set: Option<&(String, String)>,
     ) -> Contact {
-        if let Some(own) = &self.acquaintance {
+        if let Some(own) = self.acquaintance.as_ref() {
             if id == self.config.id {
                 set_addresses(&mut contact, &own.address, &own.client_address);
                 contact.disk = Some(own.record.disk);
@@ -159,7 +159,7 @@ impl Raft {
         let all_stay =
             |own: &Acquaintance| own.record.founders.members().iter().all(|id| stays(*id));
         let waits = peer.standing == Standing::Met && peer.admitted_since.is_none();
-        waits && stays(peer.id) && !self.acquaintance.as_deref().is_some_and(all_stay)
+        waits && stays(peer.id) && !self.acquaintance.as_ref().is_some_and(all_stay)
     }
 
     /// The disk to record for a member that has none in the membership yet.
@@ -183,7 +183,12 @@ impl Raft {
             return;
         }
         let current = self.membership();
-        let peers = || self.acquaintance.iter().flat_map(|own| own.peers.iter());
+        let peers = || {
+            self.acquaintance
+                .as_ref()
+                .into_iter()
+                .flat_map(|own| own.peers.iter())
+        };
         let first_id = self.first_id();
         let records = !current.records().is_empty()
             || first_id.is_some()
@@ -198,7 +203,7 @@ impl Raft {
                 self.append_own(Payload::Membership(current.with_records(records)));
             }
         }
-        if let Some(own) = &mut self.acquaintance {
+        if let Some(own) = self.acquaintance.as_mut() {
             own.has_news = false;
         }
     }
@@ -209,7 +214,7 @@ impl Raft {
     pub(crate) fn notice_committed(&mut self, before: Index) {
         self.adopt_committed();
         let (commit, members) = (self.commit, self.log.members());
-        let (Some(own), Some(committed)) = (&mut self.acquaintance, members.at(commit)) else {
+        let (Some(own), Some(committed)) = (self.acquaintance.as_mut(), members.at(commit)) else {
             return;
         };
         own.spared_until = if committed.contains(self.config.id) {
@@ -237,7 +242,7 @@ impl Raft {
     /// Handles a new membership in the log.
     #[inline(never)]
     pub(crate) fn notice_membership(&mut self) {
-        let Some(own) = &mut self.acquaintance else {
+        let Some(own) = self.acquaintance.as_mut() else {
             return;
         };
         own.has_news = true;
@@ -250,7 +255,7 @@ impl Raft {
     /// Lets members introduce themselves again if they did so before they were members. Their disks were not remembered
     /// then (rule 2).
     fn meet_again(&mut self) {
-        let Some(own) = &self.acquaintance else {
+        let Some(own) = self.acquaintance.as_ref() else {
             return;
         };
         let is_recorded = |id| {
@@ -266,7 +271,7 @@ impl Raft {
         let unknown: Vec<NodeId> = others
             .filter(|&id| is_met(id) && !is_recorded(id))
             .collect();
-        if let Some(own) = &mut self.acquaintance {
+        if let Some(own) = self.acquaintance.as_mut() {
             unknown
                 .iter()
                 .for_each(|id| own.peers.forget(*id, self.now));
@@ -275,7 +280,7 @@ impl Raft {
 
     /// Prepares a new leader for admitting members.
     pub(crate) fn begin_admitting(&mut self) {
-        if let Some(own) = &mut self.acquaintance {
+        if let Some(own) = self.acquaintance.as_mut() {
             own.has_news = true;
             own.hearings.clear();
         }
@@ -285,7 +290,7 @@ impl Raft {
     /// Forgets, as a new leader, the disks on which later members ran before they were removed and added again. The
     /// membership may not record the new disks yet.
     fn forget_unrecorded_disks(&mut self) {
-        let Some(own) = &self.acquaintance else {
+        let Some(own) = self.acquaintance.as_ref() else {
             return;
         };
         let is_outdated = |id: &NodeId| {

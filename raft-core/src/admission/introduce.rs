@@ -30,6 +30,10 @@ impl Raft {
     pub(crate) fn poll_trusted(&mut self) -> Option<Transmit<Message>> {
         loop {
             let transmit = self.poll_any()?;
+            if self.acquaintance.surely_reaches(transmit.to) {
+                return Some(transmit);
+            }
+            self.acquaintance.summarize(&self.others);
             if self.reaches(transmit.to) || self.is_exempt(&transmit) {
                 return Some(transmit);
             }
@@ -76,7 +80,8 @@ impl Raft {
     #[doc(hidden)]
     pub fn reaches(&self, peer: NodeId) -> bool {
         let own = self.acquaintance.as_ref();
-        own.is_none_or(|own| own.is_admitted() && own.peers.reaches(peer))
+        self.acquaintance.surely_reaches(peer)
+            || own.is_none_or(|own| own.is_admitted() && own.peers.reaches(peer))
     }
 
     /// Whether this member handles messages from `peer` at the moment. A driver asks before it handles a [`Message::Transfer`].
@@ -89,16 +94,18 @@ impl Raft {
     /// Whether a message of Raft counts. A node that has not introduced itself is asked to do so.
     #[inline(never)]
     pub(crate) fn check_trust(&mut self, from: NodeId) -> bool {
-        let now = self.now;
-        let Some(own) = &mut self.acquaintance else {
+        self.acquaintance.summarize(&self.others);
+        let Some(own) = self.acquaintance.as_ref() else {
             return true;
         };
-        if !own.peers.trusts(from) {
-            own.peers.add(from, now);
-            return false;
+        if own.peers.trusts(from) {
+            // An answer could be sent after the admission. By then, this id may have voted on another disk.
+            return own.is_admitted();
         }
-        // An answer could be sent after the admission. By then, this id may have voted on another disk.
-        own.is_admitted()
+        if let Some(own) = self.acquaintance.as_mut() {
+            own.peers.add(from, self.now);
+        }
+        false
     }
 
     /// Asks the nodes that have not introduced themselves, if it is time.
@@ -107,7 +114,7 @@ impl Raft {
         let now = self.now;
         let is_lost = self.role != Role::Leader && self.leader.is_none();
         let wants_id = self.role == Role::Leader && self.lacks_id();
-        let Some(own) = &mut self.acquaintance else {
+        let Some(own) = self.acquaintance.as_mut() else {
             return;
         };
         own.superseded.take_if(|(_, until)| *until <= now);
@@ -151,8 +158,7 @@ impl Raft {
             .as_ref()
             .filter(|own| own.rejected.is_none())?;
         let is_lost = self.role != Role::Leader && self.leader.is_none();
-        let is_unknown = |id: &NodeId| own.peers.get(*id).is_none();
-        let has_unknown = own.peers.iter().any(Peer::is_due) || self.others.iter().any(is_unknown);
+        let has_unknown = own.peers.has_question(&self.others);
         let ask_at = (is_lost || has_unknown || !own.is_admitted()).then_some(own.peers.ask_at);
         let survey_at = own.recovery.as_ref().map(|recovery| recovery.ask_at);
         ask_at.into_iter().chain(survey_at).min()
@@ -160,7 +166,7 @@ impl Raft {
 
     /// Introduces this member, once what it says is durable (rule 2).
     pub(super) fn introduce(&mut self, to: NodeId, purpose: Purpose) {
-        let Some(own) = &mut self.acquaintance else {
+        let Some(own) = self.acquaintance.as_mut() else {
             return;
         };
         if own.durable < own.newest {
@@ -169,7 +175,7 @@ impl Raft {
         }
         own.peers.note_asked(to);
         let (decision, your_disk, decided_at) = self.decision_for(to);
-        let Some(own) = &self.acquaintance else {
+        let Some(own) = self.acquaintance.as_ref() else {
             return;
         };
         // A new leader may not know yet that the receiver was removed, and comes back on a new disk.
@@ -309,7 +315,7 @@ impl Raft {
     /// Whether this log says that a member took part on another disk than the one that it has now. The old disk may have
     /// acknowledged entries that this log lacks, so the vote of the new one does not count.
     pub(crate) fn knows_other_disk(&self, id: NodeId) -> bool {
-        let Some(own) = &self.acquaintance else {
+        let Some(own) = self.acquaintance.as_ref() else {
             return false;
         };
         let mut known = own.record.others.get(&id).copied();

@@ -58,7 +58,7 @@ impl Raft {
         if !is_stranger || !is_member {
             self.learn_address(from, &said.address);
         }
-        let Some(own) = &mut self.acquaintance else {
+        let Some(own) = self.acquaintance.as_mut() else {
             return;
         };
         let was_met = own.peers.meet(from, said, credentials, standing);
@@ -137,7 +137,7 @@ impl Raft {
     }
 
     fn report_conflict(&mut self, peer: NodeId, conflict: Conflict) {
-        let Some(own) = &self.acquaintance else {
+        let Some(own) = self.acquaintance.as_ref() else {
             return;
         };
         if let Conflict::OtherFounders { ours, theirs, .. } = &conflict
@@ -191,7 +191,7 @@ impl Raft {
     pub(crate) fn notice_unreachable(&mut self, id: NodeId) {
         let recorded = self.membership().contact(id);
         let recorded = recorded.map(|contact| contact.address.clone());
-        let Some(own) = &mut self.acquaintance else {
+        let Some(own) = self.acquaintance.as_mut() else {
             return;
         };
         own.peers.note_unreachable(id, self.now);
@@ -218,7 +218,7 @@ impl Raft {
             .as_ref()
             .is_some_and(|(leader, _)| *leader == peer);
         let is_removed = self.is_called_removed(said);
-        let Some(own) = &mut self.acquaintance else {
+        let Some(own) = self.acquaintance.as_mut() else {
             return;
         };
         let found = own.record.disk;
@@ -276,7 +276,7 @@ impl Raft {
         let now = self.now;
         if let Some((leader, address)) = leader
             && *leader != self.config.id
-            && let Some(own) = &mut self.acquaintance
+            && let Some(own) = self.acquaintance.as_mut()
             && own.peers.add(*leader, now)
         {
             self.learn_address(*leader, address);
@@ -305,7 +305,7 @@ impl Raft {
             Some(conflict) => self.report_conflict(peer, conflict.clone()),
             None => self.refuse_recovery_beside(peer),
         }
-        let Some(own) = &mut self.acquaintance else {
+        let Some(own) = self.acquaintance.as_mut() else {
             return;
         };
         own.peers.add(peer, self.now);

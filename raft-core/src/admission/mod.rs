@@ -50,6 +50,7 @@ mod meet;
 mod peers;
 mod record;
 mod recovery;
+mod summary;
 mod survivors;
 mod verdict;
 
@@ -66,6 +67,7 @@ use self::peers::{Peer, Peers};
 pub use self::record::{DiskRecord, DiskState};
 use self::recovery::Attempt;
 pub use self::recovery::Recovery;
+pub(crate) use self::summary::Summarized;
 use self::verdict::Hearing;
 use crate::progress::Progress;
 use crate::{ClusterId, DiskId, Event, Index, Membership, Raft, Rejection, Role};
@@ -113,7 +115,7 @@ impl Identity {
 
 /// What a member with an [`Identity`] knows of itself and of the others.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
-pub(crate) struct Acquaintance {
+struct Acquaintance {
     record: DiskRecord,
     address: String,
     client_address: String,
@@ -123,7 +125,7 @@ pub(crate) struct Acquaintance {
     durable: u64,
     /// Nodes to answer once `record` is durable.
     owed: BTreeSet<NodeId>,
-    pub(crate) peers: Peers,
+    peers: Peers,
     /// The founders that know this disk.
     confirmed: BTreeSet<NodeId>,
     started: Instant,
@@ -179,7 +181,7 @@ impl Raft {
         if !self.config.founders.members().is_empty() {
             record.founders = self.config.founders.clone();
         }
-        self.acquaintance = Some(Box::new(Acquaintance {
+        self.acquaintance = Summarized::new(Acquaintance {
             record,
             address,
             client_address,
@@ -196,7 +198,7 @@ impl Raft {
             hearings: Vec::new(),
             superseded: None,
             recovery: None,
-        }));
+        });
         self.remember();
         self.adopt_committed();
         self.found_if_known();
@@ -206,7 +208,7 @@ impl Raft {
     pub fn remembered(&mut self, number: u64, now: Instant) {
         self.advance(now);
         self.close_proposals();
-        let Some(own) = &mut self.acquaintance else {
+        let Some(own) = self.acquaintance.as_mut() else {
             return;
         };
         own.durable = own.durable.max(number.min(own.newest));
@@ -238,7 +240,7 @@ impl Raft {
     /// The founders that do not know this disk yet. If this disk is lost before they do, and most of them are down, the
     /// rest could found a second cluster.
     pub fn unaware_founders(&self) -> Vec<NodeId> {
-        let Some(own) = &self.acquaintance else {
+        let Some(own) = self.acquaintance.as_ref() else {
             return Vec::new();
         };
         // Once the membership has changed, it records the disks.
@@ -262,7 +264,7 @@ impl Raft {
     /// Whether this member has nothing to save, answer or record. It may still want to meet a node that is down, but that one introduces
     /// itself when it returns. Only a new learner cannot, because it may know no address yet.
     pub(crate) fn is_acquainted(&self) -> bool {
-        let Some(own) = &self.acquaintance else {
+        let Some(own) = self.acquaintance.as_ref() else {
             return true;
         };
         let has_settled = if self.role == Role::Leader {
@@ -276,9 +278,15 @@ impl Raft {
         has_settled && own.is_admitted() && own.durable == own.newest && own.recovery.is_none()
     }
 
+    /// Whether this member may have to ask another node something, although it knows a leader.
+    pub(crate) fn has_questions(&self) -> bool {
+        let wants_id = || self.role == Role::Leader && self.lacks_id();
+        self.acquaintance.is_some() && (!self.acquaintance.is_surely_settled() || wants_id())
+    }
+
     /// Whether this member may stand for election, as far as its disk decides that.
     pub(crate) fn may_stand_on_this_disk(&self) -> bool {
-        let Some(own) = &self.acquaintance else {
+        let Some(own) = self.acquaintance.as_ref() else {
             return true;
         };
         own.is_admitted() && self.has_reached_admission()
@@ -286,7 +294,7 @@ impl Raft {
 
     /// Asks the driver to save the record.
     fn remember(&mut self) {
-        let Some(own) = &self.acquaintance else {
+        let Some(own) = self.acquaintance.as_ref() else {
             return;
         };
         let event = Event::Remember {
@@ -298,7 +306,7 @@ impl Raft {
 
     /// Changes the record, and asks the driver to save it.
     fn note(&mut self, change: impl FnOnce(&mut DiskRecord)) {
-        if let Some(own) = &mut self.acquaintance {
+        if let Some(own) = self.acquaintance.as_mut() {
             change(&mut own.record);
             own.newest += 1;
             self.remember();
@@ -307,7 +315,7 @@ impl Raft {
 
     fn admit(&mut self, since: Index) {
         self.note(|record| record.state = DiskState::Admitted { since });
-        let Some(own) = &mut self.acquaintance else {
+        let Some(own) = self.acquaintance.as_mut() else {
             return;
         };
         let is_alone = self.config.founders.members() == [self.config.id];
@@ -330,7 +338,7 @@ impl Raft {
     }
 
     pub(crate) fn stand_when_admitted(&mut self) {
-        if let Some(own) = &mut self.acquaintance {
+        if let Some(own) = self.acquaintance.as_mut() {
             own.stands = true;
             self.found_if_known();
         }
@@ -338,7 +346,7 @@ impl Raft {
 
     /// Stops this member for good.
     fn reject(&mut self, cause: Rejection) {
-        let Some(own) = &mut self.acquaintance else {
+        let Some(own) = self.acquaintance.as_mut() else {
             return;
         };
         if own.rejected.is_some() {
@@ -356,7 +364,7 @@ impl Raft {
     ///
     /// Also waits for the others that can be reached, because they may have been started with another list.
     fn found_if_known(&mut self) {
-        let Some(own) = &self.acquaintance else {
+        let Some(own) = self.acquaintance.as_ref() else {
             return;
         };
         let founders = &self.config.founders;

@@ -152,6 +152,11 @@ impl Peers {
             .any(|peer| peer.is_unreachable || waits(peer))
     }
 
+    /// Whether a node has to be sent an introduction, or one of `members` is unknown.
+    pub(super) fn has_question(&self, members: &[NodeId]) -> bool {
+        self.list.iter().any(Peer::is_due) || members.iter().any(|id| self.get(*id).is_none())
+    }
+
     /// Whether Raft's messages may come from a node.
     #[inline]
     pub(super) fn trusts(&self, id: NodeId) -> bool {
@@ -189,6 +194,8 @@ impl Peers {
             answer: None,
             impostor: None,
         };
+        // A host keeps thousands of these lists.
+        self.list.reserve_exact(1);
         self.list.insert(at, peer);
         self.ask_soon(now);
         true

@@ -117,7 +117,7 @@ impl Raft {
             Ok(Some(recovery)) => self.push_event(Event::Recovering(Box::new(recovery))),
             Ok(None) => {
                 attempt.ask_at = now + self.config.heartbeat_interval;
-                if let Some(own) = &mut self.acquaintance {
+                if let Some(own) = self.acquaintance.as_mut() {
                     own.recovery = Some(attempt);
                 }
             }
@@ -170,14 +170,18 @@ impl Raft {
 
     /// Also asks nodes that this log does not name yet. Greets the silent members: one that runs an older version answers only that.
     fn send_survey(&mut self, survivors: &Survivors<'_>, survey: Survey) {
-        let peers = self.acquaintance.iter().flat_map(|own| own.peers.iter());
+        let peers = self
+            .acquaintance
+            .as_ref()
+            .into_iter()
+            .flat_map(|own| own.peers.iter());
         let mut asked = survivors.asked();
         asked.extend(peers.filter(|peer| peer.is_reached()).map(|peer| peer.id));
         for id in asked {
             let mut contacts = survivors
                 .all()
                 .filter_map(|(_, reply)| reply.membership.contact(id));
-            let Some(own) = &mut self.acquaintance else {
+            let Some(own) = self.acquaintance.as_mut() else {
                 return;
             };
             let is_new = own.peers.add(id, self.now);
@@ -200,7 +204,7 @@ impl Raft {
     /// Ends a recovery, because a member that runs cannot take part in it.
     pub(super) fn refuse_recovery_beside(&mut self, member: NodeId) {
         let is_member = self.membership().contains(member);
-        if let Some(own) = &mut self.acquaintance
+        if let Some(own) = self.acquaintance.as_mut()
             && own.recovery.take_if(|_| is_member).is_some()
         {
             self.push_event(Event::NotRecovered(RecoverError::OldVersion { member }));
@@ -229,7 +233,7 @@ impl Raft {
 
     #[inline(never)]
     pub(crate) fn handle_survey_reply(&mut self, from: NodeId, reply: SurveyReply) {
-        if let Some(own) = &mut self.acquaintance
+        if let Some(own) = self.acquaintance.as_mut()
             && let Some(attempt) = &mut own.recovery
             && own.peers.trusts(from)
             && reply.to.number == attempt.survey.number

@@ -32,7 +32,7 @@ impl Raft {
             return;
         }
         let round = self.reads.round() + 1;
-        if let Some(own) = &mut self.acquaintance
+        if let Some(own) = self.acquaintance.as_mut()
             && !own
                 .hearings
                 .iter()
@@ -52,11 +52,11 @@ impl Raft {
     /// Sends the verdicts whose round a quorum has answered.
     #[inline(never)]
     pub(crate) fn send_verdicts(&mut self, confirmed: u64) {
-        let Some(own) = self
-            .acquaintance
-            .as_mut()
-            .filter(|own| !own.hearings.is_empty())
-        else {
+        let own = self.acquaintance.as_ref();
+        if own.is_none_or(|own| own.hearings.is_empty()) {
+            return;
+        }
+        let Some(own) = self.acquaintance.as_mut() else {
             return;
         };
         let is_asked = |open: &Hearing| {
@@ -81,7 +81,7 @@ impl Raft {
         credentials: Option<&Credentials>,
         answers: bool,
     ) {
-        let Some(own) = &self.acquaintance else {
+        let Some(own) = self.acquaintance.as_ref() else {
             return;
         };
         let DiskState::Admitted { since } = own.record.state else {

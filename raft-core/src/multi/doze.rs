@@ -1,7 +1,7 @@
 //! Members that only exchange heartbeats, stored in as few bytes as possible.
 //!
 //! A [`Raft`] takes more than a kilobyte, but a member of an idle group only needs a few numbers to exchange
-//! heartbeats. So the member *dozes*: these numbers are kept ready, and the rest is [`Frozen`]. Other nodes see no
+//! heartbeats. So the member *dozes*: these numbers are kept ready, and the rest is [`Stored`]. Other nodes see no
 //! difference. A dozing member sends the same heartbeats, replies and marks, and keeps its lease and its promise not to
 //! vote. It is rebuilt before it handles anything else.
 
@@ -12,6 +12,8 @@ use quorate_clocks::{Instant, NodeId, SplitMix64, TimerId};
 
 use super::followers::{Absent, is_up_to_date};
 use super::frozen::Frozen;
+use super::group::Awake;
+use super::nap::Stored;
 use super::peers::Peers;
 use super::support::GrantedSupport;
 use super::{NOWHERE, Place};
@@ -32,7 +34,7 @@ pub(super) fn patience(config: &Config) -> Duration {
 /// earlier ones. It needs no reply from followers on absent nodes, as long as the others are a quorum.
 #[derive(Clone, Debug)]
 pub(super) struct DozingLeader {
-    frozen: Frozen,
+    pub(super) stored: Stored,
     pub(super) term: Term,
     /// The last entry, which all present followers have.
     last: Index,
@@ -68,26 +70,28 @@ struct Follower {
 }
 
 impl DozingLeader {
-    /// Returns nothing if the member has more to do than to send heartbeats, or if a present follower does not answer them.
-    pub(super) fn new(
-        raft: &Raft,
-        absent: Absent,
-        used_at: Instant,
-        led_at: Place,
-        now: Instant,
-    ) -> Option<Self> {
+    /// Returns false if the member has more to do than to send heartbeats, or if a present follower does not answer them.
+    pub(super) fn is_possible(raft: &Raft, absent: Absent, now: Instant) -> bool {
         let answers = |peer: &Progress| {
             is_up_to_date(raft, peer) && now.since(peer.answered) < patience(&raft.config)
         };
-        let is_idle = raft.role == Role::Leader
-            && raft.is_settled()
+        raft.role == Role::Leader
             && absent.present(&raft.peers).all(answers)
-            && absent.leaves_a_quorum(raft);
-        if !is_idle {
-            return None;
-        }
+            && raft.round_confirmed_at().is_some()
+            && raft.is_settled()
+            && absent.leaves_a_quorum(raft)
+    }
+
+    /// Dozing must be [possible](Self::is_possible).
+    pub(super) fn new(awake: Awake, absent: Absent) -> Self {
+        let Awake {
+            raft,
+            used_at,
+            led_at,
+            ..
+        } = awake;
         let round = raft.reads.round();
-        let confirmed_at = raft.round_confirmed_at()?;
+        let confirmed_at = raft.round_confirmed_at().unwrap_or(Instant::ORIGIN);
         let missing = absent
             .present(&raft.peers)
             .filter(|peer| peer.round < round);
@@ -99,7 +103,7 @@ impl DozingLeader {
             next: NOWHERE,
             has_answered: peer.round >= round,
         });
-        Some(Self {
+        Self {
             term: raft.hard_state.term,
             last: raft.commit,
             absent,
@@ -112,8 +116,8 @@ impl DozingLeader {
             confirmed_at,
             used_at,
             followers: followers.collect(),
-            frozen: Frozen::new(raft.clone()),
-        })
+            stored: Stored::Whole(raft),
+        }
     }
 
     /// Whether a follower has not answered for so long that the leader must wake.
@@ -206,10 +210,10 @@ impl DozingLeader {
     }
 
     /// Rebuilds the member as if it had been awake.
-    pub(super) fn thaw(&self, template: &Config, now: Instant) -> Raft {
-        let mut raft = self.frozen.thaw(template);
+    pub(super) fn thaw(self, template: &Config, now: Instant) -> Box<Raft> {
+        let (is_answered, is_whole) = (self.is_answered(), self.stored.is_whole());
+        let mut raft = self.stored.into_raft(template);
         raft.advance(now);
-        let is_answered = self.is_answered();
         raft.counters.0.rounds += self.round - raft.reads.round();
         let awaited = (!is_answered).then_some((self.awaited, self.sent_at));
         let confirmed_at = self.confirmed_at;
@@ -232,12 +236,11 @@ impl DozingLeader {
             let proved = (follower.proved, self.last);
             peer.marks.go_on(follower.mark, held, proved);
         }
+        if is_whole && !is_answered && self.support_since == 0 {
+            // A quorum renews the lease of a group that is in use, even if one follower is slow.
+            raft.advance_reads();
+        }
         raft
-    }
-
-    /// Replaces the member after its log was compacted.
-    pub(super) fn replace(&mut self, raft: Raft) {
-        self.frozen = Frozen::new(raft);
     }
 }
 
@@ -257,7 +260,7 @@ pub(super) struct SupportedLeader {
 
 impl SupportedLeader {
     pub(super) fn new(
-        raft: Raft,
+        raft: &mut Raft,
         absent: Absent,
         used_at: Instant,
         sleep_timer: Option<TimerId>,
@@ -303,21 +306,23 @@ impl SupportedLeader {
     }
 
     /// Replaces the member after its log was compacted.
-    pub(super) fn replace(&mut self, raft: Raft) {
-        self.frozen = Frozen::new(raft);
+    pub(super) fn replace(&mut self, frozen: Frozen) {
+        self.frozen = frozen;
     }
 }
 
 /// A dozing follower.
 #[derive(Clone, Debug)]
 pub(super) struct DozingFollower {
-    frozen: Frozen,
+    pub(super) stored: Stored,
     pub(super) term: Term,
     /// The last entry, which is committed.
     last: Index,
     pub(super) leader: NodeId,
     /// When the leader was last heard.
     pub(super) heard: Instant,
+    /// When the group was last used.
+    pub(super) used_at: Instant,
     /// Up to two marks that have not come back, oldest first, and when they were made.
     made: [(u64, Instant); 2],
     /// The member has everything that was committed at this moment. The origin if that is unknown.
@@ -332,27 +337,31 @@ pub(super) struct DozingFollower {
 }
 
 impl DozingFollower {
-    /// Returns nothing if the member has more to do than to answer heartbeats.
-    pub(super) fn new(raft: &Raft, now: Instant) -> Option<Self> {
-        let heard = raft.leader_heard?;
-        let has_leader = now.since(heard) < patience(&raft.config);
-        let (current_at, known) = raft.marks.rest().unwrap_or_default();
-        let lacks_entries = known > raft.commit;
-        if raft.role != Role::Follower || !has_leader || lacks_entries || !raft.is_quiet() {
-            return None;
-        }
-        Some(Self {
+    /// Returns false if the member has more to do than to answer heartbeats.
+    pub(super) fn is_possible(raft: &Raft, now: Instant) -> bool {
+        let is_recent = |heard| now.since(heard) < patience(&raft.config);
+        let (_, known) = raft.marks.rest().unwrap_or_default();
+        raft.role == Role::Follower
+            && raft.leader_heard.is_some_and(is_recent)
+            && known <= raft.commit
+            && raft.is_quiet()
+    }
+
+    /// Dozing must be [possible](Self::is_possible).
+    pub(super) fn new(Awake { raft, used_at, .. }: Awake) -> Self {
+        Self {
             term: raft.hard_state.term,
             last: raft.commit,
-            leader: raft.leader?,
-            heard,
+            leader: raft.leader.unwrap_or_default(),
+            heard: raft.leader_heard.unwrap_or(Instant::ORIGIN),
+            used_at,
             made: raft.marks.newest_made(),
-            current_at,
+            current_at: raft.marks.rest().unwrap_or_default().0,
             support_since: 0,
             followed_at: NOWHERE,
             next: NOWHERE,
-            frozen: Frozen::new(raft.clone()),
-        })
+            stored: Stored::Whole(raft),
+        }
     }
 
     /// Counts the support rounds of the leader's node as heartbeats, if this node supports the leader.
@@ -418,19 +427,14 @@ impl DozingFollower {
     }
 
     /// Rebuilds the member as if it had been awake.
-    pub(super) fn thaw(&self, template: &Config, now: Instant) -> Raft {
-        let mut raft = self.frozen.thaw(template);
+    pub(super) fn thaw(self, template: &Config, now: Instant) -> Box<Raft> {
+        let mut raft = self.stored.into_raft(template);
         let made = self.made.into_iter().filter(|(mark, _)| *mark != NO_MARK);
         let is_known = self.current_at != Instant::ORIGIN;
         let current = is_known.then_some((self.current_at, self.last));
         raft.marks.go_on(made, current);
         raft.wake(now, Some(self.heard));
         raft
-    }
-
-    /// Replaces the member after its log was compacted.
-    pub(super) fn replace(&mut self, raft: Raft) {
-        self.frozen = Frozen::new(raft);
     }
 }
 

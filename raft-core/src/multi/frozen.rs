@@ -28,10 +28,10 @@ use crate::{Cause, Config, HardState, Index, Membership, Position, Raft, Role};
 pub(super) struct Frozen(Box<[u8]>);
 
 impl Frozen {
-    /// Stores a member that [is quiet](Raft::is_quiet).
-    pub(super) fn new(mut raft: Raft) -> Self {
+    /// Stores a member that [is quiet](Raft::is_quiet). The caller drops `raft` afterwards.
+    pub(super) fn new(raft: &mut Raft) -> Self {
         let seed = raft.reset_for_sleep();
-        Self(encode(&raft, seed)[..].into())
+        Self(encode(raft, seed)[..].into())
     }
 
     /// Rebuilds the member. `template` has its settings.
@@ -193,7 +193,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         lent: _,
         next_peer: _,
     } = raft;
-    let mut packed = Packed(BytesMut::with_capacity(160));
+    let mut packed = Packed(BytesMut::with_capacity(1_000));
     let out = &mut packed;
     // Instants are stored as their difference to `now`, indexes as their distance from the last one.
     let since_now = |at: Instant| difference(now.as_nanos(), at.as_nanos());
@@ -344,8 +344,8 @@ fn take<T: Saved + Default>(from: &mut Reader<'_>) -> T {
 /// Stores only the voters of the usual membership, a plain majority without records.
 fn put_membership(membership: &Membership, out: &mut Packed) {
     let voters = membership.members();
-    let plain = Membership::of_voters(voters.iter().copied());
-    let is_plain = plain.is_ok_and(|plain| plain.is_identical(membership));
+    let is_plain = membership.records().is_empty()
+        && Membership::of_voters(voters.iter().copied()).is_ok_and(|plain| plain == *membership);
     is_plain.save(out);
     if is_plain {
         voters.len().save(out);

@@ -8,6 +8,7 @@ use quorate_clocks::{Instant, NodeId, TimerId};
 
 use super::doze::{DozingFollower, DozingLeader, SupportedLeader};
 use super::frozen::Frozen;
+use super::nap::Naps;
 use super::{GroupId, NOWHERE, Place};
 use crate::Raft;
 
@@ -23,6 +24,7 @@ pub(super) struct Slot {
     pub(super) generation: u32,
     /// The queues of `MultiRaft` that contain the group.
     pub(super) queued: u8,
+    pub(super) naps: Naps,
     pub(super) state: State,
 }
 
@@ -68,9 +70,9 @@ pub(super) enum SleepRequest {
 }
 
 impl Awake {
-    pub(super) fn new(raft: Raft, used_at: Instant) -> Box<Self> {
+    pub(super) fn new(raft: Box<Raft>, used_at: Instant) -> Box<Self> {
         Box::new(Self {
-            raft: Box::new(raft),
+            raft,
             timer: None,
             led_at: NOWHERE,
             used_at,
@@ -90,6 +92,8 @@ pub(super) struct Groups {
     slots: Vec<Slot>,
     free: Vec<Place>,
     by_id: BTreeMap<GroupId, Place>,
+    /// The place of a group, by the hash of its id. If several groups have the same hash, only `by_id` has all of them.
+    hints: Vec<Place>,
 }
 
 impl Groups {
@@ -98,7 +102,13 @@ impl Groups {
     }
 
     pub(super) fn place(&self, group: GroupId) -> Option<Place> {
-        self.by_id.get(&group).copied()
+        let has_group = |place: &Place| {
+            let slot = self.slot(*place);
+            slot.is_some_and(|slot| slot.group == group && !matches!(slot.state, State::Empty))
+        };
+        let hint = self.hints.get(hash(group, self.hints.len())).copied();
+        hint.filter(has_group)
+            .or_else(|| self.by_id.get(&group).copied())
     }
 
     pub(super) fn ids(&self) -> impl Iterator<Item = GroupId> {
@@ -163,6 +173,7 @@ impl Groups {
                     group,
                     generation: 0,
                     queued: 0,
+                    naps: Naps::default(),
                     state: State::Empty,
                 });
                 self.slots.len() as Place - 1
@@ -173,7 +184,33 @@ impl Groups {
             slot.state = state;
         }
         self.by_id.insert(group, place);
+        self.add_hint(group, place);
         place
+    }
+
+    fn add_hint(&mut self, group: GroupId, place: Place) {
+        if self.hints.len() <= self.len() * 3 / 2 {
+            self.hints = alloc::vec![NOWHERE; self.len() * 2];
+            for (&group, &place) in &self.by_id {
+                let at = hash(group, self.hints.len());
+                self.hints[at] = place;
+            }
+        } else {
+            let at = hash(group, self.hints.len());
+            self.hints[at] = place;
+        }
+    }
+
+    /// Takes the member out of its slot, if it is awake. The caller puts it back in another state.
+    pub(super) fn take_awake(&mut self, place: Place) -> Option<(Box<Awake>, &mut State)> {
+        let state = self.state_mut(place)?;
+        match core::mem::replace(state, State::Empty) {
+            State::Awake(awake) => Some((awake, state)),
+            other => {
+                *state = other;
+                None
+            }
+        }
     }
 
     pub(super) fn remove(&mut self, group: GroupId) -> Option<State> {
@@ -182,5 +219,31 @@ impl Groups {
         slot.generation = slot.generation.wrapping_add(1);
         self.free.push(place);
         Some(core::mem::replace(&mut slot.state, State::Empty))
+    }
+}
+
+/// A number below `len`. The golden ratio spreads consecutive ids evenly.
+fn hash(group: GroupId, len: usize) -> usize {
+    let mixed = group.0.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    ((u128::from(mixed) * len as u128) >> 64) as usize
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::multi::frozen::tests::leader;
+
+    #[test]
+    fn groups_are_found_after_collisions_and_removals() {
+        let state = State::Asleep(Frozen::new(&mut leader(&[], 0)));
+        let mut groups = Groups::default();
+        let mut random = quorate_clocks::SplitMix64::new(1);
+        for _ in 0..2_000 {
+            let group = GroupId(random.below(200).pow(5));
+            assert_eq!(groups.place(group), groups.by_id.get(&group).copied());
+            if groups.remove(group).is_none() {
+                groups.insert(group, state.clone());
+            }
+        }
     }
 }

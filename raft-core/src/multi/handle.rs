@@ -62,6 +62,10 @@ impl MultiRaft {
     ) -> Result<R, UnknownGroup> {
         self.advance(now);
         let place = self.groups.place(group).ok_or(UnknownGroup { group })?;
+        if self.is_napping(place) {
+            // Cheaper than a copy. The member naps again after the next `poll_transmit`.
+            self.wake(place);
+        }
         match self.thaw(place) {
             Some(raft) => Ok(self.with_thawed(place, raft, what)),
             None => self.with_awake(place, what).ok_or(UnknownGroup { group }),

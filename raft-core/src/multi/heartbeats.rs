@@ -26,19 +26,18 @@ impl MultiRaft {
             return;
         }
         let (raft, absent) = (&awake.raft, Absent::new(&awake.raft, &self.peers));
-        if let Some(leader) = DozingLeader::new(raft, absent, awake.used_at, awake.led_at, now) {
+        if DozingLeader::is_possible(raft, absent, now) {
             for peer in absent.absent(&raft.peers) {
                 self.peers.await_return(peer.id, now);
             }
-            self.cancel_timer(place);
-            self.doze(place, State::DozingLeader(leader.into()));
+            self.begin_dozing_as_leader(place, absent);
         }
     }
 
-    fn doze(&mut self, place: Place, state: State) {
-        self.counters.dozed += 1;
-        if let Some(slot) = self.groups.slot_mut(place) {
-            slot.state = state;
+    pub(super) fn begin_dozing_as_leader(&mut self, place: Place, absent: Absent) {
+        self.cancel_timer(place);
+        if let Some((awake, state)) = self.groups.take_awake(place) {
+            *state = State::DozingLeader(DozingLeader::new(*awake, absent).into());
         }
     }
 
@@ -150,10 +149,26 @@ impl MultiRaft {
         if awake.sleep_request != SleepRequest::None || now.since(awake.used_at) < after {
             return;
         }
-        if let Some(follower) = DozingFollower::new(&awake.raft, now) {
-            self.cancel_timer(place);
-            self.doze(place, State::DozingFollower(follower.into()));
+        if DozingFollower::is_possible(&awake.raft, now) {
+            self.begin_dozing_as_follower(place);
+            self.freeze_follower(place);
+        }
+    }
+
+    pub(super) fn begin_dozing_as_follower(&mut self, place: Place) {
+        self.cancel_timer(place);
+        if let Some((awake, state)) = self.groups.take_awake(place) {
+            *state = State::DozingFollower(DozingFollower::new(*awake).into());
             self.await_heartbeats(place);
+        }
+    }
+
+    /// Freezes a follower that naps.
+    pub(super) fn freeze_follower(&mut self, place: Place) {
+        if let Some(State::DozingFollower(follower)) = self.groups.state_mut(place)
+            && follower.stored.freeze()
+        {
+            self.counters.dozed += 1;
             self.free_idle_memory();
         }
     }
@@ -245,7 +260,13 @@ impl MultiRaft {
             reply,
             sleeps: false,
         };
-        Some((reply, follower.next))
+        let next = follower.next;
+        if follower.stored.is_whole()
+            && self.now.since(follower.used_at) >= self.config.groups.election_timeout
+        {
+            self.freeze_follower(place);
+        }
+        Some((reply, next))
     }
 
     /// Wakes dozing followers that have not heard their leader for an election timeout.

@@ -44,6 +44,7 @@
 //! heartbeats to all members whose nodes are alive. One case remains: a leader that was [removed](MultiRaft::remove)
 //! from its node wakes its followers once. If that message is lost, they sleep until they are used.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
@@ -52,6 +53,7 @@ use quorate_clocks::{NodeId, TimingWheel};
 use super::followers::{Absent, is_absent, is_up_to_date};
 use super::frozen::Frozen;
 use super::group::{Awake, SleepRequest, State};
+use super::nap::Stored;
 use super::{MultiRaft, Place};
 use crate::progress::Progress;
 use crate::{Heartbeat, HeartbeatReply, Message, Raft, Role};
@@ -244,15 +246,8 @@ impl MultiRaft {
     fn sleep(&mut self, place: Place) {
         self.cancel_timer(place);
         self.leave_led(place);
-        let Some(slot) = self.groups.slot_mut(place) else {
+        let Some((mut awake, state)) = self.groups.take_awake(place) else {
             return;
-        };
-        let awake = match core::mem::replace(&mut slot.state, State::Empty) {
-            State::Awake(awake) => awake,
-            other => {
-                slot.state = other;
-                return;
-            }
         };
         let is_absent = |peer: &&Progress| is_absent(&awake.raft, peer, &self.peers);
         let absent: Vec<_> = awake.raft.peers.iter().filter(is_absent).collect();
@@ -262,7 +257,7 @@ impl MultiRaft {
         for id in watched(&awake.raft) {
             self.peers.watch(id, self.now);
         }
-        slot.state = State::Asleep(Frozen::new(*awake.raft));
+        *state = State::Asleep(Frozen::new(&mut awake.raft));
         self.counters.asleep += 1;
         self.counters.slept += 1;
         self.free_idle_memory();
@@ -289,18 +284,29 @@ impl MultiRaft {
 /// Waking up.
 impl MultiRaft {
     /// Wakes a group that sleeps or dozes.
+    #[inline]
     pub(super) fn wake(&mut self, place: Place) {
+        if self.groups.awake(place).is_none() {
+            self.rebuild(place);
+        }
+    }
+
+    fn rebuild(&mut self, place: Place) {
         self.count_support(place);
         let config = &self.config.groups;
         let Some(slot) = self.groups.slot_mut(place) else {
             return;
         };
-        match &slot.state {
-            State::Empty | State::Awake(_) => return,
+        match core::mem::replace(&mut slot.state, State::Empty) {
+            state @ (State::Empty | State::Awake(_)) => {
+                slot.state = state;
+                return;
+            }
             State::DozingLeader(leader) => {
                 let (absent, has_requested) = (leader.absent, leader.support_since != 0);
-                let mut awake = Awake::new(leader.thaw(config, self.now), leader.used_at);
-                awake.led_at = leader.led_at;
+                let (used_at, led_at) = (leader.used_at, leader.led_at);
+                let mut awake = Awake::new(leader.thaw(config, self.now), used_at);
+                awake.led_at = led_at;
                 slot.state = State::Awake(awake);
                 self.unwatch(place, absent);
                 if has_requested {
@@ -310,7 +316,7 @@ impl MultiRaft {
             State::SupportedLeader(leader) => {
                 let (absent, sleep_timer) = (leader.absent, leader.sleep_timer);
                 let raft = leader.thaw(config, &self.peers, self.now);
-                slot.state = State::Awake(Awake::new(raft, leader.used_at));
+                slot.state = State::Awake(Awake::new(Box::new(raft), leader.used_at));
                 if let Some(timer) = sleep_timer {
                     self.wheel.cancel(timer);
                 }
@@ -320,8 +326,13 @@ impl MultiRaft {
             State::DozingFollower(follower) => {
                 let (followed_at, leader) = (follower.followed_at, follower.leader);
                 let (group, supports) = (slot.group, follower.support_since != 0);
+                let used_at = if follower.stored.is_whole() {
+                    follower.used_at
+                } else {
+                    self.now
+                };
                 let raft = follower.thaw(config, self.now);
-                slot.state = State::Awake(Awake::new(raft, self.now));
+                slot.state = State::Awake(Awake::new(raft, used_at));
                 if supports {
                     self.withdraw(leader, group);
                 } else {
@@ -335,7 +346,7 @@ impl MultiRaft {
                 }
                 let heard = raft.leader.and_then(|leader| self.peers.heard(leader));
                 raft.wake(self.now, heard);
-                slot.state = State::Awake(Awake::new(raft, self.now));
+                slot.state = State::Awake(Awake::new(Box::new(raft), self.now));
                 self.counters.asleep -= 1;
                 self.counters.woken += 1;
             }
@@ -358,20 +369,21 @@ impl MultiRaft {
         let config = &self.config.groups;
         match self.groups.state(place)? {
             State::Asleep(frozen) => Some(frozen.thaw(config)),
-            State::DozingLeader(leader) => Some(leader.thaw(config, self.now)),
+            State::DozingLeader(leader) => Some(*leader.clone().thaw(config, self.now)),
             State::SupportedLeader(leader) => Some(leader.thaw(config, &self.peers, self.now)),
-            State::DozingFollower(follower) => Some(follower.thaw(config, self.now)),
+            State::DozingFollower(follower) => Some(*follower.clone().thaw(config, self.now)),
             State::Awake(_) | State::Empty => None,
         }
     }
 
     /// Replaces a member that sleeps or dozes after its log was compacted, without waking it.
-    pub(super) fn replace_frozen(&mut self, place: Place, raft: Raft) {
+    pub(super) fn replace_frozen(&mut self, place: Place, mut raft: Raft) {
+        let new = Frozen::new(&mut raft);
         match self.groups.state_mut(place) {
-            Some(State::Asleep(frozen)) => *frozen = Frozen::new(raft),
-            Some(State::DozingLeader(leader)) => leader.replace(raft),
-            Some(State::SupportedLeader(leader)) => leader.replace(raft),
-            Some(State::DozingFollower(follower)) => follower.replace(raft),
+            Some(State::Asleep(frozen)) => *frozen = new,
+            Some(State::DozingLeader(leader)) => leader.stored = Stored::Frozen(new),
+            Some(State::SupportedLeader(leader)) => leader.replace(new),
+            Some(State::DozingFollower(follower)) => follower.stored = Stored::Frozen(new),
             Some(State::Awake(_) | State::Empty) | None => {}
         }
     }

@@ -76,10 +76,7 @@ impl MultiRaft {
         let unknown = UnknownGroup { group };
         let place = self.groups.place(group).ok_or(unknown)?;
         self.wake_with_leader(place, group);
-        let state = self.groups.state_mut(place).ok_or(unknown)?;
-        let State::Awake(mut awake) = core::mem::replace(state, State::Empty) else {
-            return Err(unknown);
-        };
+        let (mut awake, state) = self.groups.take_awake(place).ok_or(unknown)?;
         let answer;
         (awake.raft, answer) = turn(awake.raft);
         awake.note_use(self.now);

@@ -9,7 +9,7 @@
 //!
 //! | a group that | costs |
 //! |---|---|
-//! | is in use | what a `Raft` costs. Its heartbeats travel with those of all other groups, in one message for each node |
+//! | is in use | what a `Raft` costs. Its heartbeats travel with those of all other groups, in one message for each node. Between two commands, a heartbeat only updates a few numbers |
 //! | is not used for an election timeout | some 300 bytes of memory on each node. It keeps its leader and its lease, and from the next round trip on shares a single heartbeat with all such groups |
 //! | is not used for [`hibernate_after`](MultiConfig::hibernate_after) | some 100 bytes of memory. It sleeps: it sends nothing and has no timers. Any command wakes it |
 //!
@@ -87,6 +87,7 @@ mod handle;
 mod heartbeats;
 mod hibernation;
 mod lend;
+mod nap;
 mod node;
 mod parcel;
 mod peers;

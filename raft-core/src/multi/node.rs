@@ -182,7 +182,7 @@ impl MultiRaft {
     }
 
     pub(super) fn add(&mut self, group: GroupId, raft: Raft) {
-        let state = State::Awake(Awake::new(raft, self.now));
+        let state = State::Awake(Awake::new(Box::new(raft), self.now));
         let place = self.groups.insert(group, state);
         self.schedule(place);
     }

@@ -193,6 +193,7 @@ impl MultiRaft {
             self.try_to_sleep(place);
         } else {
             self.doze_as_follower(place, self.config.groups.election_timeout);
+            self.nap(place);
         }
     }
 

@@ -25,9 +25,13 @@ impl MultiRaft {
         };
         let since = leader.support_since;
         if since == 0 {
-            // Support is not worth it for a group that will soon sleep.
             let timeout = config.groups.election_timeout;
             let unused = now.since(leader.used_at);
+            if unused < timeout {
+                return false;
+            }
+            self.counters.dozed += u64::from(leader.stored.is_whole());
+            // Support is not worth it for a group that will soon sleep.
             let stays = config
                 .hibernate_after
                 .is_none_or(|after| after.saturating_sub(unused) > timeout);
@@ -36,6 +40,9 @@ impl MultiRaft {
                 for id in leader.followers() {
                     self.peers.request_support(id, slot.group, leader.term, now);
                 }
+            } else {
+                // With support, the member is frozen when the support is granted.
+                leader.stored.freeze();
             }
             return false;
         }
@@ -45,16 +52,18 @@ impl MultiRaft {
         {
             return false;
         }
-        let (raft, absent) = (leader.thaw(&config.groups, now), leader.absent);
-        let used_at = leader.used_at;
+        let (absent, used_at) = (leader.absent, leader.used_at);
         let sleep_timer = config
             .hibernate_after
             .map(|after| self.wheel.insert(used_at + after, place));
         self.most_timers = self.most_timers.max(self.wheel.len());
         self.leave_led(place);
         self.counters.supported += 1;
-        if let Some(state) = self.groups.state_mut(place) {
-            let leader = SupportedLeader::new(raft, absent, used_at, sleep_timer);
+        if let Some(state) = self.groups.state_mut(place)
+            && let State::DozingLeader(leader) = core::mem::replace(state, State::Empty)
+        {
+            let mut raft = leader.thaw(&self.config.groups, now);
+            let leader = SupportedLeader::new(&mut raft, absent, used_at, sleep_timer);
             *state = State::SupportedLeader(leader.into());
         }
         true
@@ -194,6 +203,7 @@ impl MultiRaft {
         let place = self.groups.place(group);
         if let Some(place) = place {
             self.doze_as_follower(place, Duration::ZERO);
+            self.freeze_follower(place);
         }
         let state = place.and_then(|place| self.groups.state_mut(place));
         let timeout = self.config.groups.election_timeout;

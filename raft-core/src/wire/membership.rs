@@ -172,7 +172,7 @@ pub fn decode_membership(bytes: &mut Bytes) -> Result<Membership, WireError> {
     Ok(membership)
 }
 
-pub(super) fn take_membership(from: &mut Reader<'_>) -> Result<Membership, WireError> {
+pub(crate) fn take_membership(from: &mut Reader<'_>) -> Result<Membership, WireError> {
     let flags = from.u8()?;
     let is_joint_or_stays = flags & (JOINT | LEAVES_ALONE) != LEAVES_ALONE;
     let lacks_records = flags & (RECORDS | CLUSTER) == CLUSTER;

@@ -43,9 +43,8 @@ use fields::{put_position, take_flag, take_position};
 use introduction::{
     GREETINGS_SINCE, greeting_len, introduction_len, put_introduction, take_introduction,
 };
-use membership::take_membership;
 pub use membership::{decode_membership, encode_membership, membership_len};
-pub(crate) use membership::{put_lineage, take_lineage};
+pub(crate) use membership::{put_lineage, take_lineage, take_membership};
 
 /// Bytes of an append before its first entry.
 pub(crate) const APPEND_HEADER_BYTES: usize = 36;

@@ -29,6 +29,16 @@ fn beats(dozing: &mut DozingLeader, now: Instant) -> Vec<(NodeId, Heartbeat)> {
     sent
 }
 
+fn dozing_leader(raft: &Raft, now: Instant) -> Option<DozingLeader> {
+    let (awake, absent) = (Awake::new(raft.clone().into(), now), Absent::default());
+    DozingLeader::is_possible(raft, absent, now).then(|| DozingLeader::new(*awake, absent))
+}
+
+fn dozing_follower(raft: &Raft, now: Instant) -> Option<DozingFollower> {
+    let awake = Awake::new(raft.clone().into(), now);
+    DozingFollower::is_possible(raft, now).then(|| DozingFollower::new(*awake))
+}
+
 /// The same leader awake and dozing. Its followers 2 and 3 have answered a round.
 fn leaders() -> (Raft, DozingLeader, Instant) {
     let mut awake = leader(&[2, 3], 4);
@@ -42,15 +52,18 @@ fn leaders() -> (Raft, DozingLeader, Instant) {
         };
         awake.handle_message(from, Message::HeartbeatReply(reply), now);
     }
-    let dozing = DozingLeader::new(&awake, Absent::default(), now, 0, now).unwrap();
+    let dozing = dozing_leader(&awake, now).unwrap();
     (awake, dozing, now)
 }
 
 proptest! {
     /// If all followers answer each round in time, the heartbeats and the leases are equal.
     #[test]
-    fn a_dozing_leader_sends_the_same_heartbeats(rounds in 1_u64..12) {
+    fn a_dozing_leader_sends_the_same_heartbeats(rounds in 1_u64..12, is_frozen in any::<bool>()) {
         let (mut awake, mut dozing, mut now) = leaders();
+        if is_frozen {
+            dozing.stored.freeze();
+        }
         for round in 0..rounds {
             now = now + INTERVAL;
             let sent = beat(&mut awake, now);
@@ -63,7 +76,7 @@ proptest! {
                 awake.handle_message(from, Message::HeartbeatReply(reply), now);
             }
         }
-        let mut woken = dozing.thaw(&awake.config, now);
+        let mut woken = dozing.clone().thaw(&awake.config, now);
         prop_assert_eq!(woken.lease_until(), awake.lease_until());
         prop_assert_eq!(woken.counters(), awake.counters());
         prop_assert_eq!(woken.current_as_of(), awake.current_as_of());
@@ -77,8 +90,12 @@ proptest! {
     #[test]
     fn a_dozing_leader_claims_no_more_than_an_awake_one(
         answers in prop::collection::vec((2_u64..4, 0_usize..6, 0_u64..60), 1..60),
+        is_frozen in any::<bool>(),
     ) {
         let (mut awake, mut dozing, mut now) = leaders();
+        if is_frozen {
+            dozing.stored.freeze();
+        }
         let mut sent = Vec::new();
         // For each mark, the first round that was sent after it arrived.
         let mut after = BTreeMap::from([(NO_MARK, 0), (77, 0), (78, 0)]);
@@ -102,7 +119,7 @@ proptest! {
             let reply = HeartbeatReply { term: awake.term(), round, mark };
             prop_assert!(dozing.handle_reply(NodeId(from), &reply).is_some());
             awake.handle_message(NodeId(from), Message::HeartbeatReply(reply), now);
-            let woken = dozing.thaw(&awake.config, now);
+            let woken = dozing.clone().thaw(&awake.config, now);
             prop_assert!(woken.lease_until() <= awake.lease_until());
             prop_assert!(woken.current_as_of() <= awake.current_as_of());
             for (peer, other) in woken.peers.iter().zip(&awake.peers) {
@@ -115,10 +132,14 @@ proptest! {
     #[test]
     fn a_dozing_follower_gives_the_same_answers(
         steps in prop::collection::vec((25_u64..150, 0_usize..4), 1..40),
+        is_frozen in any::<bool>(),
     ) {
         let members = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
         let mut awake = follower(&[1, 1, 2], 1, &members, false);
-        let mut dozing = DozingFollower::new(&awake, awake.now).unwrap();
+        let mut dozing = dozing_follower(&awake, awake.now).unwrap();
+        if is_frozen {
+            dozing.stored.freeze();
+        }
         let mut random = SplitMix64::new(5);
         let mut now = awake.now;
         // The marks of both followers, oldest first.
@@ -145,7 +166,7 @@ proptest! {
             let answer = dozing.answer(NodeId(2), &two, &mut random, now).unwrap();
             prop_assert_eq!((answer.term, answer.round), (expected.term, expected.round));
             marks.push((expected.mark, answer.mark));
-            let woken = dozing.thaw(&awake.config, now);
+            let woken = dozing.clone().thaw(&awake.config, now);
             prop_assert_eq!(woken.leader_heard, awake.leader_heard);
             prop_assert_eq!((woken.leader, woken.commit, woken.log.last()), (awake.leader, awake.commit, awake.log.last()));
             prop_assert!(woken.current_as_of() <= awake.current_as_of());
@@ -158,7 +179,7 @@ proptest! {
 fn a_dozing_follower_is_as_current_as_an_awake_one() {
     let members = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
     let raft = follower(&[1, 1, 2], 1, &members, false);
-    let mut dozing = DozingFollower::new(&raft, raft.now).unwrap();
+    let mut dozing = dozing_follower(&raft, raft.now).unwrap();
     let mut random = SplitMix64::new(5);
     let mut marks = Vec::from([NO_MARK, NO_MARK]);
     let mut now = raft.now;
@@ -174,7 +195,11 @@ fn a_dozing_follower_is_as_current_as_an_awake_one() {
         let answer = dozing.answer(NodeId(2), &heartbeat, &mut random, now);
         marks.push(answer.unwrap().mark);
     }
-    let (at, index) = dozing.thaw(&raft.config, now).current_as_of().unwrap();
+    let (at, index) = dozing
+        .clone()
+        .thaw(&raft.config, now)
+        .current_as_of()
+        .unwrap();
     assert_eq!((now.since(at), index), (INTERVAL * 2, raft.commit));
 }
 
@@ -210,7 +235,7 @@ fn only_plain_heartbeats_and_replies_are_handled_while_dozing() {
 
     let members = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
     let raft = follower(&[1, 1, 2], 1, &members, false);
-    let mut dozing = DozingFollower::new(&raft, raft.now).unwrap();
+    let mut dozing = dozing_follower(&raft, raft.now).unwrap();
     let mut random = SplitMix64::new(5);
     let mut proves = |from, term, commit, mark_commit| {
         let heartbeat = Heartbeat {
@@ -251,15 +276,32 @@ fn a_leader_without_a_reply_wakes() {
         assert!(dozing.handle_reply(NodeId(2), &reply).is_some());
     }
     assert_eq!(count, 4);
-    let mut woken = dozing.thaw(&awake.config, now);
+    let mut woken = dozing.clone().thaw(&awake.config, now);
     assert!(woken.lease_read(now).is_ok());
-    assert!(DozingLeader::new(&woken, Absent::default(), now, 0, now).is_none());
+    assert!(dozing_leader(&woken, now).is_none());
     // Its followers get some time to answer before it steps down.
     drain(&mut woken, now);
     woken.handle_timeout(now + INTERVAL);
     assert_eq!(woken.role(), Role::Leader);
     woken.handle_timeout(now + INTERVAL * 10);
     assert_eq!(woken.role(), Role::Follower);
+}
+
+#[test]
+fn a_quorum_renews_the_lease_of_a_leader_that_naps() {
+    let (awake, mut dozing, now) = leaders();
+    let now = now + INTERVAL;
+    let (from, Heartbeat { term, round, .. }) = beats(&mut dozing, now)[0];
+    dozing.handle_reply(
+        from,
+        &HeartbeatReply {
+            term,
+            round,
+            mark: 5,
+        },
+    );
+    let woken = dozing.thaw(&awake.config, now);
+    assert_eq!(woken.lease_until(), awake.lease_until() + INTERVAL);
 }
 
 /// A dozing follower claims to have everything that is committed.
@@ -269,7 +311,7 @@ fn a_follower_that_lacks_committed_entries_does_not_doze() {
     let mut raft = follower(&[1, 1, 2], 1, &members, false);
     for (known, dozes) in [(raft.commit, true), (raft.commit.next(), false)] {
         raft.marks = crate::marks::Marks::resume(Some((raft.now, known)));
-        assert_eq!(DozingFollower::new(&raft, raft.now).is_some(), dozes);
+        assert_eq!(dozing_follower(&raft, raft.now).is_some(), dozes);
     }
 }
 
@@ -278,7 +320,7 @@ fn a_follower_that_lacks_committed_entries_does_not_doze() {
 fn a_follower_without_a_leader_does_not_doze() {
     let members = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
     let raft = follower(&[1, 1, 2], 1, &members, false);
-    assert!(DozingFollower::new(&raft, raft.now).is_some());
+    assert!(dozing_follower(&raft, raft.now).is_some());
     let later = raft.now + raft.config.election_timeout;
-    assert!(DozingFollower::new(&raft, later).is_none());
+    assert!(dozing_follower(&raft, later).is_none());
 }

@@ -1,0 +1,163 @@
+//! Cheap heartbeats between two uses of a group.
+//!
+//! If thousands of groups are each used now and then, they send several heartbeats for each command. An awake member spreads
+//! the numbers for a heartbeat over many cache lines. So a member *naps* as soon as it has no work: it [dozes](super::doze), but
+//! its [`Raft`] stays whole, and waking only copies a few numbers back. The member is frozen when its group has not been used
+//! for an election timeout.
+
+use alloc::boxed::Box;
+use core::time::Duration;
+
+use quorate_clocks::Instant;
+
+use super::doze::{DozingFollower, DozingLeader};
+use super::followers::Absent;
+use super::frozen::Frozen;
+use super::group::{SleepRequest, State};
+use super::{MultiRaft, Place};
+use crate::{Config, Raft, Role};
+
+/// Maximum number of naps of a member in a heartbeat interval. Further ones would cost more than the heartbeat of an awake member.
+const MAX_NAPS: u8 = 12;
+
+/// The [`Raft`] of a dozing member, as it was when the member began to doze.
+#[derive(Clone, Debug)]
+pub(super) enum Stored {
+    Whole(Box<Raft>),
+    Frozen(Frozen),
+}
+
+impl Stored {
+    pub(super) const fn is_whole(&self) -> bool {
+        matches!(self, Self::Whole(_))
+    }
+
+    /// Returns false if the member was frozen before.
+    pub(super) fn freeze(&mut self) -> bool {
+        let Self::Whole(raft) = self else {
+            return false;
+        };
+        *self = Self::Frozen(Frozen::new(raft));
+        true
+    }
+
+    pub(super) fn into_raft(self, template: &Config) -> Box<Raft> {
+        match self {
+            Self::Whole(raft) => raft,
+            Self::Frozen(frozen) => Box::new(frozen.thaw(template)),
+        }
+    }
+}
+
+/// Counts the naps of a member in the current heartbeat interval.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Naps {
+    /// The low bits of the number of the interval.
+    interval: u8,
+    count: u8,
+}
+
+impl Naps {
+    fn has_more(&mut self, now: Instant, heartbeat_interval: Duration) -> bool {
+        let interval = (now.as_nanos() / (heartbeat_interval.as_nanos() as u64).max(1)) as u8;
+        if self.interval != interval {
+            *self = Self { interval, count: 0 };
+        }
+        self.count < MAX_NAPS
+    }
+}
+
+impl MultiRaft {
+    /// Lets a member nap if it has no work. It must have sent all its messages.
+    pub(super) fn nap(&mut self, place: Place) {
+        let (now, config) = (self.now, &self.config.groups);
+        let Some(slot) = self.groups.slot_mut(place) else {
+            return;
+        };
+        let State::Awake(awake) = &slot.state else {
+            return;
+        };
+        let raft = &awake.raft;
+        if raft.commit != raft.log.last().index
+            || awake.sleep_request != SleepRequest::None
+            || !slot.naps.has_more(now, config.heartbeat_interval)
+            || raft.has_questions()
+        {
+            return;
+        }
+        // A nap must lose nothing that an awake member knows: no round or mark may be in flight that a dozing one cannot keep.
+        if raft.role == Role::Leader {
+            let round = raft.reads.round();
+            if raft.reads.is_answered()
+                && raft.peers.iter().all(|peer| peer.round == round)
+                && DozingLeader::is_possible(raft, Absent::default(), now)
+            {
+                slot.naps.count += 1;
+                self.begin_dozing_as_leader(place, Absent::default());
+            }
+        } else if raft.marks.count_made() <= 2 && DozingFollower::is_possible(raft, now) {
+            slot.naps.count += 1;
+            self.begin_dozing_as_follower(place);
+        }
+    }
+
+    /// Whether a member naps, and can wake without a message to another node.
+    pub(super) fn is_napping(&self, place: Place) -> bool {
+        match self.groups.state(place) {
+            Some(State::DozingLeader(leader)) => {
+                leader.stored.is_whole() && leader.support_since == 0
+            }
+            Some(State::DozingFollower(follower)) => follower.stored.is_whole(),
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_clocks::NodeId;
+
+    use super::*;
+    use crate::Membership;
+    use crate::multi::frozen::tests::{follower, leader};
+    use crate::multi::{GroupId, MultiConfig};
+
+    const GROUP: GroupId = GroupId(7);
+
+    fn node_with(raft: Raft) -> MultiRaft {
+        let (mut config, now) = (MultiConfig::new(raft.config.clone()), raft.now);
+        config.hibernate_after = None;
+        let mut node = MultiRaft::new(config, 1, now).unwrap();
+        node.insert(GROUP, raft, now).unwrap();
+        node
+    }
+
+    fn naps_after_a_loan(node: &mut MultiRaft, now: Instant) -> bool {
+        node.lend(GROUP, now, |raft| (raft, ())).unwrap();
+        while node.poll_transmit().is_some() {}
+        node.is_napping(0)
+    }
+
+    #[test]
+    fn a_member_naps_between_uses_unless_they_are_frequent() {
+        let members = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
+        for raft in [leader(&[2, 3], 1), follower(&[1], 0, &members, false)] {
+            let (now, interval) = (raft.now, raft.config.heartbeat_interval);
+            let mut node = node_with(raft);
+            for _ in 0..MAX_NAPS {
+                assert!(naps_after_a_loan(&mut node, now));
+            }
+            assert!(!naps_after_a_loan(&mut node, now));
+            assert!(naps_after_a_loan(&mut node, now + interval));
+            assert_eq!(node.counters().dozed, 0);
+        }
+    }
+
+    #[test]
+    fn a_leader_does_not_nap_before_all_have_answered() {
+        let mut raft = leader(&[2, 3], 1);
+        let now = raft.now;
+        raft.peers[1].round -= 1;
+        assert!(!naps_after_a_loan(&mut node_with(raft), now));
+    }
+}
