@@ -239,6 +239,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-idempotency",
             "quorate-leases",
             "quorate-raft-core",
+            "quorate-raft-log",
+            "quorate-raft-node",
         ],
     ),
     (

@@ -16,11 +16,14 @@
 mod clocks;
 mod consistency;
 mod counts;
+mod drivers;
+mod files;
 mod idempotency;
 mod leases;
 mod paxos;
 mod raft;
 mod transport;
+mod world;
 
 use std::error::Error;
 use std::path::Path;
@@ -42,6 +45,8 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         consistency::count(&mut paths);
         idempotency::count(&mut paths);
         leases::count(&mut paths);
+        // Last, so that a change of the drivers leaves the heap of the other paths as it is.
+        drivers::count(&mut paths);
         return Ok(ExitCode::SUCCESS);
     }
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("counts.txt");
