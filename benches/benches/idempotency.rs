@@ -104,8 +104,9 @@ fn store(criterion: &mut Criterion) {
     });
     group.bench_function("replay", |bencher| {
         let mut store = store.clone();
-        // A different key each time: when a client retries, its key is no longer in the processor's caches.
-        let keys: Vec<Key> = (0..KEYS).step_by(997).map(key).collect();
+        // When a client retries, its key is no longer in the processor's caches. So visit all keys, far apart. The stride is prime.
+        let numbers = (0..KEYS).map(|number| number * 7_919 % KEYS);
+        let keys: Vec<Key> = numbers.map(key).collect();
         let mut next = 0;
         let now = store.now();
         bencher.iter(|| {
