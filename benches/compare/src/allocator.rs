@@ -1,4 +1,16 @@
-//! Settings of the system's allocator.
+//! Settings of the system's allocator, and counts of what it has allocated.
+
+/// Runs some work, and counts its allocations. Only the program `count-memory` has a meter.
+pub type Meter = fn(&mut dyn FnMut()) -> Allocated;
+
+/// The memory that some work has allocated.
+#[derive(Clone, Copy, Debug)]
+pub struct Allocated {
+    /// Allocated minus freed.
+    pub kept_bytes: i64,
+    /// The most at once.
+    pub peak_bytes: u64,
+}
 
 /// Makes glibc keep freed memory.
 ///

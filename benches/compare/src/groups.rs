@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use quorate_benches::MultiCluster;
 
+use crate::Meter;
 use crate::measure::Summary;
 use crate::output::{Output, Row};
 use crate::raft_rs::RaftRsGroups;
@@ -26,13 +27,13 @@ struct System {
     name: &'static str,
     /// Runs one heartbeat interval of all groups.
     round: Box<dyn FnMut()>,
-    /// Memory of all groups. `None` without the feature `bytes`.
+    /// Memory of all groups. `None` without a [`Meter`].
     bytes: Option<i64>,
     /// Nanoseconds per group, for each round.
     nanos: Vec<f64>,
 }
 
-pub(crate) fn report(arguments: &Arguments) {
+pub(crate) fn report(arguments: &Arguments, meter: Option<Meter>) {
     let Arguments {
         groups,
         rounds,
@@ -43,7 +44,7 @@ pub(crate) fn report(arguments: &Arguments) {
          Processor time per group and heartbeat interval, for the ticks, heartbeats and answers of all members.\n\
          Each system has {rounds} intervals, in turn."
     ));
-    let mut systems = systems(groups);
+    let mut systems = systems(groups, meter);
     for _ in 0..rounds {
         for system in &mut systems {
             let started = Instant::now();
@@ -64,30 +65,44 @@ pub(crate) fn report(arguments: &Arguments) {
         time.into(),
     ));
     if bytes.is_empty() {
-        output.explain("\nTo measure the memory, too, build with `--features bytes`.");
+        output.explain("\nTo measure the memory, too, run cargo with `--bin count-memory`.");
     } else {
         output.show(&Row::new("memory of a quiet group", "bytes", bytes));
     }
 }
 
-fn systems(groups: u64) -> [System; 3] {
+fn systems(groups: u64, meter: Option<Meter>) -> [System; 3] {
     [
         system(
             "quorate, awake",
             || MultiCluster::new(groups, None),
             MultiCluster::round,
+            meter,
         ),
         system(
             "quorate, asleep",
             || MultiCluster::new(groups, Some(Duration::from_secs(1))),
             MultiCluster::round,
+            meter,
         ),
-        system("raft-rs", || RaftRsGroups::new(groups), RaftRsGroups::round),
+        system(
+            "raft-rs",
+            || RaftRsGroups::new(groups),
+            RaftRsGroups::round,
+            meter,
+        ),
     ]
 }
 
-fn system<C: 'static>(name: &'static str, make: impl FnOnce() -> C, round: fn(&mut C)) -> System {
-    let (mut cluster, bytes) = with_memory(make);
+fn system<C: 'static>(
+    name: &'static str,
+    make: impl Fn() -> C,
+    round: fn(&mut C),
+    meter: Option<Meter>,
+) -> System {
+    let mut measured = None;
+    let bytes = meter.map(|meter| meter(&mut || measured = Some(make())).kept_bytes);
+    let mut cluster = measured.unwrap_or_else(make);
     System {
         name,
         round: Box::new(move || round(black_box(&mut cluster))),
@@ -96,26 +111,18 @@ fn system<C: 'static>(name: &'static str, make: impl FnOnce() -> C, round: fn(&m
     }
 }
 
-/// Returns what `make` returns, and the bytes that it has allocated and not freed.
-#[cfg(any(test, feature = "bytes"))]
-fn with_memory<C>(make: impl FnOnce() -> C) -> (C, Option<i64>) {
-    let mut made = None;
-    let counts = allocation_counter::measure(|| made = Some(make()));
-    (made.expect("`measure` runs it"), Some(counts.bytes_current))
-}
-
-#[cfg(not(any(test, feature = "bytes")))]
-fn with_memory<C>(make: impl FnOnce() -> C) -> (C, Option<i64>) {
-    (make(), None)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_group_takes_at_most_a_tenth_of_the_memory_of_raft_rs() {
-        let [awake, asleep, theirs] = systems(3_000).map(|system| system.bytes.expect("counted"));
+        let meter: Meter = |work| crate::Allocated {
+            kept_bytes: allocation_counter::measure(work).bytes_current,
+            peak_bytes: 0,
+        };
+        let systems = systems(3_000, Some(meter));
+        let [awake, asleep, theirs] = systems.map(|system| system.bytes.expect("counted"));
         assert!(awake * 10 <= theirs, "{awake} {theirs}");
         assert!(asleep * 10 <= theirs, "{asleep} {theirs}");
     }

@@ -9,6 +9,7 @@ use quorate_clocks::SplitMix64;
 use quorate_consistency::isolation::{Options, Promise, diagnose};
 use quorate_consistency::{Action, Operation, Outcome, Seen, Transactions};
 
+use crate::Meter;
 use crate::measure::Summary;
 use crate::output::{Output, Row};
 
@@ -29,14 +30,14 @@ pub(crate) struct Arguments {
     output: Output,
 }
 
-pub(crate) fn report(arguments: &Arguments) {
+pub(crate) fn report(arguments: &Arguments, meter: Option<Meter>) {
     arguments.output.explain(&format!(
         "{} transactions over lists by {PROCESSES} clients: the processor time of {} runs in turn, and the peak memory of the\n\
          check, without the history. Quorate judges 30 promises, and adya strict serializability.",
         arguments.transactions, arguments.runs
     ));
-    if cfg!(not(feature = "bytes")) {
-        let how = "To measure the memory, too, build with `--features bytes`.";
+    if meter.is_none() {
+        let how = "To measure the memory, too, run cargo with `--bin count-memory`.";
         arguments.output.explain(how);
     }
     for (title, has_snapshots) in [
@@ -69,7 +70,8 @@ pub(crate) fn report(arguments: &Arguments) {
         let time = Row::new(format!("{title}: time"), "ns", times.collect());
         arguments.output.show(&time);
         let bytes = checkers.iter().filter_map(|(name, check)| {
-            let bytes = peak_memory(check)? as f64 / history.len() as f64;
+            let allocated = meter?(&mut || _ = black_box(check()));
+            let bytes = allocated.peak_bytes as f64 / history.len() as f64;
             Some(Summary::exact(name, bytes))
         });
         let bytes: Vec<_> = bytes.collect();
@@ -78,20 +80,6 @@ pub(crate) fn report(arguments: &Arguments) {
             arguments.output.show(&memory);
         }
     }
-}
-
-/// Returns the most memory that a check had allocated at once.
-#[cfg(feature = "bytes")]
-fn peak_memory(check: &dyn Fn() -> bool) -> Option<u64> {
-    let counts = allocation_counter::measure(|| {
-        black_box(check());
-    });
-    Some(counts.bytes_max)
-}
-
-#[cfg(not(feature = "bytes"))]
-fn peak_memory(_: &dyn Fn() -> bool) -> Option<u64> {
-    None
 }
 
 /// A list, with the number of the commit that added each element.

@@ -34,9 +34,11 @@ mod transport;
 
 use clap::{Parser, Subcommand};
 
+pub use allocator::{Allocated, Meter};
+
 /// Compares the speed of Quorate with that of other crates that do the same work.
 ///
-/// Without a command, it runs all comparisons, which takes about ten minutes after they are built, and writes a report. All systems take
+/// Without a command, it runs all comparisons, which takes about five minutes after they are built, and writes a report. All systems take
 /// turns, so that other load on the machine slows them equally. Measure with the profile `bench`:
 /// cargo run --profile bench -p quorate-compare
 #[derive(Debug, Parser)]
@@ -44,7 +46,8 @@ use clap::{Parser, Subcommand};
     version,
     args_conflicts_with_subcommands = true,
     args_override_self = true,
-    after_help = "Four comparisons need other options of cargo:\n  \
+    after_help = "Some comparisons need other options of cargo:\n  \
+        --bin count-memory -- groups        also the memory; the same for `isolation`\n  \
         --bin raft-cores                    replication by Raft cores: Quorate, omnipaxos and raft-rs\n  \
         --features logs -- logs             appends to logs: Quorate, raft-engine and redb\n  \
         --features members -- members       typed writes that run exactly once, beside plain proposals\n  \
@@ -132,8 +135,8 @@ pub fn compare_raft_cores() {
     raft_cores::report(&RaftCores::parse().arguments);
 }
 
-/// Runs the program `quorate-compare`.
-pub fn compare() {
+/// Runs the program `quorate-compare`, or with a meter `count-memory`.
+pub fn compare(meter: Option<Meter>) {
     let Arguments { command, report } = Arguments::parse();
     let Some(command) = command else {
         report::report(&report);
@@ -144,9 +147,9 @@ pub fn compare() {
         Command::Clocks(arguments) => clocks::report(&arguments),
         Command::Differential(arguments) => differential::report(&arguments),
         Command::Elections(arguments) => elections::report(&arguments),
-        Command::Groups(arguments) => groups::report(&arguments),
+        Command::Groups(arguments) => groups::report(&arguments, meter),
         Command::Histories(arguments) => histories::report(&arguments),
-        Command::Isolation(arguments) => isolation::report(&arguments),
+        Command::Isolation(arguments) => isolation::report(&arguments, meter),
         Command::Keys(arguments) => keys::report(&arguments),
         #[cfg(feature = "logs")]
         Command::Logs(arguments) => logs::report(&arguments),

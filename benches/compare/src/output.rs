@@ -13,6 +13,7 @@ pub(crate) struct Output {
 
 /// One operation in several systems. The first is Quorate as users get it by default.
 #[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
 pub(crate) struct Row {
     pub(crate) title: String,
     /// What is measured, such as `ns`.
@@ -23,9 +24,9 @@ pub(crate) struct Row {
     /// Whether a higher number is better.
     #[serde(default)]
     pub(crate) is_rate: bool,
-    /// Whether all systems were built with cargo's default release profile.
+    /// Whether all systems were built with the profile `bench`, instead of cargo's default release profile.
     #[serde(default)]
-    pub(crate) is_untuned: bool,
+    pub(crate) is_tuned: bool,
     pub(crate) systems: Vec<Summary>,
 }
 
@@ -36,18 +37,14 @@ impl Row {
             unit: unit.to_owned(),
             at: None,
             is_rate: false,
-            is_untuned: false,
+            is_tuned: false,
             systems,
         }
     }
 
-    /// The title, and the profile if it is not `bench`.
+    /// The title, and the profile if it is not the default.
     pub(crate) fn label(&self) -> String {
-        let profile = if self.is_untuned {
-            " (default profile)"
-        } else {
-            ""
-        };
+        let profile = if self.is_tuned { " (fat LTO)" } else { "" };
         format!("{}{profile}", self.title)
     }
 

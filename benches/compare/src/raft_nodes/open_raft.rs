@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures_util::future::try_join_all;
+use futures_util::TryStreamExt;
 use openraft::{Config, Raft, SnapshotPolicy};
 use quorate_benches::{COMPACT_EVERY, Replicated, decoded};
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-use super::HEARTBEAT_INTERVAL;
+use super::callers::{Calls, greatest, runtime};
 use super::network::Network;
 use super::store::{Command, State, Store, Tally, Types};
+use super::{HEARTBEAT_INTERVAL, Logs, MEMBERS};
 
 /// A leader of openraft refuses commands if it had no answer from a majority for this time. The members stand still while other
 /// systems are measured, so it is longer than that.
@@ -22,15 +23,16 @@ pub(super) struct OpenRaftCluster {
     runtime: Runtime,
     leader: Raft<Types, State>,
     tallies: Vec<watch::Receiver<Tally>>,
+    calls: Calls,
 }
 
 impl OpenRaftCluster {
-    /// `store` creates the log of a member.
-    pub(super) fn new(members: u64, store: fn() -> Store) -> Self {
-        let runtime = Builder::new_current_thread()
-            .enable_time()
-            .build()
-            .expect("a runtime starts");
+    pub(super) fn new(logs: Logs, calls: Calls) -> Self {
+        let runtime = runtime();
+        let store = match logs {
+            Logs::Files => Store::in_files,
+            Logs::Memory => Store::default,
+        };
         let config = Config {
             heartbeat_interval: HEARTBEAT_INTERVAL.as_millis() as u64,
             election_timeout_min: ELECTION_TIMEOUT_MS,
@@ -46,7 +48,7 @@ impl OpenRaftCluster {
         let (leader, tallies) = runtime.block_on(async {
             let network = Network::default();
             let (mut rafts, mut tallies) = (Vec::new(), Vec::new());
-            for id in 0..members {
+            for id in 0..MEMBERS {
                 let state = State::default();
                 tallies.push(state.subscribe());
                 let (config, network) = (Arc::clone(&config), network.clone());
@@ -55,7 +57,7 @@ impl OpenRaftCluster {
             }
             let leader = rafts[0].clone();
             network.0.get_or_init(|| rafts);
-            let all: BTreeSet<_> = (0..members).collect();
+            let all: BTreeSet<_> = (0..MEMBERS).collect();
             leader.initialize(all).await.expect("the logs are empty");
             // A leader refuses commands until a majority has answered.
             let leads = leader.wait(None);
@@ -67,6 +69,7 @@ impl OpenRaftCluster {
             runtime,
             leader,
             tallies,
+            calls,
         }
     }
 }
@@ -77,12 +80,29 @@ impl Replicated for OpenRaftCluster {
             runtime,
             leader,
             tallies,
+            calls,
         } = self;
+        let leader = &*leader;
         runtime.block_on(async {
-            let proposals =
-                decoded(count, template).map(|command| leader.client_write(Command(command)));
-            let applied = try_join_all(proposals).await.expect("the leader is stable");
-            let last = applied.iter().map(|applied| applied.log_id).max();
+            let commands = decoded(count, template).map(Command);
+            let last = match calls {
+                Calls::Single => {
+                    let call = |command| async move {
+                        let applied = leader.client_write(command).await;
+                        applied.expect("the leader is stable").log_id
+                    };
+                    greatest(commands.map(call)).await
+                }
+                Calls::Batch => {
+                    let results = leader.client_write_many(commands).await;
+                    let mut results = results.expect("the leader runs");
+                    let mut last = None;
+                    while let Some(applied) = results.try_next().await.expect("the leader runs") {
+                        last = Some(applied.expect("the leader is stable").log_id);
+                    }
+                    last
+                }
+            };
             for tally in tallies {
                 let reached = tally.wait_for(|tally| tally.last >= last).await;
                 reached.expect("the members run");

@@ -1,47 +1,65 @@
 //! A cluster of Quorate's Raft nodes.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use quorate_benches::{Replicated, decoded};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Config, Index};
-use quorate_raft_node::{Node, NodeOptions, ReadLevel, RestoreError, StateMachine};
+use quorate_raft_log::MemoryLog;
+use quorate_raft_node::{
+    Applied, Node, NodeOptions, ProposeFailed, ReadLevel, RestoreError, StateMachine,
+};
 use quorate_transport::Memory;
 use tempfile::TempDir;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Runtime;
 
-use super::{ELECTION_TIMEOUT, HEARTBEAT_INTERVAL, log_folder};
+use super::callers::{Calls, greatest, runtime};
+use super::{ELECTION_TIMEOUT, HEARTBEAT_INTERVAL, Logs, MEMBERS, log_folder};
+
+/// Time for new members to introduce themselves. Then they can vote.
+const INTRODUCTIONS: Duration = Duration::from_millis(20);
 
 /// The nodes share a runtime of one thread, and a transport in memory.
 pub(super) struct NodeCluster {
     runtime: Runtime,
     nodes: Vec<Node<Tally>>,
     leader: usize,
-    /// Deletes the logs when the cluster is dropped.
-    _logs: TempDir,
+    calls: Calls,
+    /// Deletes the files when the cluster is dropped.
+    _folder: TempDir,
 }
 
 impl NodeCluster {
-    pub(super) fn new(members: u64, apply_on_runtime: bool) -> Self {
-        let logs =
+    pub(super) fn new(logs: Logs, calls: Calls, apply_on_runtime: bool) -> Self {
+        let folder =
             TempDir::with_prefix_in("quorate-compare-", log_folder()).expect("a folder for logs");
-        let runtime = Builder::new_current_thread()
-            .enable_time()
-            .build()
-            .expect("a runtime starts");
-        let ids = (0..members).map(NodeId);
+        let runtime = runtime();
+        let ids = (0..MEMBERS).map(NodeId);
         let (nodes, leader) = runtime.block_on(async {
             let start = |(id, transport): (NodeId, _)| {
                 let mut config = Config::new(id, ids.clone());
                 config.heartbeat_interval = HEARTBEAT_INTERVAL;
                 config.election_timeout = ELECTION_TIMEOUT;
-                let log = logs.path().join(id.to_string());
+                let directory = folder.path().join(id.to_string());
                 let mut options = NodeOptions::new(config);
                 options.apply_on_runtime = apply_on_runtime;
-                Node::open(&log, options, transport, Tally::default()).expect("a new log opens")
+                let state = Tally::default();
+                let node = match logs {
+                    Logs::Files => Node::open(&directory, options, transport, state),
+                    Logs::Memory => {
+                        let log = MemoryLog::default();
+                        Node::open_with_store(&directory, options, log, transport, state)
+                    }
+                };
+                node.expect("a new log opens")
             };
             let mesh = Memory::mesh(ids.clone(), 1_024);
             let nodes: Vec<_> = ids.clone().zip(mesh).map(start).collect();
+            // Saves the wait for an election timeout. If the campaign fails, that timeout elects a leader.
+            tokio::time::sleep(INTRODUCTIONS).await;
+            let _ = nodes[0].campaign().await;
             let leader = nodes[0].leader().await.expect("a leader is elected");
             (nodes, leader.0 as usize)
         });
@@ -49,7 +67,8 @@ impl NodeCluster {
             runtime,
             nodes,
             leader,
-            _logs: logs,
+            calls,
+            _folder: folder,
         }
     }
 
@@ -64,9 +83,17 @@ impl Replicated for NodeCluster {
     fn commit(&mut self, count: usize, template: &[u8]) {
         let leader = &self.nodes[self.leader];
         self.runtime.block_on(async {
-            let proposals = decoded(count, template).map(|command| leader.propose(command));
-            let applied = try_join_all(proposals).await.expect("the leader is stable");
-            let last = applied.iter().map(|applied| applied.position.index).max();
+            let commands = decoded(count, template);
+            let last = match self.calls {
+                Calls::Single => {
+                    let call = |command| async move { index(leader.propose(command).await) };
+                    greatest(commands.map(call)).await
+                }
+                Calls::Batch => {
+                    let results = leader.propose_many(commands.collect()).await;
+                    results.into_iter().map(index).max()
+                }
+            };
             for node in &self.nodes {
                 let reached = node.wait_applied(last.unwrap_or(Index::ZERO));
                 reached.await.expect("the nodes run");
@@ -82,6 +109,10 @@ impl Replicated for NodeCluster {
     fn checksum(&self) -> u64 {
         self.tallies().iter().map(|tally| tally.checksum).sum()
     }
+}
+
+fn index(result: Result<Applied<()>, ProposeFailed>) -> Index {
+    result.expect("the leader is stable").position.index
 }
 
 impl Drop for NodeCluster {

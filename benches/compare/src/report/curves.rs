@@ -14,8 +14,8 @@ const BELOW: f64 = 30.0;
 
 /// Draws a curve for each system, if the rows have at least two points. Both axes are logarithmic.
 pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
-    let tuned = rows.iter().filter(|row| !row.is_untuned);
-    let points = tuned.filter_map(|row| Some((row.at? as f64, row)));
+    let untuned = rows.iter().filter(|row| !row.is_tuned);
+    let points = untuned.filter_map(|row| Some((row.at? as f64, row)));
     let points: Vec<_> = points.collect();
     let [(first, row), .., (last, _)] = &points[..] else {
         return;

@@ -16,8 +16,8 @@ pub(super) fn page(results: &Results) -> String {
          <meta name=\"viewport\" content=\"width=device-width\">\n<title>Quorate and its rivals</title>\n<style>{STYLE}</style>\n\
          <main>\n<h1>Quorate and its rivals</h1>\n\
          <p>All systems did the same work in turn, on {} ({}). A bar is the median, and its line spans all runs. A factor says how \
-         many times better Quorate is, so a rival is ahead below 1×. The programs are built with fat LTO and one codegen unit. \
-         The default profile is that of <code>cargo build --release</code> in a new project.</p>\n<nav>",
+         many times better Quorate is, so a rival is ahead below 1×. The programs are built as \
+         <code>cargo build --release</code> builds a new project. Rows that say fat LTO also have one codegen unit.</p>\n<nav>",
         escaped(&machine.processor),
         escaped(&machine.details)
     );

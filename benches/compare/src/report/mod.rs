@@ -17,6 +17,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::exit_with;
 use machine::Machine;
+use programs::Programs;
 use results::{Comparison, Results};
 use sections::{SECTIONS, Section};
 
@@ -75,7 +76,7 @@ pub(crate) fn report(arguments: &Arguments) {
 }
 
 fn measure(sections: &[&Section], is_quick: bool) -> Vec<Comparison> {
-    let progress = ProgressBar::new(2 * sections.len() as u64);
+    let progress = ProgressBar::new(sections.len() as u64);
     let style = ProgressStyle::with_template("{elapsed_precise} [{bar:30}] {msg}");
     progress.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     progress.enable_steady_tick(Duration::from_secs(1));
@@ -86,21 +87,14 @@ fn measure(sections: &[&Section], is_quick: bool) -> Vec<Comparison> {
         }
         progress.set_message(step);
     };
-    let mut built = Vec::new();
-    for section in sections {
-        begin(format!("building {}", section.name));
-        built.push(build(section));
-        progress.inc(1);
-    }
+    let programs = Programs::build(sections, begin);
     let mut comparisons = Vec::new();
-    for (section, built) in sections.iter().zip(built) {
+    for section in sections {
         begin(format!("measuring {}", section.name));
         let mut rows = Vec::new();
-        let measured = built.and_then(|()| {
-            section.builds.iter().try_for_each(|&build| {
-                rows.extend(programs::run(section, build, is_quick)?);
-                Ok(())
-            })
+        let measured = section.builds.iter().try_for_each(|&build| {
+            rows.extend(programs.run(section, build, is_quick)?);
+            Ok(())
         });
         if let Err(error) = &measured {
             progress.suspend(|| eprintln!("warning: {} is not measured: {error}", section.name));
@@ -114,15 +108,6 @@ fn measure(sections: &[&Section], is_quick: bool) -> Vec<Comparison> {
     }
     progress.finish_and_clear();
     comparisons
-}
-
-fn build(section: &Section) -> Result<(), String> {
-    section.builds.iter().try_for_each(|&build| {
-        if section.name == "services" {
-            programs::build_service(build)?;
-        }
-        programs::build(section.program, build)
-    })
 }
 
 fn read(file: &Path) -> Result<Results, Box<dyn Error>> {
@@ -195,11 +180,11 @@ mod tests {
     #[test]
     fn a_headline_has_both_profiles() {
         let title = sections::HEADLINES[2].row;
-        let untuned = Row {
-            is_untuned: true,
+        let tuned = Row {
+            is_tuned: true,
             ..row(title, 2.0, 6.0)
         };
-        let results = results("reads", vec![row(title, 1.0, 4.0), untuned]);
+        let results = results("reads", vec![row(title, 1.0, 4.0), tuned]);
         assert_eq!(
             results.headlines().1[0][1..],
             ["1 ns", "a <b> | c: 4 (4.0×)", "2 ns against 6 (3.0×)"]

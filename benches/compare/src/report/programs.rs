@@ -1,94 +1,179 @@
 //! Builds and runs the programs that measure.
 
-use std::path::Path;
-use std::process::Command;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use serde::Deserialize;
 
 use super::sections::Section;
 use crate::output::Row;
+
+/// The options of cargo for all programs with the default profile. They are the same for any choice of comparisons, so that the programs
+/// share their dependencies, and nothing is built twice. `idempotent` asks for a newer Rust than it needs.
+const UNTUNED: &str = "--profile untuned -p quorate-compare -p quorate-compare-cells --features idempotent,logs,openraft --ignore-rust-version";
+
+/// The options of the command that starts the report, which has built most of this. Large rivals would take minutes with fat LTO.
+const TUNED: &str = "--profile bench -p quorate-compare";
+
+/// The service is built alone. The comparisons enable features that it does not have for its users, and one of them removes its logging.
+const SERVICE: &str = "--profile untuned -p quorate";
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Program {
     Compare,
     RaftCores,
-    /// `quorate-compare` with the rivals that take long to build.
+    /// `quorate-compare` with the rivals that take long to build. Only [`Build::Untuned`] has them.
     LargeRivals,
+    /// `quorate-compare`, which starts the program `quorate` beside it. Only for [`Build::Untuned`].
+    Services,
+    /// Only for [`Build::Untuned`].
     Cells,
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Build {
-    /// With the profile `bench`.
-    Tuned,
     /// As `cargo build --release` builds a new project.
     Untuned,
+    /// With the profile `bench`.
+    Tuned,
     /// Counts every allocation. Only its results about memory are used.
     Counting,
 }
 
-impl Build {
-    /// The options of cargo, separated by spaces.
-    const fn options(self) -> &'static str {
-        match self {
-            Self::Tuned => "--profile bench",
-            Self::Untuned => "--profile untuned",
-            Self::Counting => "--profile untuned --features bytes",
-        }
+/// A program for cargo to build.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+struct Target {
+    /// Separated by spaces.
+    options: &'static str,
+    name: &'static str,
+}
+
+impl Target {
+    const SERVICE: Self = Self {
+        options: SERVICE,
+        name: "quorate",
+    };
+
+    fn of(program: Program, build: Build) -> Self {
+        let options = if build == Build::Tuned {
+            TUNED
+        } else {
+            UNTUNED
+        };
+        let name = match program {
+            _ if build == Build::Counting => "count-memory",
+            Program::Compare | Program::LargeRivals | Program::Services => "quorate-compare",
+            Program::RaftCores => "raft-cores",
+            Program::Cells => "quorate-compare-cells",
+        };
+        Self { options, name }
     }
 }
 
-/// The options of `cargo run`, separated by spaces.
-fn options(program: Program, build: Build) -> String {
-    // `idempotent` asks for a newer Rust than it needs.
-    let program = match program {
-        Program::Compare => "-p quorate-compare",
-        Program::RaftCores => "-p quorate-compare --bin raft-cores",
-        Program::LargeRivals => {
-            "-p quorate-compare --features idempotent,logs,openraft --ignore-rust-version"
+/// The file of each program, or why it could not be built.
+pub(super) struct Programs(BTreeMap<Target, Result<PathBuf, String>>);
+
+impl Programs {
+    /// Builds what the sections need, with one call of cargo for each set of options. Tells `begin` about each call.
+    pub(super) fn build(sections: &[&Section], begin: impl Fn(String)) -> Self {
+        let mut wanted = BTreeMap::<_, BTreeSet<_>>::new();
+        for section in sections {
+            let builds = section.builds.iter();
+            let targets = builds.map(|&build| Target::of(section.program, build));
+            let service = (section.program == Program::Services).then_some(Target::SERVICE);
+            for Target { options, name } in targets.chain(service) {
+                wanted.entry(options).or_default().insert(name);
+            }
         }
-        Program::Cells => "-p quorate-compare-cells --features idempotent --ignore-rust-version",
-    };
-    format!("{} {program}", build.options())
+        let mut programs = BTreeMap::new();
+        for (options, names) in wanted {
+            let names = Vec::from_iter(names);
+            // A program that cannot be built, for example without `protoc`, must not stop the others.
+            let arguments = format!(
+                "build --keep-going {options} --bin {}",
+                names.join(" --bin ")
+            );
+            begin(format!("cargo {arguments}"));
+            let output = cargo(&arguments);
+            for name in names {
+                let file = output.clone().and_then(|output| {
+                    let failed = || failure(&format!("cargo {arguments}"), &output);
+                    executable(&output, name).ok_or_else(failed)
+                });
+                programs.insert(Target { options, name }, file);
+            }
+        }
+        Self(programs)
+    }
+
+    /// Measures a section that was passed to [`build`](Self::build).
+    pub(super) fn run(
+        &self,
+        section: &Section,
+        build: Build,
+        is_quick: bool,
+    ) -> Result<Vec<Row>, String> {
+        if section.program == Program::Services {
+            self.0[&Target::SERVICE].clone()?;
+        }
+        let target = Target::of(section.program, build);
+        let quick = if is_quick { section.quick } else { "" };
+        let arguments = format!("{} {quick} --json", section.arguments);
+        let output = Command::new(self.0[&target].as_ref()?)
+            .args(arguments.split_whitespace())
+            .output()
+            .map_err(|error| format!("cannot start {}: {error}", target.name))?;
+        if !output.status.success() {
+            return Err(failure(&format!("{} {arguments}", target.name), &output));
+        }
+        let output = String::from_utf8_lossy(&output.stdout);
+        let mut rows = Vec::new();
+        for line in output.lines().filter(|line| line.starts_with('{')) {
+            let mut row: Row =
+                serde_json::from_str(line).map_err(|error| format!("{error}: {line}"))?;
+            row.is_tuned = build == Build::Tuned;
+            if build != Build::Counting || row.unit == "bytes" {
+                rows.push(row);
+            }
+        }
+        Ok(rows)
+    }
 }
 
 /// The command that prints the results of a section as text.
 pub(super) fn command_line(section: &Section, build: Build) -> String {
-    let options = options(section.program, build);
-    format!("cargo run {options} -- {}", section.arguments)
-}
-
-/// Builds `quorate`, which the comparison of services starts.
-pub(super) fn build_service(build: Build) -> Result<(), String> {
-    cargo(&format!(
-        "build {} -p quorate --bin quorate",
-        build.options()
-    ))
-    .map(drop)
-}
-
-pub(super) fn build(program: Program, build: Build) -> Result<(), String> {
-    // Unlike `cargo build`, this builds only one of the package's programs.
-    cargo(&format!("run {} -- --help", options(program, build))).map(drop)
-}
-
-pub(super) fn run(section: &Section, build: Build, is_quick: bool) -> Result<Vec<Row>, String> {
-    let options = options(section.program, build);
-    let quick = if is_quick { section.quick } else { "" };
-    let arguments = section.arguments;
-    let output = cargo(&format!("run {options} -- {arguments} {quick} --json"))?;
-    let mut rows = Vec::new();
-    for line in output.lines().filter(|line| line.starts_with('{')) {
-        let mut row: Row =
-            serde_json::from_str(line).map_err(|error| format!("{error}: {line}"))?;
-        row.is_untuned = build == Build::Untuned;
-        if build != Build::Counting || row.unit == "bytes" {
-            rows.push(row);
+    let profile = if build == Build::Tuned {
+        "bench"
+    } else {
+        "untuned"
+    };
+    let package = match section.program {
+        Program::Compare | Program::RaftCores | Program::Services => "quorate-compare",
+        Program::LargeRivals => {
+            "quorate-compare --features idempotent,logs,openraft --ignore-rust-version"
         }
-    }
-    Ok(rows)
+        Program::Cells => "quorate-compare-cells --features idempotent --ignore-rust-version",
+    };
+    let (name, arguments) = (Target::of(section.program, build).name, section.arguments);
+    format!("cargo run --profile {profile} -p {package} --bin {name} -- {arguments}")
 }
 
-/// Runs cargo in this workspace, and returns its output.
-fn cargo(arguments: &str) -> Result<String, String> {
+/// The file of the program with this name, if cargo has built it.
+fn executable(cargo: &Output, name: &str) -> Option<PathBuf> {
+    #[derive(Deserialize)]
+    struct Artifact {
+        executable: PathBuf,
+    }
+
+    let lines = cargo.stdout.split(|&byte| byte == b'\n');
+    let artifacts = lines.filter_map(|line| serde_json::from_slice::<Artifact>(line).ok());
+    let mut files = artifacts.map(|artifact| artifact.executable);
+    files.find(|file| file.file_stem().is_some_and(|stem| stem == name))
+}
+
+/// Runs cargo in this workspace.
+fn cargo(arguments: &str) -> Result<Output, String> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     // `cargo run` has described this package in these variables. Some build scripts run again whenever they change.
     for (name, _) in std::env::vars_os() {
@@ -97,18 +182,19 @@ fn cargo(arguments: &str) -> Result<String, String> {
             cargo.env_remove(&name);
         }
     }
-    let output = cargo
+    cargo
         .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."))
-        .arg("--quiet")
         .args(arguments.split_whitespace())
+        .args(["--quiet", "--message-format", "json-render-diagnostics"])
         .output()
-        .map_err(|error| format!("cannot start cargo: {error}"))?;
-    if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-    }
+        .map_err(|error| format!("cannot start cargo: {error}"))
+}
+
+/// Describes a command that has failed, by its first error.
+fn failure(command: &str, output: &Output) -> String {
     let errors = String::from_utf8_lossy(&output.stderr);
     let mut lines = errors.lines();
     let error = lines.find(|line| line.to_ascii_lowercase().starts_with("error"));
     let error = error.map_or_else(|| output.status.to_string(), str::to_owned);
-    Err(format!("`cargo {arguments}` failed: {error}"))
+    format!("`{command}` failed: {error}")
 }

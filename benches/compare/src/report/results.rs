@@ -66,14 +66,13 @@ impl Results {
             self.machine.processor.as_str(),
             "Quorate",
             "best rival",
-            "both with the default profile",
+            "both with fat LTO",
         ];
         let rows = HEADLINES.iter().filter_map(|headline| {
             let rows = &self.find(headline.section)?.rows;
-            let find = |is_untuned| {
+            let find = |is_tuned| {
                 let mut rows = rows.iter();
-                let row =
-                    rows.find(|row| row.title == headline.row && row.is_untuned == is_untuned)?;
+                let row = rows.find(|row| row.title == headline.row && row.is_tuned == is_tuned)?;
                 let (ours, rival) = (row.systems.first()?, row.best_rival()?);
                 let lead = times(row.lead_over(rival));
                 Some((
@@ -83,12 +82,12 @@ impl Results {
                 ))
             };
             let (ours, rival, theirs) = find(false)?;
-            let untuned = find(true).map(|(ours, _, theirs)| format!("{ours} against {theirs}"));
+            let tuned = find(true).map(|(ours, _, theirs)| format!("{ours} against {theirs}"));
             Some([
                 headline.label.to_owned(),
                 ours,
                 format!("{rival}: {theirs}"),
-                untuned.unwrap_or_default(),
+                tuned.unwrap_or_default(),
             ])
         });
         (head.map(str::to_owned), rows.collect())

@@ -32,13 +32,13 @@ const USUAL: Section = Section {
     program: Program::Compare,
     arguments: "",
     quick: "--runs 3 --millis 20",
-    builds: &[Build::Tuned],
+    builds: &[Build::Untuned],
     in_markdown: &[""],
     axis: "",
 };
 
-const BOTH_PROFILES: &[Build] = &[Build::Tuned, Build::Untuned];
-const WITH_MEMORY: &[Build] = &[Build::Tuned, Build::Counting];
+const BOTH_PROFILES: &[Build] = &[Build::Untuned, Build::Tuned];
+const WITH_MEMORY: &[Build] = &[Build::Untuned, Build::Counting];
 
 pub(super) const SECTIONS: &[Section] = &[
     Section {
@@ -113,15 +113,24 @@ pub(super) const SECTIONS: &[Section] = &[
     },
     Section {
         name: "raft-nodes",
-        title: "Raft node",
-        about: "The time of an entry of 256 bytes among three members in one process, on tokio. Log files are on a memory file system. By \
-                default, each of Quorate's state machines has a thread, so that a slow one delays no heartbeats. With `apply_on_runtime` \
-                they run on the runtime, as openraft's do.",
-        obstacle: "With its log in memory, openraft encodes nothing and never leaves its thread. Quorate's node hands each batch to the \
-                   thread of its log, and by default to that of its state machine.",
+        title: "Raft node with log files",
+        about: "The time of an entry of 256 bytes, until all three members have applied it. Members and callers share a tokio runtime of \
+                one thread. Each log has a thread, and its files are on a memory file system. openraft's log only appends to one file, \
+                without checksums. By default, each of Quorate's state machines has a thread, so that a slow one delays no heartbeats. \
+                With `apply_on_runtime` they run on the runtime, as openraft's do.",
+        obstacle: "By default, Quorate's node hands each batch to the thread of its state machine.",
         program: Program::LargeRivals,
-        arguments: "openraft --millis 200",
-        builds: BOTH_PROFILES,
+        arguments: "openraft --only files --millis 200",
+        ..USUAL
+    },
+    Section {
+        name: "raft-nodes-in-memory",
+        title: "Raft node with a log in memory",
+        about: "The same work with logs that encode nothing: Quorate's `MemoryLog`, and a `VecDeque` for openraft. A batch is one call \
+                of `propose_many` or `client_write_many`. In one floor, a task answers the same callers at once. The other floor has \
+                only Quorate's cores, without a runtime.",
+        program: Program::LargeRivals,
+        arguments: "openraft --only memory --millis 200",
         ..USUAL
     },
     Section {
@@ -130,9 +139,9 @@ pub(super) const SECTIONS: &[Section] = &[
         about: "Clients write values of 256 bytes under 1,000 keys to three nodes of `quorate serve` and of etcd. All nodes run on this \
                 machine and sync every write. Clients use the fastest protocol of each service: HTTP/1.1 for Quorate, gRPC for etcd. \
                 The range of a latency is p50 to p99.",
+        program: Program::Services,
         arguments: "services --keys 1000 --runs 5 --seconds 1",
         quick: "--runs 1",
-        builds: BOTH_PROFILES,
         in_markdown: &["writes", "latency"],
         ..USUAL
     },
@@ -207,7 +216,6 @@ pub(super) const SECTIONS: &[Section] = &[
         program: Program::Cells,
         arguments: "--runs 41 --millis 30",
         quick: "--runs 3",
-        builds: BOTH_PROFILES,
         ..USUAL
     },
     Section {
@@ -233,7 +241,7 @@ pub(super) const SECTIONS: &[Section] = &[
     },
 ];
 
-/// A row at the top of the report, and in the README.
+/// A row at the top of the report. The README quotes some of them.
 pub(super) struct Headline {
     pub(super) label: &'static str,
     pub(super) section: &'static str,
@@ -241,7 +249,7 @@ pub(super) struct Headline {
     pub(super) row: &'static str,
 }
 
-pub(super) const HEADLINES: [Headline; 8] = [
+pub(super) const HEADLINES: [Headline; 9] = [
     Headline {
         label: "Raft core, an entry alone",
         section: "raft-batches",
@@ -258,9 +266,14 @@ pub(super) const HEADLINES: [Headline; 8] = [
         row: "one read per round of heartbeats",
     },
     Headline {
-        label: "Raft node, an entry alone",
+        label: "Raft node with log files, an entry alone",
         section: "raft-nodes",
-        row: "1 caller",
+        row: "files, 1 caller",
+    },
+    Headline {
+        label: "Raft node with a log in memory, an entry alone",
+        section: "raft-nodes-in-memory",
+        row: "memory, 1 caller",
     },
     Headline {
         label: "service, writes of 64 clients",
