@@ -138,11 +138,12 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Service",
         about: "Clients write values of 256 bytes under 1,000 keys to three nodes of `quorate serve` and of etcd. All nodes run on this \
                 machine and sync every write. Clients use the fastest protocol of each service: HTTP/1.1 for Quorate, gRPC for etcd. \
-                The range of a latency is p50 to p99.",
+                The range of a latency is p50 to p99. The memory is the sum of the resident peaks of the three nodes since their start. It \
+                includes the pages of the program, but not files that only the kernel caches.",
         program: Program::Services,
         arguments: "services --keys 1000 --runs 5 --seconds 1",
         quick: "--runs 1",
-        in_markdown: &["writes", "latency"],
+        in_markdown: &["writes", "latency", "memory"],
         ..USUAL
     },
     Section {

@@ -100,32 +100,33 @@ impl Cluster {
         })
     }
 
-    /// The memory of all nodes in bytes.
-    pub(super) fn memory(&self) -> Result<u64, String> {
-        let pages = self.sum("statm", &[1])?;
-        Ok(pages * rustix::param::page_size() as u64)
+    /// The sum of the largest resident memory that each node has had since its start, in bytes.
+    pub(super) fn peak_memory(&self) -> Result<u64, String> {
+        let kib = self.sum("status", |text| {
+            let (_, rest) = text.split_once("VmHWM:")?;
+            rest.split_whitespace().next()?.parse().ok()
+        })?;
+        Ok(kib << 10)
     }
 
     /// The processor time that all nodes have used.
     pub(super) fn processor_time(&self) -> Result<Duration, String> {
-        // In user mode and in the kernel. The name of the program has no spaces.
-        let ticks = self.sum("stat", &[13, 14])?;
+        let ticks = self.sum("stat", |text| {
+            // In user mode and in the kernel. The name of the program has no spaces.
+            let fields = text.split(' ').skip(13).take(2);
+            fields.map(|field| field.parse::<u64>().ok()).sum()
+        })?;
         let per_second = rustix::param::clock_ticks_per_second();
         Ok(Duration::from_millis(ticks * 1_000 / per_second))
     }
 
-    /// Adds up numbers in a file that the kernel has for each process.
-    fn sum(&self, file: &str, fields: &[usize]) -> Result<u64, String> {
+    /// Adds up a number from a file that the kernel has for each process.
+    fn sum(&self, file: &str, number: fn(&str) -> Option<u64>) -> Result<u64, String> {
         let mut sum = 0;
         for node in &self.nodes {
             let path = format!("/proc/{}/{file}", node.process.id());
             let text = fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
-            let numbers: Vec<&str> = text.split(' ').collect();
-            for field in fields {
-                let number = numbers.get(*field).and_then(|number| number.parse().ok());
-                let number: u64 = number.ok_or_else(|| format!("{path} has no field {field}"))?;
-                sum += number;
-            }
+            sum += number(&text).ok_or_else(|| format!("{path} has an unknown format: {text}"))?;
         }
         Ok(sum)
     }

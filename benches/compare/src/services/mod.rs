@@ -70,7 +70,7 @@ pub(crate) fn report(arguments: &Arguments) {
         "Clients write values of {} bytes to three nodes on this machine, which sync every write.\n\
          Each system has {} runs of {} s, in turn. The rate is the median of the runs, the latencies are those of all writes,\n\
          and their range is p50 to p99.\n\
-         The processor time is what all nodes need for a write.",
+         The processor time is what all nodes need for a write. The memory is the sum of their resident peaks since the start.",
         arguments.bytes, arguments.runs, arguments.seconds
     ));
     let runtime = Builder::new_current_thread().enable_all().build();
@@ -201,7 +201,7 @@ fn show(
         });
         let micros = writes.processor_time.as_secs_f64() * 1e6 / writes.micros.len() as f64;
         processor.push(Summary::exact(&name, micros));
-        memory.push(Summary::exact(&name, (cluster.memory()? >> 20) as f64));
+        memory.push(Summary::exact(&name, (cluster.peak_memory()? >> 20) as f64));
         rates.push(Summary::of(&name, writes.per_second));
     }
     output.show(&Row {
@@ -212,6 +212,6 @@ fn show(
     output.show(&Row::new(latency, "ms", latencies));
     let processor_time = format!("{what}: processor time of a write");
     output.show(&Row::new(processor_time, "µs", processor));
-    output.show(&Row::new(format!("{what}: memory"), "MB", memory));
+    output.show(&Row::new(format!("{what}: peak memory"), "MB", memory));
     Ok(())
 }
