@@ -14,7 +14,7 @@ use quorate_tcp::TcpStats;
 use tokio::sync::{Semaphore, watch};
 
 use super::addresses::Addresses;
-use super::changes::Changes;
+use super::changes::Archive;
 use super::credentials::Credentials;
 use super::direct::Hints;
 use super::faults::FaultSwitch;
@@ -24,7 +24,6 @@ use super::permits::{Permit, Permits, RunningKeys};
 use super::{Failure, Replica, page};
 use crate::api::{Problem, ProblemKind, header as names};
 use crate::service::{Answer, Command, LogClock, Operation};
-use crate::sync::Lock;
 
 /// The only shard in session tokens: the cluster is one Raft group.
 pub(super) const SHARD: u64 = 0;
@@ -60,7 +59,7 @@ pub(super) struct App {
     pub(super) bodies: Permits,
     /// For the bytes of lists that clients have not accepted yet.
     pub(super) sent: Arc<Semaphore>,
-    pub(super) changes: Arc<Lock<Changes>>,
+    pub(super) changes: Archive,
     pub(super) watchers: Arc<Semaphore>,
     pub(super) max_watchers: usize,
     /// For the connections of clients.

@@ -1,10 +1,18 @@
 //! The newest changes of keys, which watchers have yet to see.
+//!
+//! A change begins in memory. Soon after, the [`Archive`] moves its value to the file of a [`Block`].
+
+mod archive;
+mod block;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use tokio::sync::watch;
 
 use crate::api::KeyChange;
+pub(super) use archive::Archive;
+use block::Block;
 
 /// How many changes a node keeps, and how many a watcher takes at a time.
 #[derive(Clone, Copy, Debug)]
@@ -37,22 +45,37 @@ impl Default for ChangeLimits {
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     limits: ChangeLimits,
+    /// The changes before `newest`.
+    blocks: VecDeque<Arc<Block>>,
+    /// How many changes of the first block are forgotten.
+    skipped: usize,
     newest: VecDeque<KeyChange>,
+    /// The number of known changes, in `blocks` and `newest`.
+    count: usize,
+    /// The size of their names and values.
     bytes: usize,
-    /// `newest` has every change after this revision. `None` if a snapshot was restored, and nothing is known since.
+    /// The size of all changes since the start.
+    total_bytes: u64,
+    /// Every change is known after this revision. `None` if a snapshot was restored, and nothing is known since.
     forgotten: Option<u64>,
     /// Is sent the revision of each change.
     news: watch::Sender<u64>,
 }
 
-/// What a watcher gets from [`Changes::after`].
+/// What a watcher gets from [`Archive::after`].
 #[derive(Debug, Default, Eq, PartialEq)]
 pub(super) struct Piece {
     pub(super) changes: Vec<KeyChange>,
     /// The revision after which the next piece begins.
     pub(super) position: u64,
-    /// Whether there are no changes after it.
+    /// If true, there are no changes after it.
     pub(super) is_last: bool,
+}
+
+/// Where the next changes of a watcher are.
+enum Next {
+    InMemory(Piece),
+    InBlock(Arc<Block>),
 }
 
 impl Changes {
@@ -65,29 +88,45 @@ impl Changes {
         }
     }
 
-    /// Tells of new changes, also if they were restored from a snapshot.
-    pub(super) fn subscribe(&self) -> watch::Receiver<u64> {
-        self.news.subscribe()
-    }
-
     pub(super) fn push(&mut self, change: KeyChange) {
         let revision = change.revision;
-        let forgotten = self.forgotten.get_or_insert(revision - 1);
+        self.forgotten.get_or_insert(revision - 1);
+        self.count += 1;
         self.bytes += size(&change);
+        self.total_bytes += size(&change) as u64;
         self.newest.push_back(change);
-        while self.newest.len() > self.limits.kept || self.bytes > self.limits.kept_bytes {
-            let Some(oldest) = self.newest.pop_front() else {
+        while self.count > self.limits.kept || self.bytes > self.limits.kept_bytes {
+            let Some((revision, bytes)) = self.pop_oldest() else {
                 break;
             };
-            self.bytes -= size(&oldest);
-            *forgotten = oldest.revision;
+            self.count -= 1;
+            self.bytes -= bytes;
+            self.forgotten = Some(revision);
         }
         self.news.send_replace(revision);
     }
 
+    /// Removes the oldest change, and returns its revision and size.
+    fn pop_oldest(&mut self) -> Option<(u64, usize)> {
+        let Some(block) = self.blocks.front() else {
+            let oldest = self.newest.pop_front()?;
+            return Some((oldest.revision, size(&oldest)));
+        };
+        let oldest = block.revision_and_size(self.skipped);
+        self.skipped += 1;
+        if self.skipped == block.len() {
+            self.blocks.pop_front();
+            self.skipped = 0;
+        }
+        Some(oldest)
+    }
+
     /// Forgets everything, because the state was replaced.
     pub(super) fn clear(&mut self) {
+        self.blocks.clear();
+        self.skipped = 0;
         self.newest.clear();
+        self.count = 0;
         self.bytes = 0;
         self.forgotten = None;
         self.news.send_modify(|_| {});
@@ -99,11 +138,15 @@ impl Changes {
     }
 
     /// The next changes after `position`, of keys that start with `prefix`. `None` if some were forgotten.
-    ///
-    /// The watcher has seen everything if the position stays the same.
-    pub(super) fn after(&self, position: u64, prefix: &str) -> Option<Piece> {
+    fn after(&self, position: u64, prefix: &str) -> Option<Next> {
         if self.forgotten.is_none_or(|forgotten| position < forgotten) {
             return None;
+        }
+        let seen = self
+            .blocks
+            .partition_point(|block| block.last() <= position);
+        if let Some(block) = self.blocks.get(seen) {
+            return Some(Next::InBlock(block.clone()));
         }
         let seen = self
             .newest
@@ -125,7 +168,45 @@ impl Changes {
             }
             piece.position = change.revision;
         }
-        Some(piece)
+        Some(Next::InMemory(piece))
+    }
+
+    /// The oldest changes in memory, if those up to `revision` fill a block. A block has the limits of a piece.
+    fn full_block(&self, revision: u64) -> Option<Vec<KeyChange>> {
+        let ChangeLimits {
+            piece, piece_bytes, ..
+        } = self.limits;
+        let due = self.newest.iter();
+        let due = due.take_while(|change| change.revision <= revision);
+        let mut bytes = 0;
+        let count = (1..).zip(due).find_map(|(count, change)| {
+            bytes += size(change);
+            if bytes > piece_bytes {
+                Some((count - 1).max(1))
+            } else {
+                (count == piece).then_some(count)
+            }
+        })?;
+        Some(self.newest.range(..count).cloned().collect())
+    }
+
+    /// Replaces the result of [`full_block`](Self::full_block) with its block. Some or all of these changes may be forgotten by now.
+    fn replace(&mut self, block: Block) {
+        let known = self
+            .newest
+            .partition_point(|change| change.revision <= block.last());
+        if known == 0 {
+            return;
+        }
+        // Changes are forgotten in order. So if this block has forgotten ones, it is the first.
+        self.skipped += block.len() - known;
+        self.blocks.push_back(Arc::new(block));
+        self.newest.drain(..known);
+        // Returns the memory of a burst.
+        let needed = self.newest.len().max(self.limits.piece);
+        if self.newest.capacity() > 8 * needed {
+            self.newest.shrink_to(4 * needed);
+        }
     }
 }
 
@@ -137,18 +218,18 @@ fn size(change: &KeyChange) -> usize {
 mod tests {
     use super::*;
 
-    const SMALL: ChangeLimits = ChangeLimits {
+    pub(super) const SMALL: ChangeLimits = ChangeLimits {
         kept: 8,
         kept_bytes: 100,
         piece: 3,
         piece_bytes: 50,
     };
 
-    fn change(revision: u64, key: &str, bytes: usize) -> KeyChange {
+    pub(super) fn change(revision: u64, key: &str, bytes: usize) -> KeyChange {
         KeyChange {
             key: key.to_owned(),
             revision,
-            value: Some(vec![0; bytes].into()),
+            value: Some(vec![revision as u8; bytes].into()),
         }
     }
 
@@ -156,7 +237,9 @@ mod tests {
     fn watch(changes: &Changes, mut position: u64, prefix: &str) -> Option<Vec<u64>> {
         let mut seen = Vec::new();
         loop {
-            let piece = changes.after(position, prefix)?;
+            let Next::InMemory(piece) = changes.after(position, prefix)? else {
+                panic!("these tests write no blocks");
+            };
             seen.extend(piece.changes.iter().map(|change| change.revision));
             let newest = changes.newest.back().map_or(0, |change| change.revision);
             assert_eq!(piece.is_last, piece.position >= newest);
@@ -201,7 +284,7 @@ mod tests {
     fn a_snapshot_hides_what_was_before() {
         let mut changes = Changes::new(SMALL);
         changes.push(change(5, "a", 1));
-        let mut news = changes.subscribe();
+        let mut news = changes.news.subscribe();
         changes.clear();
         assert!(news.has_changed().unwrap());
         news.mark_unchanged();

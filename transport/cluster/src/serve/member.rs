@@ -18,6 +18,7 @@ use tokio::sync::{Semaphore, watch};
 use super::addresses::Addresses;
 use super::any_transport::AnyTransport;
 use super::app::App;
+use super::changes::Archive;
 use super::list::MAX_SENT_BYTES;
 use super::permits::Permits;
 use super::router::router;
@@ -64,7 +65,11 @@ impl Member {
         } = prepared;
         let log_clock = Arc::new(LogClock::default());
         let replica = Replica::with_limits(log_clock.clone(), settings.changes);
-        let changes = replica.shared_changes();
+        let changes = Archive::new(
+            replica.shared_changes(),
+            env.clone(),
+            &settings.options.data,
+        );
         let node = Node::start_in(
             node_env,
             settings.node,
@@ -190,6 +195,7 @@ async fn work_until_stop(app: Arc<App>) {
         // It fails if the member was dropped, which is a stop, too.
         _ = stopping.wait_for(|stop| *stop) => {}
         () = tick(&app) => {}
+        () = app.changes.maintain() => {}
         () = promote_learners(&app.node) => {}
     }
 }

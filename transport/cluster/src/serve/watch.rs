@@ -23,7 +23,6 @@ use super::app::App;
 use super::connections::EVENTS;
 use super::request::Head;
 use crate::api::{KeyChange, ProblemKind};
-use crate::sync::lock;
 
 /// How often a watcher is sent its position. This also keeps the connection open, as many proxies close idle ones after a minute.
 const HEARTBEAT: Duration = Duration::from_secs(15);
@@ -63,7 +62,7 @@ async fn open(app: Arc<App>, head: &Head) -> Answered {
             "this node has as many watchers as it may have, a quarter of its connections. Use another node",
         )
     })?;
-    let news = lock(&app.changes).subscribe();
+    let news = app.changes.subscribe();
     let position = begin(&app, since).await?;
     let now = app.env.now();
     let mut check = app.env.timer();
@@ -230,7 +229,7 @@ impl Watcher {
                 self.phase = Phase::Ending;
             }
             self.news.mark_unchanged();
-            let piece = lock(&self.app.changes).after(self.position, &self.prefix);
+            let piece = self.app.changes.after(self.position, &self.prefix).await;
             let piece = piece.ok_or_else(|| missed(self.position))?;
             let has_moved = piece.position != self.position;
             self.position = piece.position;

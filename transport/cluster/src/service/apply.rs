@@ -210,8 +210,7 @@ impl Service {
         guard: Option<Guard>,
     ) -> Result<Outcome, Outcome> {
         let new_fence = self.check_guard(Space::Value, &key, guard.as_ref())?;
-        self.check_condition(&key, condition)?;
-        let freed = self.values.get(&key).map_or(0, |old| old.size(&key));
+        let freed = self.check_condition(&key, condition)?;
         let value = Value {
             revision: index,
             // `value` shares the memory of a network frame or a piece of the log, which may be a thousand times larger.
@@ -231,8 +230,7 @@ impl Service {
         guard: Option<Guard>,
     ) -> Result<Outcome, Outcome> {
         let new_fence = self.check_guard(Space::Value, key, guard.as_ref())?;
-        self.check_condition(key, condition)?;
-        let freed = self.values.get(key).map_or(0, |old| old.size(key));
+        let freed = self.check_condition(key, condition)?;
         self.make_room(freed, fence_bytes(key, new_fence))?;
         let existed = self.remove_value(key);
         self.unpin_fence(Space::Value, key, new_fence);
@@ -269,10 +267,13 @@ impl Service {
         })
     }
 
+    /// Returns the size of the key's entry; 0 if it does not exist.
+    ///
     /// The caller has called [`check_guard`](Self::check_guard) before. So a new lease holder shuts out the old one
     /// even if the condition does not hold.
-    fn check_condition(&self, key: &str, condition: Condition) -> Result<(), Outcome> {
-        let revision = self.revision(key);
+    fn check_condition(&self, key: &str, condition: Condition) -> Result<u64, Outcome> {
+        let old = self.values.get(key);
+        let revision = old.map_or(0, |old| old.revision);
         let holds = match condition {
             Condition::Always => true,
             Condition::Revision(wanted) => revision == wanted && revision != 0,
@@ -280,7 +281,7 @@ impl Service {
             Condition::Absent => revision == 0,
         };
         if holds {
-            Ok(())
+            Ok(old.map_or(0, |old| old.size(key)))
         } else {
             Err(Outcome::RevisionMismatch { revision })
         }

@@ -387,3 +387,31 @@ async fn a_watcher_sees_each_change_once_while_nodes_are_killed() {
     let listed = listed.map(|entry| (entry.key, (entry.revision, entry.value.unwrap())));
     assert_eq!(listed.collect::<BTreeMap<_, _>>(), state);
 }
+
+#[tokio::test]
+async fn older_values_move_to_files_until_the_next_start() {
+    let dir = directory();
+    let node = single(dir.path()).await;
+    let value = Bytes::from(vec![b'x'; 300 << 10]);
+    let revision = node
+        .http
+        .put("/v1/kv/a", value.clone())
+        .await
+        .ok()
+        .revision();
+    let file = dir.path().join(format!("watch-history/{revision}.values"));
+    eventually("the file of the value", async || {
+        file.exists().then_some(())
+    })
+    .await;
+    let mut events = node.http.watch("/v1/watch/kv?since=0", &[]).await;
+    assert_eq!(next_change(&mut events).await.value, Some(value));
+    drop(events);
+    node.server.shutdown().await.unwrap();
+
+    let _node = single(dir.path()).await;
+    eventually("the removal of the file", async || {
+        (!file.exists()).then_some(())
+    })
+    .await;
+}

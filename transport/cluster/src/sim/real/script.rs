@@ -160,11 +160,12 @@ fn is_tidy(lab: &Lab<Nodes>, cluster: &Cluster, id: NodeId) -> Result<(), String
     let paths = disk.sizes();
     let inside =
         |folder: &Path| Vec::from_iter(paths.keys().filter(|path| path.parent() == Some(folder)));
-    // The data directory has the identity and the log.
-    let (data, snapshots) = (
+    let (mut data, snapshots) = (
         inside(Path::new(DATA)),
         inside(&Path::new(DATA).join("log/snapshots")),
     );
+    // The data directory has the identity and the log, and perhaps values for watchers.
+    data.retain(|path| !path.ends_with("watch-history"));
     if data.len() > 2 || snapshots.len() > 1 {
         return Err(format!(
             "obsolete files: {id} keeps {data:?} and {snapshots:?}"

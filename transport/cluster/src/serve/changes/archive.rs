@@ -1,0 +1,307 @@
+//! Moves the values of older changes from memory to files, and reads them for watchers that are behind.
+//!
+//! The files are never synced, and the next start removes them. While they cannot be written, the values stay in memory.
+
+use std::collections::VecDeque;
+use std::future::pending;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_raft_log::files::{FileSystem, Mode};
+use quorate_raft_node::env::{Env, Run, Schedule};
+use tokio::sync::{oneshot, watch};
+
+use super::{Block, Changes, Next, Piece};
+use crate::sync::{Lock, lock};
+
+/// In the data directory.
+const DIRECTORY: &str = "watch-history";
+const EXTENSION: &str = "values";
+/// A change stays in memory for at least this long, so watchers that keep up read no file.
+const ROUND: Duration = Duration::from_millis(100);
+/// Nothing is written while new changes would replace all others within this many rounds. The files would only slow down the node.
+const BURST_ROUNDS: usize = 32;
+/// The time until the next attempt after a failed write.
+const RETRY: Duration = Duration::from_secs(10);
+
+/// The changes of a node, with their files.
+pub(crate) struct Archive {
+    changes: Arc<Lock<Changes>>,
+    env: Arc<dyn Env>,
+    directory: PathBuf,
+    /// Does all work on files.
+    thread: io::Result<Arc<dyn Schedule>>,
+}
+
+impl Archive {
+    pub(in crate::serve) fn new(
+        changes: Arc<Lock<Changes>>,
+        env: Arc<dyn Env>,
+        data: &Path,
+    ) -> Self {
+        Self {
+            changes,
+            directory: data.join(DIRECTORY),
+            thread: env.pool("quorate-history".into(), 1),
+            env,
+        }
+    }
+
+    /// Tells of new changes, also if they were restored from a snapshot.
+    pub(in crate::serve) fn subscribe(&self) -> watch::Receiver<u64> {
+        lock(&self.changes).news.subscribe()
+    }
+
+    /// The next changes after `position`, of keys that start with `prefix`. `None` if some were forgotten, or cannot be read.
+    pub(in crate::serve) async fn after(&self, position: u64, prefix: &str) -> Option<Piece> {
+        let block = match lock(&self.changes).after(position, prefix)? {
+            Next::InMemory(piece) => return Some(piece),
+            Next::InBlock(block) => block,
+        };
+        let mut piece = Piece {
+            position: block.last(),
+            ..Piece::default()
+        };
+        let places = block.find(position, prefix);
+        if places.is_empty() {
+            return Some(piece);
+        }
+        let path = self.path(block.last());
+        let read = self.run(move |files| block.read(&places, &*files.open(&path, Mode::Read)?));
+        match read.await {
+            Ok(changes) => piece.changes = changes,
+            Err(error) => {
+                // The file of forgotten changes may be removed at any time.
+                lock(&self.changes).after(position, prefix)?;
+                let file = self.path(piece.position);
+                tracing::warn!(%error, file = %file.display(), "cannot read older changes, so a watcher must list the keys again. Check the disk");
+                return None;
+            }
+        }
+        Some(piece)
+    }
+
+    /// Writes and removes files. Runs forever.
+    pub(in crate::serve) async fn maintain(&self) {
+        let mut news = self.subscribe();
+        let mut written = VecDeque::new();
+        let directory = self.directory.clone();
+        // Usually, the directory does not exist.
+        let _ = self.run(move |files| remove_all(files, &directory)).await;
+        loop {
+            let revision = *news.borrow_and_update();
+            let before = lock(&self.changes).total_bytes;
+            self.env.sleep(ROUND).await;
+            self.remove_forgotten(&mut written).await;
+            if !self.is_burst(before)
+                && let Err(error) = self.write_up_to(revision, &mut written).await
+            {
+                let directory = self.directory.display();
+                tracing::warn!(%error, %directory, "cannot write older changes for watchers, so they stay in memory. Check the disk");
+                self.env.sleep(RETRY).await;
+            } else if news.changed().await.is_err() {
+                return pending().await;
+            }
+        }
+    }
+
+    /// `before` is [`Changes::total_bytes`] one round ago.
+    fn is_burst(&self, before: u64) -> bool {
+        let changes = lock(&self.changes);
+        changes.total_bytes - before > (changes.limits.kept_bytes / BURST_ROUNDS) as u64
+    }
+
+    /// Adds the last revision of each new file to `written`.
+    async fn write_up_to(&self, revision: u64, written: &mut VecDeque<u64>) -> io::Result<()> {
+        loop {
+            let Some(changes) = lock(&self.changes).full_block(revision) else {
+                return Ok(());
+            };
+            let last = changes[changes.len() - 1].revision;
+            let (directory, path) = (self.directory.clone(), self.path(last));
+            let block = self.run(move |files| {
+                if files.kind(&directory)?.is_none() {
+                    files.create_directory(&directory)?;
+                }
+                let block = Block::write(&changes, &*files.open(&path, Mode::Create)?);
+                // The log may need the room.
+                block.inspect_err(|_| drop(files.remove(&path)))
+            });
+            let block = block.await?;
+            written.push_back(last);
+            lock(&self.changes).replace(block);
+        }
+    }
+
+    async fn remove_forgotten(&self, written: &mut VecDeque<u64>) {
+        let first_needed = lock(&self.changes).blocks.front().map(|block| block.last());
+        let count = written.partition_point(|last| first_needed.is_none_or(|first| *last < first));
+        for last in written.drain(..count) {
+            let path = self.path(last);
+            // If this fails, the next start removes the file.
+            let _ = self.run(move |files| files.remove(&path)).await;
+        }
+    }
+
+    /// The file of the block that ends with this revision.
+    fn path(&self, last: u64) -> PathBuf {
+        self.directory.join(format!("{last}.{EXTENSION}"))
+    }
+
+    /// Runs `work` on the thread.
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&dyn FileSystem) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let thread = self.thread.as_ref();
+        let thread =
+            thread.map_err(|error| io::Error::other(format!("cannot start a thread: {error}")))?;
+        let (answer, answered) = oneshot::channel();
+        let files = self.env.files().clone();
+        let job = move || drop(answer.send(work(&*files)));
+        thread.schedule(Arc::new(Job(Lock::new(Some(job)))));
+        answered.await.map_err(io::Error::other)?
+    }
+}
+
+/// Removes the files of an earlier start.
+fn remove_all(files: &dyn FileSystem, directory: &Path) -> io::Result<()> {
+    let paths = files
+        .list(directory)?
+        .into_iter()
+        .map(|name| directory.join(name));
+    let mut own = paths.filter(|path| path.extension().is_some_and(|it| it == EXTENSION));
+    own.try_for_each(|path| files.remove(&path))
+}
+
+/// A worker that calls one function.
+struct Job<F>(Lock<Option<F>>);
+
+impl<F: FnOnce() + Send> Run for Job<F> {
+    fn work(&self) {
+        if let Some(job) = lock(&self.0).take() {
+            job();
+        }
+    }
+
+    fn finish(&self) -> bool {
+        false
+    }
+
+    fn abandon(&self) {
+        lock(&self.0).take();
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::disallowed_methods, reason = "damages real files")]
+mod tests {
+    use std::fs;
+
+    use quorate_clocks::SplitMix64;
+    use quorate_raft_node::env::System;
+    use tempfile::{TempDir, tempdir};
+
+    use super::super::tests::{SMALL, change};
+    use super::*;
+    use crate::api::KeyChange;
+
+    fn archive() -> (Archive, TempDir) {
+        let data = tempdir().unwrap();
+        let changes = Arc::new(Lock::new(Changes::new(SMALL)));
+        (
+            Archive::new(changes, System::current().unwrap(), data.path()),
+            data,
+        )
+    }
+
+    fn push(archive: &Archive, revisions: impl IntoIterator<Item = u64>) {
+        for revision in revisions {
+            lock(&archive.changes).push(change(revision, "a", 2));
+        }
+    }
+
+    async fn watch(archive: &Archive, mut position: u64, prefix: &str) -> Option<Vec<KeyChange>> {
+        let mut seen = Vec::new();
+        loop {
+            let piece = archive.after(position, prefix).await?;
+            seen.extend(piece.changes);
+            if piece.is_last {
+                return Some(seen);
+            }
+            position = piece.position;
+        }
+    }
+
+    #[tokio::test]
+    async fn watchers_see_the_same_as_without_files() {
+        let ((filed, _data), (plain, _)) = (archive(), archive());
+        let (mut random, mut written) = (SplitMix64::new(1), VecDeque::new());
+        for revision in (2..600).step_by(2) {
+            let key = ["a", "ab", "é"][random.below(3) as usize];
+            let mut change = change(revision, key, [0, 1, 2, 9, 9, 60][random.below(6) as usize]);
+            change.value.take_if(|_| random.below(5) == 0);
+            let is_restored = random.below(40) == 0;
+            for archive in [&filed, &plain] {
+                if is_restored {
+                    lock(&archive.changes).clear();
+                }
+                lock(&archive.changes).push(change.clone());
+            }
+            if random.below(3) == 0 {
+                filed.write_up_to(revision, &mut written).await.unwrap();
+                assert!(lock(&filed.changes).newest.len() < SMALL.piece);
+                filed.remove_forgotten(&mut written).await;
+                let files = fs::read_dir(&filed.directory).map_or(0, Iterator::count);
+                assert_eq!(files, lock(&filed.changes).blocks.len());
+            }
+            let position = revision.saturating_sub(random.below(20));
+            for prefix in ["", "a"] {
+                let expected = watch(&plain, position, prefix).await;
+                assert_eq!(watch(&filed, position, prefix).await, expected);
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn changes_may_be_forgotten_while_their_file_is_written() {
+        for newest in 8..=12 {
+            let (archive, _data) = archive();
+            push(&archive, 1..=3);
+            let changes = lock(&archive.changes).full_block(3).unwrap();
+            fs::create_dir(&archive.directory).unwrap();
+            let file = archive.env.files().open(&archive.path(3), Mode::Create);
+            let block = Block::write(&changes, &*file.unwrap()).unwrap();
+            push(&archive, 4..=newest);
+            lock(&archive.changes).replace(block);
+            push(&archive, [newest + 1]);
+            assert_eq!(watch(&archive, newest - 8, "").await, None);
+            assert_eq!(watch(&archive, newest - 7, "").await.unwrap().len(), 8);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_damaged_file_is_a_gap_for_the_watchers_of_its_keys() {
+        let (archive, _data) = archive();
+        push(&archive, 1..=4);
+        archive.write_up_to(4, &mut VecDeque::new()).await.unwrap();
+        fs::write(archive.path(3), [7; 9]).unwrap();
+        assert_eq!(watch(&archive, 0, "").await, None);
+        assert_eq!(watch(&archive, 0, "b").await, Some(vec![]));
+        assert_eq!(watch(&archive, 3, "").await, Some(vec![change(4, "a", 2)]));
+    }
+
+    #[tokio::test]
+    async fn values_stay_in_memory_if_no_file_can_be_written() {
+        let (archive, _data) = archive();
+        fs::write(&archive.directory, "").unwrap();
+        push(&archive, 1..=4);
+        archive
+            .write_up_to(4, &mut VecDeque::new())
+            .await
+            .unwrap_err();
+        assert_eq!(watch(&archive, 0, "").await.unwrap().len(), 4);
+    }
+}
