@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::api::KeyChange;
-pub(super) use archive::Archive;
+pub(super) use archive::{Archive, NoPiece};
 use block::Block;
 
 /// How many changes a node keeps, and how many a watcher takes at a time.

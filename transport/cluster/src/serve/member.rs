@@ -172,6 +172,8 @@ impl Member {
 
     /// The second step of a shutdown: stops the Raft node, and unlocks the data directory.
     pub(crate) async fn stop(self) -> Result<(), ServeError> {
+        // The next owner of the data directory uses the same file names.
+        self.app.changes.wait_for_files().await;
         let stopped = self.app.node.shutdown().await;
         stopped.map_err(|source| self.fault(source))
     }

@@ -20,6 +20,7 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use super::Failure;
 use super::answer::{Answered, typed};
 use super::app::App;
+use super::changes::NoPiece;
 use super::connections::EVENTS;
 use super::request::Head;
 use crate::api::{KeyChange, ProblemKind};
@@ -229,8 +230,13 @@ impl Watcher {
                 self.phase = Phase::Ending;
             }
             self.news.mark_unchanged();
-            let piece = self.app.changes.after(self.position, &self.prefix).await;
-            let piece = piece.ok_or_else(|| missed(self.position))?;
+            let (changes, max_wait) = (&self.app.changes, max_age(&self.app));
+            let piece = match changes.after(self.position, &self.prefix, max_wait).await {
+                Ok(piece) => piece,
+                Err(NoPiece::Gone) => return Err(missed(self.position)),
+                // The client has missed nothing, and can go on at another node.
+                Err(NoPiece::Late) => break,
+            };
             let has_moved = piece.position != self.position;
             self.position = piece.position;
             if piece.is_last {

@@ -13,7 +13,7 @@ use quorate_raft_log::files::{FileSystem, Mode};
 use quorate_raft_node::env::{Env, Run, Schedule};
 use tokio::sync::{oneshot, watch};
 
-use super::{Block, Changes, Next, Piece};
+use super::{Block, Changes, Next, Piece, size};
 use crate::sync::{Lock, lock};
 
 /// In the data directory.
@@ -26,11 +26,22 @@ const BURST_ROUNDS: usize = 32;
 /// The time until the next attempt after a failed write.
 const RETRY: Duration = Duration::from_secs(10);
 
+/// Why a watcher gets no changes.
+#[derive(Debug, Eq, PartialEq)]
+pub(in crate::serve) enum NoPiece {
+    /// Some changes were forgotten, or their file cannot be read.
+    Gone,
+    /// The disk did not answer in time.
+    Late,
+}
+
 /// The changes of a node, with their files.
 pub(crate) struct Archive {
     changes: Arc<Lock<Changes>>,
     env: Arc<dyn Env>,
     directory: PathBuf,
+    /// The files leave this much room for the log.
+    reserved_bytes: u64,
     /// Does all work on files.
     thread: io::Result<Arc<dyn Schedule>>,
 }
@@ -44,6 +55,7 @@ impl Archive {
         Self {
             changes,
             directory: data.join(DIRECTORY),
+            reserved_bytes: env.limits().reserved_bytes,
             thread: env.pool("quorate-history".into(), 1),
             env,
         }
@@ -54,10 +66,20 @@ impl Archive {
         lock(&self.changes).news.subscribe()
     }
 
-    /// The next changes after `position`, of keys that start with `prefix`. `None` if some were forgotten, or cannot be read.
-    pub(in crate::serve) async fn after(&self, position: u64, prefix: &str) -> Option<Piece> {
-        let block = match lock(&self.changes).after(position, prefix)? {
-            Next::InMemory(piece) => return Some(piece),
+    /// The next changes after `position`, of keys that start with `prefix`. Waits at most `max_wait` for the disk.
+    pub(in crate::serve) async fn after(
+        &self,
+        position: u64,
+        prefix: &str,
+        max_wait: Duration,
+    ) -> Result<Piece, NoPiece> {
+        let next = || {
+            lock(&self.changes)
+                .after(position, prefix)
+                .ok_or(NoPiece::Gone)
+        };
+        let block = match next()? {
+            Next::InMemory(piece) => return Ok(piece),
             Next::InBlock(block) => block,
         };
         let mut piece = Piece {
@@ -66,21 +88,28 @@ impl Archive {
         };
         let places = block.find(position, prefix);
         if places.is_empty() {
-            return Some(piece);
+            return Ok(piece);
         }
         let path = self.path(block.last());
         let read = self.run(move |files| block.read(&places, &*files.open(&path, Mode::Read)?));
-        match read.await {
+        let read = self.env.timeout(max_wait, read).await;
+        match read.map_err(|_| NoPiece::Late)? {
             Ok(changes) => piece.changes = changes,
             Err(error) => {
                 // The file of forgotten changes may be removed at any time.
-                lock(&self.changes).after(position, prefix)?;
+                next()?;
                 let file = self.path(piece.position);
                 tracing::warn!(%error, file = %file.display(), "cannot read older changes, so a watcher must list the keys again. Check the disk");
-                return None;
+                return Err(NoPiece::Gone);
             }
         }
-        Some(piece)
+        Ok(piece)
+    }
+
+    /// Waits until the thread has finished its earlier work.
+    pub(in crate::serve) async fn wait_for_files(&self) {
+        // Without a thread, there is no work.
+        let _ = self.run(|_| Ok(())).await;
     }
 
     /// Writes and removes files. Runs forever.
@@ -121,9 +150,17 @@ impl Archive {
             };
             let last = changes[changes.len() - 1].revision;
             let (directory, path) = (self.directory.clone(), self.path(last));
+            let reserved = self.reserved_bytes;
             let block = self.run(move |files| {
                 if files.kind(&directory)?.is_none() {
                     files.create_directory(&directory)?;
+                }
+                // A node stops if its log cannot grow, but it can do without these files.
+                let free = files.free_bytes(&directory)?;
+                if free < reserved.saturating_add(changes.iter().map(size).sum::<usize>() as u64) {
+                    let why =
+                        format!("{free} bytes are free, and {reserved} are reserved for the log");
+                    return Err(io::Error::new(io::ErrorKind::StorageFull, why));
                 }
                 let block = Block::write(&changes, &*files.open(&path, Mode::Create)?);
                 // The log may need the room.
@@ -150,7 +187,7 @@ impl Archive {
         self.directory.join(format!("{last}.{EXTENSION}"))
     }
 
-    /// Runs `work` on the thread.
+    /// Runs `work` on the thread. Skips it if the caller has stopped waiting before its turn.
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn FileSystem) -> io::Result<T> + Send + 'static,
@@ -160,7 +197,11 @@ impl Archive {
             thread.map_err(|error| io::Error::other(format!("cannot start a thread: {error}")))?;
         let (answer, answered) = oneshot::channel();
         let files = self.env.files().clone();
-        let job = move || drop(answer.send(work(&*files)));
+        let job = move || {
+            if !answer.is_closed() {
+                let _ = answer.send(work(&*files));
+            }
+        };
         thread.schedule(Arc::new(Job(Lock::new(Some(job)))));
         answered.await.map_err(io::Error::other)?
     }
@@ -172,8 +213,11 @@ fn remove_all(files: &dyn FileSystem, directory: &Path) -> io::Result<()> {
         .list(directory)?
         .into_iter()
         .map(|name| directory.join(name));
-    let mut own = paths.filter(|path| path.extension().is_some_and(|it| it == EXTENSION));
-    own.try_for_each(|path| files.remove(&path))
+    for path in paths.filter(|path| path.extension().is_some_and(|it| it == EXTENSION)) {
+        // A file that remains is never read.
+        let _ = files.remove(&path);
+    }
+    Ok(())
 }
 
 /// A worker that calls one function.
@@ -200,6 +244,7 @@ impl<F: FnOnce() + Send> Run for Job<F> {
 mod tests {
     use std::fs;
 
+    use futures_util::FutureExt;
     use quorate_clocks::SplitMix64;
     use quorate_raft_node::env::System;
     use tempfile::{TempDir, tempdir};
@@ -226,7 +271,13 @@ mod tests {
     async fn watch(archive: &Archive, mut position: u64, prefix: &str) -> Option<Vec<KeyChange>> {
         let mut seen = Vec::new();
         loop {
-            let piece = archive.after(position, prefix).await?;
+            let piece = match archive
+                .after(position, prefix, Duration::from_secs(60))
+                .await
+            {
+                Err(NoPiece::Gone) => return None,
+                piece => piece.unwrap(),
+            };
             seen.extend(piece.changes);
             if piece.is_last {
                 return Some(seen);
@@ -291,6 +342,41 @@ mod tests {
         assert_eq!(watch(&archive, 0, "").await, None);
         assert_eq!(watch(&archive, 0, "b").await, Some(vec![]));
         assert_eq!(watch(&archive, 3, "").await, Some(vec![change(4, "a", 2)]));
+        fs::write(archive.path(3), [1]).unwrap();
+        assert_eq!(watch(&archive, 0, "").await, None);
+        fs::remove_file(archive.path(3)).unwrap();
+        assert_eq!(watch(&archive, 0, "").await, None);
+    }
+
+    #[tokio::test]
+    async fn a_disk_that_hangs_is_no_gap_and_cancelled_work_is_skipped() {
+        let (archive, _data) = archive();
+        push(&archive, 1..=4);
+        archive.write_up_to(4, &mut VecDeque::new()).await.unwrap();
+        let (resume, resumed) = std::sync::mpsc::channel::<()>();
+        let mut hanging = Box::pin(archive.run(move |_| Ok(resumed.recv())));
+        assert!((&mut hanging).now_or_never().is_none());
+        let path = archive.path(3);
+        let cancelled = archive.run(move |files| files.remove(&path)).now_or_never();
+        assert!(cancelled.is_none());
+        assert_eq!(
+            archive.after(0, "", Duration::ZERO).await,
+            Err(NoPiece::Late)
+        );
+        assert!(archive.wait_for_files().now_or_never().is_none());
+        drop(resume);
+        assert_eq!(watch(&archive, 0, "").await.unwrap().len(), 4);
+    }
+
+    #[tokio::test]
+    async fn files_leave_room_for_the_log() {
+        let (mut archive, _data) = archive();
+        archive.reserved_bytes = u64::MAX;
+        push(&archive, 1..=4);
+        let written = archive.write_up_to(4, &mut VecDeque::new()).await;
+        assert_eq!(written.unwrap_err().kind(), io::ErrorKind::StorageFull);
+        assert!(!archive.path(3).exists());
+        assert_eq!(watch(&archive, 0, "").await.unwrap().len(), 4);
     }
 
     #[tokio::test]
