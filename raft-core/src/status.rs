@@ -129,12 +129,24 @@ crate::saved::saved!(struct Counters {
 impl Raft {
     /// The state of this member, and what it knows of its cluster.
     pub fn status(&self) -> Status {
-        let peers = self.peers.iter().map(|peer| PeerStatus {
+        self.status_with(Vec::new())
+    }
+
+    /// Like [`status`](Self::status), but uses the memory of an older one.
+    #[doc(hidden)]
+    pub fn update_status(&self, status: &mut Status) {
+        *status = self.status_with(core::mem::take(&mut status.peers));
+    }
+
+    fn status_with(&self, mut peers: Vec<PeerStatus>) -> Status {
+        peers.clear();
+        peers.reserve_exact(self.peers.len());
+        peers.extend(self.peers.iter().map(|peer| PeerStatus {
             id: peer.id,
             matched: peer.matched,
             next: peer.next,
             active: self.is_active(peer),
-        });
+        }));
         Status {
             id: self.config.id,
             role: self.role,
@@ -148,7 +160,7 @@ impl Raft {
             membership: self.membership().clone(),
             membership_index: self.membership_index(),
             transferring: self.transferring(),
-            peers: peers.collect(),
+            peers,
             is_admitted: self.is_admitted(),
             unaware_founders: self.unaware_founders(),
             rejected: self.rejection().cloned(),

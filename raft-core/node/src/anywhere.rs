@@ -50,7 +50,7 @@ impl<S: Replicated> Node<S> {
     ) -> impl Future<Output = Result<Applied<S::Response>, ProposeFailed>> + Send + use<S> {
         let (reply, answer) = oneshot::channel();
         outcome(
-            self.queue(),
+            self.inbox(),
             Command::ProposeAnywhere { command, reply },
             answer,
         )

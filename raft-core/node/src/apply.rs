@@ -4,27 +4,29 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::Duration;
+use std::sync::Arc;
 
 use quorate_clocks::Instant;
-use quorate_raft_core::{Entry, Index, Position, Snapshot};
-use tokio::sync::{oneshot, watch};
+use quorate_raft_core::{Entries, EntryRef, Index, Position, Snapshot};
+use smallvec::SmallVec;
+use tokio::sync::oneshot;
 
 use crate::batch::command;
-use crate::inbox::Reports;
-use crate::read::{Answer, ReadWork};
+use crate::inbox::Inbox;
+use crate::read::ReadWork;
 use crate::replicated::Running;
+use crate::report::ApplyReport;
 use crate::snapshots::{Folder, SaveWhat};
 use crate::staleness::{Evidence, Proof};
-use crate::work::Work;
+use crate::work::{Reported, Work};
 use crate::{Applied, Batch, Fault, ProposeFailed, ReadAt, ReadLevel, Replicated};
 
 pub(crate) type Reply<R> = oneshot::Sender<Result<Applied<R>, ProposeFailed>>;
 
 pub(crate) enum ApplyJob<S: Replicated> {
-    /// The entries, and the caller of each.
-    Apply(Vec<Entry>, Vec<Option<Reply<S::Response>>>),
-    Restore(Snapshot),
+    /// The entries, and the callers of those that have one, in their order.
+    Apply(Entries, Vec<(Position, Reply<S::Response>)>),
+    Restore(Box<Snapshot>),
     /// Take a snapshot.
     Save,
     /// Copy the state for a follower.
@@ -54,31 +56,6 @@ impl<V> Read<V> {
     }
 }
 
-pub(crate) enum ApplyReport<V> {
-    Applied {
-        index: Index,
-        took: Duration,
-    },
-    Restored {
-        position: Position,
-    },
-    Saved {
-        position: Position,
-        what: SaveWhat,
-        took: Duration,
-    },
-    Digest {
-        index: Index,
-        digest: u64,
-    },
-    /// The lease expired before the closure ran.
-    LeaseOver(Box<dyn ReadWork<V>>),
-    /// The lease expired while the closure ran.
-    LeaseOverAfter(Answer),
-    /// The last report.
-    Failed(Fault),
-}
-
 pub(crate) struct Apply<S: Replicated> {
     state: S::Running,
     /// The last command that the state machine has taken.
@@ -91,8 +68,7 @@ pub(crate) struct Apply<S: Replicated> {
     waiting: BTreeMap<(Index, u64), Read<S::View>>,
     next_waiting: u64,
     evidence: Evidence,
-    published: watch::Sender<Index>,
-    done: Reports<ApplyReport<S::View>>,
+    inbox: Arc<Inbox<S>>,
 }
 
 impl<S: Replicated> Work for Apply<S> {
@@ -108,21 +84,19 @@ impl<S: Replicated> Work for Apply<S> {
             Err(panic) => Fault::panicked_at(self.taken.get(), panic.as_ref()),
         };
         tracing::warn!(error = %failed, "the state machine failed, so the node stops");
-        self.done.report(ApplyReport::Failed(failed));
+        self.inbox.report(ApplyReport::Failed(failed));
         ControlFlow::Break(())
     }
 }
 
 impl<S: Replicated> Apply<S> {
-    /// Also returns the last applied entry, as it changes.
     pub(crate) fn new(
         state: S::Running,
         folder: Folder,
         digest_every: u64,
-        done: Reports<ApplyReport<S::View>>,
-    ) -> (Self, watch::Receiver<Index>) {
-        let (published, applied) = watch::channel(state.applied().index);
-        let apply = Self {
+        inbox: Arc<Inbox<S>>,
+    ) -> Self {
+        Self {
             state,
             taken: Cell::default(),
             folder,
@@ -130,10 +104,8 @@ impl<S: Replicated> Apply<S> {
             waiting: BTreeMap::new(),
             next_waiting: 0,
             evidence: Evidence::default(),
-            published,
-            done,
-        };
-        (apply, applied)
+            inbox,
+        }
     }
 
     fn now(&self) -> Instant {
@@ -161,23 +133,20 @@ impl<S: Replicated> Apply<S> {
 
     fn apply(
         &mut self,
-        mut entries: &[Entry],
-        callers: Vec<Option<Reply<S::Response>>>,
+        entries: &Entries,
+        callers: Vec<(Position, Reply<S::Response>)>,
     ) -> Result<(), Fault> {
         let begin = self.now();
-        debug_assert_eq!(entries.len(), callers.len());
-        debug_assert!(
-            entries
-                .iter()
-                .all(|entry| entry.position > self.state.applied())
-        );
-        let mut callers = callers.into_iter();
+        let entries: SmallVec<[_; 4]> = entries.iter().collect();
+        let mut entries = &entries[..];
+        debug_assert!(entries[0].position > self.state.applied());
+        let mut callers = callers.into_iter().peekable();
         while !entries.is_empty() {
             let batch = Batch::noting(self.until_digest(entries), &self.taken);
             let (count, responses) = self.state.apply(batch)?;
             let (applied, rest) = entries.split_at(count);
-            let commands = applied.iter().filter(|entry| command(entry).is_some());
-            let commands = commands.count();
+            let is_command = |entry: &&EntryRef<'_>| command(entry.payload).is_some();
+            let commands = applied.iter().filter(is_command).count();
             if responses.len() != commands {
                 let responses = responses.len();
                 return Err(Fault::Responses {
@@ -186,10 +155,11 @@ impl<S: Replicated> Apply<S> {
                 });
             }
             let mut responses = responses.into_iter();
-            for (entry, caller) in applied.iter().zip(&mut callers) {
-                let response = command(entry).and_then(|_| responses.next());
-                if let (Some(response), Some(caller)) = (response, caller) {
-                    let position = entry.position;
+            for entry in applied {
+                let position = entry.position;
+                let caller = callers.next_if(|(of, _)| *of == position);
+                let response = command(entry.payload).and_then(|_| responses.next());
+                if let (Some(response), Some((_, caller))) = (response, caller) {
                     // Fails if the caller has dropped the future.
                     let _ = caller.send(Ok(Applied { position, response }));
                 }
@@ -197,15 +167,16 @@ impl<S: Replicated> Apply<S> {
             entries = rest;
             self.take_digest();
         }
-        let took = self.now().since(begin);
+        let (index, took) = (self.state.applied().index, self.now().since(begin));
+        if self.inbox.published.note_batch(index, took) {
+            self.inbox.wake();
+        }
         self.serve_waiting();
-        let index = self.state.applied().index;
-        self.done.report(ApplyReport::Applied { index, took });
         Ok(())
     }
 
     /// The first entries, up to the next one after which a digest is due.
-    fn until_digest<'a>(&self, entries: &'a [Entry]) -> &'a [Entry] {
+    fn until_digest<'a>(&self, entries: &'a [EntryRef<'a>]) -> &'a [EntryRef<'a>] {
         let first = entries.first().map_or(0, |entry| entry.position.index.0);
         let due = first.checked_next_multiple_of(self.digest_every);
         let count = due.and_then(|due| usize::try_from(due - first + 1).ok());
@@ -220,12 +191,12 @@ impl<S: Replicated> Apply<S> {
             && index.0.is_multiple_of(self.digest_every)
             && let Some(digest) = self.state.digest()
         {
-            self.done.report(ApplyReport::Digest { index, digest });
+            self.inbox.report(ApplyReport::Digest { index, digest });
         }
     }
 
     fn report_saved(&self, what: SaveWhat, begin: Instant) {
-        self.done.report(ApplyReport::Saved {
+        self.inbox.report(ApplyReport::Saved {
             position: self.state.applied(),
             what,
             took: self.now().since(begin),
@@ -235,15 +206,15 @@ impl<S: Replicated> Apply<S> {
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), Fault> {
         let position = snapshot.position;
         self.state.restore(&self.folder, snapshot)?;
+        self.inbox.published.note_restored(position.index);
         self.serve_waiting();
-        self.done.report(ApplyReport::Restored { position });
+        self.inbox.report(ApplyReport::Restored { position });
         Ok(())
     }
 
-    /// Serves the reads and callers that waited for the applied entries.
+    /// Serves the reads that waited for the applied entries.
     fn serve_waiting(&mut self) {
         let applied = self.state.applied().index;
-        self.published.send_replace(applied);
         self.evidence.applied(applied);
         while let Some(first) = self.waiting.first_entry() {
             if first.key().0 > applied {
@@ -267,7 +238,7 @@ impl<S: Replicated> Apply<S> {
         self.evidence.note(read.proof, self.state.applied().index);
         let now = self.now();
         if read.until.is_some_and(|until| now >= until) {
-            self.done.report(ApplyReport::LeaseOver(read.work));
+            self.inbox.report(ApplyReport::LeaseOver(read.work));
             return;
         }
         let at = ReadAt {
@@ -277,7 +248,7 @@ impl<S: Replicated> Apply<S> {
         };
         let answer = read.work.run(self.state.view(), at);
         if read.until.is_some_and(|until| self.now() >= until) {
-            self.done.report(ApplyReport::LeaseOverAfter(answer));
+            self.inbox.report(ApplyReport::LeaseOverAfter(answer));
         } else {
             answer(Ok(()));
         }

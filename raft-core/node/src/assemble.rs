@@ -2,55 +2,60 @@
 
 use std::sync::{Arc, Mutex};
 
-use quorate_raft_core::{Config, DiskState, Identity, Message, Position, Raft, Recovered};
+use quorate_raft_core::{Config, DiskState, Identity, Position, Raft, Recovered};
 use quorate_raft_log::{LogStore, Opened};
-use quorate_transport::Transport;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 
-use crate::apply::Apply;
-use crate::disk::Disk;
-use crate::driver::{Driver, Parts, Standing, Transfers};
+use crate::apply::{Apply, ApplyJob};
+use crate::disk::OpenLog;
+use crate::driver::{AnyMember, Member, Parts, Standing};
 use crate::inbox::Inbox;
 use crate::node::Handle;
-use crate::recorder::Core;
+use crate::published::Published;
 use crate::replicated::Running;
-use crate::snapshots::{Folder, Save};
-use crate::work::{Crew, Worker, lock};
+use crate::snapshots::Folder;
+use crate::work::{Jobs, Pools, Worker, lock};
 use crate::{NodeOptions, Replicated, StartError};
 
-/// A single node, or a group of a host.
-pub(crate) struct Member {
+/// What a single node, or a group of a host, starts from.
+pub(crate) struct Origin<'a> {
     /// The groups of a host share them. So `config` replaces the one in the options.
-    pub(crate) options: Arc<NodeOptions>,
+    pub(crate) options: &'a NodeOptions,
     pub(crate) config: Config,
     pub(crate) log: Box<dyn LogStore>,
     pub(crate) opened: Opened,
     pub(crate) folder: Folder,
+    pub(crate) max_message_bytes: usize,
 }
 
-pub(crate) fn assemble<S, T>(
-    member: Member,
-    crew: &Crew,
-    transport: T,
+pub(crate) struct Assembled<S: Replicated> {
+    pub(crate) handle: Handle<S>,
+    /// For local reads.
+    pub(crate) apply: Jobs<ApplyJob<S>>,
+    pub(crate) raft: Raft,
+    pub(crate) member: Box<dyn AnyMember>,
+    pub(crate) log: OpenLog,
+}
+
+pub(crate) fn assemble<S: Replicated>(
+    origin: Origin<'_>,
+    pools: &Pools,
     state: S,
-) -> Result<(Handle<S>, Driver<S, T>), StartError>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
-    let Member {
+) -> Result<Assembled<S>, StartError> {
+    let Origin {
         options,
         mut config,
         mut log,
         opened,
         folder,
-    } = member;
-    let (id, env) = (config.id, &crew.env);
+        max_message_bytes,
+    } = origin;
+    let (id, env) = (config.id, &pools.env);
     // The core numbers its requests from the seed. With that of an earlier start, it would take late answers for new ones.
     let seed = options.seed ^ env.files().random();
     // A later start need not name the founders.
     config.founders = log.founders(id, &config.founders)?;
-    options.check(log.max_record_bytes(), transport.max_message_bytes())?;
+    options.check(log.max_record_bytes(), max_message_bytes)?;
     let Opened {
         mut recovered,
         snapshot,
@@ -93,62 +98,42 @@ where
     identity.address.clone_from(&options.address);
     identity.client_address.clone_from(&options.client_address);
     raft.identify(identity, env.now());
-    let raft = Core::new(raft, options.flight_recorder.as_ref(), env.files());
     if let Err(error) = folder.clean_at_start(newest) {
         tracing::warn!(id = id.0, %error, "cannot remove old snapshots");
     }
-    let inbox = Inbox::new(env.limits().max_queued);
-    let pace = Arc::new(crew.pace.share());
-    let transfers = Transfers::start(
-        raft.config(),
-        seed,
+    let published = Published::new(&raft, applied.index, newest.index);
+    let inbox = Inbox::new(env.limits().max_queued, published);
+    let apply = Apply::<S>::new(
+        state,
         folder.clone(),
-        Arc::clone(&pace),
-        crew,
-        &inbox,
-    )?;
-    let save = Save {
-        folder: folder.clone(),
-        pace: Arc::clone(&pace),
-        done: inbox.reports(),
+        options.digest_every,
+        Arc::clone(&inbox),
+    );
+    let apply = Worker::start(apply, &pools.apply, Arc::clone(&inbox) as _);
+    let handle = Handle {
+        id,
+        clock: env.clock(),
+        inbox: Arc::clone(&inbox),
+        shortcut: None,
+        reads: Arc::new(Semaphore::new(options.max_open_reads)),
     };
-    let (apply, applied_watch) =
-        Apply::<S>::new(state, folder, options.digest_every, inbox.reports());
-    let (end_sender, end) = watch::channel(None);
-    let reads = Arc::new(Semaphore::new(options.max_open_reads));
-    let commands = inbox.queue();
-    let (driver, status) = Driver::new(Parts {
-        raft,
-        transport,
-        env: Arc::clone(env),
-        options,
+    let jobs = apply.jobs();
+    let parts = Parts {
+        inbox,
+        apply,
+        folder,
         seed,
         snapshot: newest.index,
         applied: applied.index,
         standing,
-        disk: Worker::start(
-            Disk::new(Arc::clone(env), log, crew.sends.share(), inbox.reports()),
-            &crew.disk,
-            inbox.reports(),
-        ),
-        apply: Worker::start(apply, &crew.apply, inbox.reports()),
-        save: Worker::start(save, &crew.save, inbox.reports()),
-        inbox,
-        transfers,
-        pace,
-        end: end_sender,
-    });
-    let handle = Handle {
-        id,
-        clock: env.clock(),
-        commands,
-        shortcut: None,
-        status,
-        applied: applied_watch,
-        end,
-        reads,
     };
-    Ok((handle, driver))
+    Ok(Assembled {
+        handle,
+        apply: jobs,
+        member: Member::new(parts, &raft, options),
+        raft,
+        log,
+    })
 }
 
 /// Whether the log, with the snapshot before it, contains an entry.

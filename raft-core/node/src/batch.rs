@@ -1,7 +1,7 @@
 use std::cell::Cell;
 
 use bytes::Bytes;
-use quorate_raft_core::{Entry, Index, Payload, Position};
+use quorate_raft_core::{Entry, EntryRef, Index, Payload, Position};
 
 /// Committed entries of the log, in order. Not all of them have a command.
 ///
@@ -19,32 +19,39 @@ use quorate_raft_core::{Entry, Index, Payload, Position};
 /// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Batch<'a> {
-    entries: &'a [Entry],
+    entries: Slice<'a>,
     /// Where to note the last command that was taken, to name it after a panic.
     taken: Option<&'a Cell<Index>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Slice<'a> {
+    Owned(&'a [Entry]),
+    /// The node's entries stay where the core has them, so that no command is cloned.
+    Borrowed(&'a [EntryRef<'a>]),
 }
 
 impl<'a> Batch<'a> {
     /// A batch of these entries, for tests of your state machine.
     pub const fn new(entries: &'a [Entry]) -> Self {
         Self {
-            entries,
+            entries: Slice::Owned(entries),
             taken: None,
         }
     }
 
-    pub(crate) const fn noting(entries: &'a [Entry], taken: &'a Cell<Index>) -> Self {
+    pub(crate) const fn noting(entries: &'a [EntryRef<'a>], taken: &'a Cell<Index>) -> Self {
         Self {
-            entries,
+            entries: Slice::Borrowed(entries),
             taken: Some(taken),
         }
     }
 
     /// The commands with their indexes. The indexes increase, with gaps.
     pub fn commands(self) -> impl Iterator<Item = (Index, &'a Bytes)> {
-        self.entries.iter().filter_map(move |entry| {
-            let command = command(entry)?;
-            let index = entry.position.index;
+        (0..self.len()).filter_map(move |at| {
+            let (Position { index, .. }, payload) = self.entry(at);
+            let command = command(payload)?;
             if let Some(taken) = self.taken {
                 taken.set(index);
             }
@@ -54,26 +61,38 @@ impl<'a> Batch<'a> {
 
     /// The position of the last entry, which may have no command.
     pub fn last(self) -> Position {
-        self.entries
-            .last()
-            .map_or(Position::ZERO, |entry| entry.position)
+        let last = self.len().checked_sub(1);
+        last.map_or(Position::ZERO, |last| self.entry(last).0)
+    }
+
+    #[inline]
+    const fn entry(self, at: usize) -> (Position, &'a Payload) {
+        match self.entries {
+            Slice::Owned(entries) => (entries[at].position, &entries[at].payload),
+            Slice::Borrowed(entries) => (entries[at].position, entries[at].payload),
+        }
     }
 
     pub(crate) const fn len(self) -> usize {
-        self.entries.len()
+        match self.entries {
+            Slice::Owned(entries) => entries.len(),
+            Slice::Borrowed(entries) => entries.len(),
+        }
     }
 
     /// At most `count` entries from the start.
     pub(crate) fn first(self, count: usize) -> Self {
-        Self {
-            entries: self.entries.get(..count).unwrap_or(self.entries),
-            ..self
-        }
+        let count = count.min(self.len());
+        let entries = match self.entries {
+            Slice::Owned(entries) => Slice::Owned(&entries[..count]),
+            Slice::Borrowed(entries) => Slice::Borrowed(&entries[..count]),
+        };
+        Self { entries, ..self }
     }
 }
 
-pub(crate) fn command(entry: &Entry) -> Option<&Bytes> {
-    match &entry.payload {
+pub(crate) const fn command(payload: &Payload) -> Option<&Bytes> {
+    match payload {
         Payload::Command(command) => Some(command),
         _ => None,
     }

@@ -6,7 +6,7 @@ use quorate_raft_core::{Explanation, Membership, MembershipChange, Term};
 use tokio::sync::oneshot;
 
 use crate::apply::Reply;
-use crate::driver::{ChangeReply, RecoverReply, TransferReply};
+use crate::driver::{ChangeReply, HandoverReply, RecoverReply};
 use crate::read::ReadWork;
 use crate::{NodeStatus, ReadLevel, Replicated, TransferFailed};
 
@@ -44,7 +44,7 @@ pub(crate) enum Command<S: Replicated> {
     Transfer {
         /// `None` for the voter that can lead soonest.
         to: Option<NodeId>,
-        reply: TransferReply,
+        reply: HandoverReply,
     },
     Campaign {
         reply: oneshot::Sender<Result<(), TransferFailed>>,
@@ -61,7 +61,6 @@ pub(crate) enum Command<S: Replicated> {
     Status {
         reply: oneshot::Sender<NodeStatus>,
     },
-    Shutdown,
 }
 
 pub(crate) enum MembersRequest {

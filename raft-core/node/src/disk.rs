@@ -1,7 +1,10 @@
-//! The worker that owns the log. It makes all waiting writes durable with one sync.
+//! The worker that owns the logs of a task: one for a node, or those of all groups of a host. It makes all waiting writes durable with
+//! one sync, and hands their reports back together.
 
 use std::io;
+use std::mem;
 use std::ops::ControlFlow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -11,23 +14,27 @@ use quorate_raft_log::{LogStore, ReadError, WriteError};
 use quorate_transport::{Receipt, Write};
 
 use crate::env::Env;
-use crate::inbox::Reports;
-use crate::work::{Work, lock};
+use crate::work::{Reported, Work, lock};
 use crate::{Fault, Pace};
 
-#[derive(Debug)]
+/// The number of a member among those of its task. It is used again after [`DiskReport::Closed`].
+#[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) struct Slot(pub(crate) u32);
+
+impl Slot {
+    pub(crate) const fn index(self) -> usize {
+        self.0 as usize
+    }
+}
+
+/// Only the disk's worker uses the log. The other workers keep it open, because it locks their files, too.
+pub(crate) type OpenLog = Arc<Mutex<Box<dyn LogStore>>>;
+
 pub(crate) enum DiskJob {
+    /// The first job of a member.
+    Open(OpenLog),
     Write(Write<Persist>),
-    /// Load entries that are no longer in the core's memory.
-    Load {
-        from: Index,
-        to: Index,
-        max_bytes: usize,
-    },
-    /// Load the newest snapshot for a follower.
-    LoadSnapshot {
-        to: NodeId,
-    },
+    Load(Load),
     /// Save the record of a snapshot that this node has taken. Its files are durable.
     Save(Snapshot),
     /// Save the record of the disk.
@@ -41,6 +48,19 @@ pub(crate) enum DiskJob {
     },
     /// Do a part of the work that the purges have left.
     FreeSpace,
+    /// The last job of a member.
+    Close,
+}
+
+pub(crate) enum Load {
+    /// Entries that are no longer in the core's memory.
+    Entries {
+        from: Index,
+        to: Index,
+        max_bytes: usize,
+    },
+    /// The newest snapshot, for a follower.
+    Snapshot { to: NodeId },
 }
 
 #[derive(Debug)]
@@ -60,7 +80,7 @@ pub(crate) enum DiskReport {
     },
     SnapshotLoaded {
         to: NodeId,
-        snapshot: Option<Snapshot>,
+        snapshot: Option<Box<Snapshot>>,
     },
     /// The newest snapshot is damaged.
     SnapshotDecayed {
@@ -79,21 +99,31 @@ pub(crate) enum DiskReport {
     Remembered {
         number: u64,
     },
-    /// The last report.
-    Failed(Fault),
+    /// No further job of this member is done, except [`DiskJob::Close`].
+    Failed(Box<Fault>),
+    Closed,
 }
+
+/// Takes all reports out of the vector.
+type Receiver = dyn for<'a> Reported<&'a mut Vec<(Slot, DiskReport)>>;
 
 pub(crate) struct Disk {
     env: Arc<dyn Env>,
-    /// Only this worker uses it. The others keep it open.
-    log: Arc<Mutex<Box<dyn LogStore>>>,
-    batch: Batch,
-    /// Loads of this turn. The sync comes first, because more callers wait for it.
-    loads: Vec<DiskJob>,
+    /// By slot.
+    logs: Vec<Option<Log>>,
+    /// The logs that may have writes without a sync.
+    written: Vec<Slot>,
+    /// These wait for the sync, because more callers wait for that.
+    loads: Vec<(Slot, Load)>,
     /// Limits the snapshots that are loaded for followers.
     sends: Pace,
-    done: Reports<DiskReport>,
-    /// No more jobs are done. The log stays open until the worker ends, because it locks the files of the other workers.
+    reports: Vec<(Slot, DiskReport)>,
+    done: Arc<Receiver>,
+}
+
+struct Log {
+    store: OpenLog,
+    batch: Batch,
     has_failed: bool,
 }
 
@@ -108,94 +138,157 @@ struct Batch {
     record: Option<u64>,
 }
 
+/// One log, while the worker does a job for it.
+struct InUse<'a> {
+    slot: Slot,
+    store: &'a mut (dyn LogStore + 'static),
+    batch: &'a mut Batch,
+    env: &'a dyn Env,
+    sends: &'a Pace,
+    reports: &'a mut Vec<(Slot, DiskReport)>,
+}
+
 impl Work for Disk {
-    type Job = DiskJob;
+    type Job = Vec<(Slot, DiskJob)>;
 
     const NAME: &'static str = "disk";
 
-    fn take(&mut self, job: DiskJob) -> ControlFlow<()> {
-        self.unless_failed(|disk| disk.run(job));
+    fn take(&mut self, jobs: Self::Job) -> ControlFlow<()> {
+        jobs.into_iter().for_each(|(slot, job)| self.run(slot, job));
         ControlFlow::Continue(())
     }
 
     fn finish(&mut self) {
-        self.unless_failed(|disk| {
-            disk.sync()?;
-            let mut loads = std::mem::take(&mut disk.loads).into_iter();
-            loads.try_for_each(|load| disk.load(load))
-        });
+        // The groups of a host share their files, so the first sync does the work for all.
+        while let Some(slot) = self.written.pop() {
+            self.with(slot, |log| log.sync());
+        }
+        self.report();
+        for (slot, load) in mem::take(&mut self.loads) {
+            self.with(slot, |log| log.load(&load));
+            self.report();
+        }
     }
 }
 
 impl Disk {
-    pub(crate) fn new(
-        env: Arc<dyn Env>,
-        log: Arc<Mutex<Box<dyn LogStore>>>,
-        sends: Pace,
-        done: Reports<DiskReport>,
-    ) -> Self {
+    pub(crate) fn new(env: Arc<dyn Env>, sends: Pace, done: Arc<Receiver>) -> Self {
         Self {
             env,
-            log,
-            batch: Batch::default(),
+            logs: Vec::new(),
+            written: Vec::new(),
             loads: Vec::new(),
             sends,
+            reports: Vec::new(),
             done,
-            has_failed: false,
         }
     }
 
-    fn unless_failed(&mut self, work: impl FnOnce(&mut Self) -> Result<(), Fault>) {
-        if !self.has_failed
-            && let Err(fault) = work(self)
-        {
-            tracing::warn!(error = %fault, "the log failed, so the node stops");
-            self.has_failed = true;
-            self.done.report(DiskReport::Failed(fault));
-        }
-    }
-
-    fn run(&mut self, job: DiskJob) -> Result<(), Fault> {
+    fn run(&mut self, slot: Slot, job: DiskJob) {
         match job {
-            DiskJob::Write(write) => self.write(&write)?,
-            load @ (DiskJob::Load { .. } | DiskJob::LoadSnapshot { .. }) => self.loads.push(load),
-            // These jobs stay in order with the writes: a snapshot from the leader that is written later must be the newest.
-            DiskJob::Save(snapshot) => {
-                self.sync()?;
-                self.save(&snapshot)?;
-            }
-            DiskJob::Purge { through } => {
-                self.sync()?;
-                lock(&self.log)
-                    .purge(through)
-                    .map_err(Fault::of_log("remove old entries"))?;
-                self.done.report(DiskReport::Purged);
-            }
-            DiskJob::FreeSpace => {
-                self.sync()?;
-                let has_more = lock(&self.log).free_space();
-                let has_more = has_more.map_err(Fault::of_log("remove old entries"))?;
-                self.done.report(DiskReport::Freed { has_more });
+            DiskJob::Open(store) => self.open(slot, store),
+            DiskJob::Write(write) => {
+                self.written.push(slot);
+                self.with(slot, |log| log.write(&write));
             }
             DiskJob::Remember { record, number } => {
-                // Each record gets its own report.
-                if self.batch.record.is_some() {
-                    self.sync()?;
-                }
-                lock(&self.log)
-                    .write_record(&record)
-                    .map_err(Fault::of_log("save the record of the disk"))?;
-                self.batch.record = Some(number);
+                self.written.push(slot);
+                self.with(slot, |log| log.remember(&record, number));
             }
+            DiskJob::Load(load) => self.loads.push((slot, load)),
+            DiskJob::Save(snapshot) => self.after_sync(slot, |log| log.save(&snapshot)),
+            DiskJob::Purge { through } => self.after_sync(slot, |log| {
+                let purged = log.store.purge(through);
+                purged.map_err(Fault::of_log("remove old entries"))?;
+                Ok(DiskReport::Purged)
+            }),
+            DiskJob::FreeSpace => self.after_sync(slot, |log| {
+                let has_more = log.store.free_space();
+                let has_more = has_more.map_err(Fault::of_log("remove old entries"))?;
+                Ok(DiskReport::Freed { has_more })
+            }),
+            DiskJob::Close => self.close(slot),
         }
-        Ok(())
+    }
+
+    fn open(&mut self, slot: Slot, store: OpenLog) {
+        if self.logs.len() <= slot.index() {
+            self.logs.resize_with(slot.index() + 1, || None);
+        }
+        self.logs[slot.index()] = Some(Log {
+            store,
+            batch: Batch::default(),
+            has_failed: false,
+        });
+    }
+
+    fn close(&mut self, slot: Slot) {
+        self.with(slot, |log| log.sync());
+        let log = self.logs[slot.index()].take();
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| drop(log))) {
+            self.fail(slot, Fault::panicked(Self::NAME, panic.as_ref()));
+        }
+        self.reports.push((slot, DiskReport::Closed));
+    }
+
+    /// Does a slow job in its order among the writes: a snapshot from the leader that is written later must be the newest. No report waits
+    /// for it.
+    fn after_sync(
+        &mut self,
+        slot: Slot,
+        job: impl FnOnce(&mut InUse<'_>) -> Result<DiskReport, Fault>,
+    ) {
+        self.with(slot, |log| log.sync());
+        self.report();
+        self.with(slot, |log| job(log).map(|report| log.report(report)));
+        self.report();
+    }
+
+    /// Does nothing if the log has failed or is closed. A panic is a failure of this log alone.
+    fn with(&mut self, slot: Slot, job: impl FnOnce(&mut InUse<'_>) -> Result<(), Fault>) {
+        let log = self.logs[slot.index()].as_mut();
+        let Some(log) = log.filter(|log| !log.has_failed) else {
+            return;
+        };
+        let done = catch_unwind(AssertUnwindSafe(|| {
+            job(&mut InUse {
+                slot,
+                store: &mut **lock(&log.store),
+                batch: &mut log.batch,
+                env: &*self.env,
+                sends: &self.sends,
+                reports: &mut self.reports,
+            })
+        }));
+        let done = done.unwrap_or_else(|panic| Err(Fault::panicked(Self::NAME, panic.as_ref())));
+        if let Err(fault) = done {
+            log.has_failed = true;
+            self.fail(slot, fault);
+        }
+    }
+
+    fn fail(&mut self, slot: Slot, fault: Fault) {
+        tracing::warn!(error = %fault, "the log failed, so the node stops");
+        let report = DiskReport::Failed(Box::new(fault));
+        self.reports.push((slot, report));
+    }
+
+    fn report(&mut self) {
+        if !self.reports.is_empty() {
+            self.done.report(&mut self.reports);
+        }
+    }
+}
+
+impl InUse<'_> {
+    fn report(&mut self, report: DiskReport) {
+        self.reports.push((self.slot, report));
     }
 
     fn write(&mut self, write: &Write<Persist>) -> Result<(), Fault> {
-        lock(&self.log)
-            .write(&write.what)
-            .map_err(Fault::of_log("write entries"))?;
-        let batch = &mut self.batch;
+        let written = self.store.write(&write.what);
+        written.map_err(Fault::of_log("write entries"))?;
+        let batch = &mut *self.batch;
         debug_assert!(batch.last < Some(write.receipt));
         batch.last = Some(write.receipt);
         batch.writes += 1;
@@ -207,15 +300,26 @@ impl Disk {
         Ok(())
     }
 
+    fn remember(&mut self, record: &DiskRecord, number: u64) -> Result<(), Fault> {
+        // Each record gets its own report.
+        if self.batch.record.is_some() {
+            self.sync()?;
+        }
+        let written = self.store.write_record(record);
+        written.map_err(Fault::of_log("save the record of the disk"))?;
+        self.batch.record = Some(number);
+        Ok(())
+    }
+
     fn sync(&mut self) -> Result<(), Fault> {
-        let batch = std::mem::take(&mut self.batch);
+        let batch = mem::take(self.batch);
         if batch.last.is_none() && batch.record.is_none() {
             return Ok(());
         }
         let begin = self.env.now();
-        lock(&self.log).sync().map_err(Fault::of_log("sync"))?;
+        self.store.sync().map_err(Fault::of_log("sync"))?;
         if let Some(receipt) = batch.last {
-            self.done.report(DiskReport::Written {
+            self.report(DiskReport::Written {
                 receipt,
                 writes: batch.writes,
                 entries: batch.entries,
@@ -224,41 +328,39 @@ impl Disk {
             });
         }
         if let Some(number) = batch.record {
-            self.done.report(DiskReport::Remembered { number });
+            self.report(DiskReport::Remembered { number });
         }
         Ok(())
     }
 
-    fn save(&self, snapshot: &Snapshot) -> Result<(), Fault> {
-        let saved = lock(&self.log).save_snapshot(snapshot);
-        let saved = saved.and_then(|()| lock(&self.log).sync());
-        let report = match saved.map_err(Fault::of_log("save a snapshot")) {
-            Ok(()) => DiskReport::Saved {
+    fn save(&mut self, snapshot: &Snapshot) -> Result<DiskReport, Fault> {
+        let saved = self.store.save_snapshot(snapshot);
+        let saved = saved.and_then(|()| self.store.sync());
+        match saved.map_err(Fault::of_log("save a snapshot")) {
+            Ok(()) => Ok(DiskReport::Saved {
                 position: snapshot.position,
                 bytes: snapshot.data.len() as u64,
-            },
+            }),
             // The log may have room for a long time, so do not stop. The disks of the other members are probably as full.
             Err(full) if is_full(&full) => {
                 tracing::error!(
                     error = %full,
                     "the disk is too full for a snapshot. Free some space: the log grows until a snapshot is saved"
                 );
-                DiskReport::NoRoom
+                Ok(DiskReport::NoRoom)
             }
-            Err(fault) => return Err(fault),
-        };
-        self.done.report(report);
-        Ok(())
+            Err(fault) => Err(fault),
+        }
     }
 
-    fn load(&mut self, job: DiskJob) -> Result<(), Fault> {
-        let report = match job {
-            DiskJob::Load {
+    fn load(&mut self, load: &Load) -> Result<(), Fault> {
+        let report = match *load {
+            Load::Entries {
                 from,
                 to,
                 max_bytes,
             } => {
-                let entries = lock(&self.log).entries(from, to, max_bytes);
+                let entries = self.store.entries(from, to, max_bytes);
                 let mut entries = entries.map_err(Fault::of_log("read entries"))?;
                 if entries.first().map(|entry| entry.position.index) != Some(from) {
                     // They have been purged.
@@ -267,30 +369,32 @@ impl Disk {
                 DiskReport::Loaded { from, entries }
             }
             // The core asks again.
-            DiskJob::LoadSnapshot { to } if self.sends.is_ahead() => {
+            Load::Snapshot { to } if self.sends.is_ahead() => {
                 DiskReport::SnapshotLoaded { to, snapshot: None }
             }
-            DiskJob::LoadSnapshot { to } => {
-                let snapshot = lock(&self.log).snapshot();
-                match snapshot.map_err(Fault::of_log("read a snapshot")) {
-                    Ok(snapshot) => {
-                        if let Some(loaded) = &snapshot {
-                            self.sends.count(loaded.data.len() as u64);
-                        }
-                        DiskReport::SnapshotLoaded { to, snapshot }
-                    }
-                    // The state in memory still has its content, so replace the file now.
-                    Err(fault) if is_corrupt(&fault) => {
-                        tracing::error!(error = %fault, "a snapshot is damaged, and will be replaced. Check the disk");
-                        DiskReport::SnapshotDecayed { to }
-                    }
-                    Err(fault) => return Err(fault),
-                }
-            }
-            _ => return Ok(()),
+            Load::Snapshot { to } => self.load_snapshot(to)?,
         };
-        self.done.report(report);
+        self.report(report);
         Ok(())
+    }
+
+    fn load_snapshot(&mut self, to: NodeId) -> Result<DiskReport, Fault> {
+        let snapshot = self.store.snapshot();
+        match snapshot.map_err(Fault::of_log("read a snapshot")) {
+            Ok(snapshot) => {
+                if let Some(loaded) = &snapshot {
+                    self.sends.count(loaded.data.len() as u64);
+                }
+                let snapshot = snapshot.map(Box::new);
+                Ok(DiskReport::SnapshotLoaded { to, snapshot })
+            }
+            // The state in memory still has its content, so replace the file now.
+            Err(fault) if is_corrupt(&fault) => {
+                tracing::error!(error = %fault, "a snapshot is damaged, and will be replaced. Check the disk");
+                Ok(DiskReport::SnapshotDecayed { to })
+            }
+            Err(fault) => Err(fault),
+        }
     }
 }
 
@@ -309,107 +413,4 @@ fn is_corrupt(fault: &Fault) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::mpsc::channel;
-
-    use quorate_raft_core::{Membership, Payload, Term};
-    use quorate_raft_log::{Log, LogOptions};
-
-    use super::*;
-    use crate::env::System;
-    use crate::work::{Pool, Worker};
-
-    fn at(index: u64) -> Position {
-        Position {
-            term: Term(1),
-            index: Index(index),
-        }
-    }
-
-    fn write(index: u64) -> DiskJob {
-        let entry = Entry {
-            position: at(index),
-            payload: Payload::Empty,
-        };
-        DiskJob::Write(Write {
-            receipt: Receipt(index),
-            what: Persist {
-                entries: vec![entry].into(),
-                ..Persist::default()
-            },
-        })
-    }
-
-    #[test]
-    fn a_failed_log_stays_locked_until_its_worker_ends() {
-        let directory = tempfile::tempdir().unwrap();
-        let open = || Log::open(directory.path(), LogOptions::default());
-        let ((done, reports), (end, ended)) = (channel(), channel());
-        let env = System::without_runtime();
-        let pool = Pool::start(&*env, "disk", 1, 1).unwrap();
-        let disk = Disk::new(
-            env,
-            Arc::new(Mutex::new(Box::new(open().unwrap().0))),
-            Pace::new(0),
-            Arc::new(done),
-        );
-        let jobs = Worker::start(disk, &pool, Arc::new(end));
-        // The log refuses a gap.
-        jobs.send(write(2));
-        assert!(matches!(reports.recv(), Ok(DiskReport::Failed(_))));
-        assert!(jobs.send(write(1)));
-        assert!(open().is_err());
-        drop(jobs);
-        ended.recv().unwrap();
-        assert_eq!(open().unwrap().0.last(), Position::ZERO);
-    }
-
-    #[test]
-    fn the_newest_snapshot_is_saved_after_earlier_writes() {
-        let directory = tempfile::tempdir().unwrap();
-        let open = || Log::open(directory.path(), LogOptions::default()).unwrap();
-        let ((done, reports), (end, ended)) = (channel(), channel());
-        let env = System::without_runtime();
-        let pool = Pool::start(&*env, "disk", 1, 1).unwrap();
-        let disk = Disk::new(
-            env,
-            Arc::new(Mutex::new(Box::new(open().0))),
-            Pace::new(1),
-            Arc::new(done),
-        );
-        let jobs = Worker::start(disk, &pool, Arc::new(end));
-        let next = || reports.recv().ok();
-        let to = NodeId(2);
-        jobs.send(DiskJob::LoadSnapshot { to });
-        let none = next();
-        let is_none = matches!(
-            none,
-            Some(DiskReport::SnapshotLoaded { snapshot: None, .. })
-        );
-        assert!(is_none, "{none:?}");
-        let snapshot = Snapshot {
-            position: at(1),
-            membership: Membership::of_voters([NodeId(1)]).unwrap(),
-            data: "state".into(),
-        };
-        jobs.send(write(1));
-        jobs.send(DiskJob::Save(snapshot.clone()));
-        assert!(matches!(next(), Some(DiskReport::Written { .. })));
-        assert!(matches!(next(), Some(DiskReport::Saved { .. })));
-        jobs.send(DiskJob::LoadSnapshot { to });
-        let Some(DiskReport::SnapshotLoaded { snapshot: read, .. }) = next() else {
-            panic!("no snapshot");
-        };
-        assert_eq!(read.as_ref(), Some(&snapshot));
-        // At a byte per second, the next follower has to wait.
-        jobs.send(DiskJob::LoadSnapshot { to });
-        assert!(matches!(
-            next(),
-            Some(DiskReport::SnapshotLoaded { snapshot: None, .. })
-        ));
-        drop(jobs);
-        // After the last report, the directory is unlocked.
-        assert!(ended.recv().unwrap().panic.is_none());
-        assert_eq!(open().1.snapshot, Some(snapshot));
-    }
-}
+mod tests;

@@ -1,180 +1,171 @@
-//! Everything that arrives for the node's task, except messages.
+//! What the handles and the workers of one member leave for its next turn.
 
 use std::mem;
-use std::sync::Arc;
-use std::task::{Context, Waker};
+use std::sync::{Arc, OnceLock};
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use smallvec::SmallVec;
+use tokio::sync::Semaphore;
+use tokio::task::coop::consume_budget;
 
-use crate::apply::ApplyReport;
 use crate::command::Command;
-use crate::disk::DiskReport;
+use crate::disk::Slot;
+use crate::mailbox::Mailbox;
+use crate::published::Published;
+use crate::report::{ApplyReport, Report};
 use crate::snapshots::{SaveReport, TransferReport};
 use crate::sync::{Mutex, MutexGuard, lock};
-use crate::work::Ended;
+use crate::work::{Ended, Reported};
 use crate::{Replicated, Stopped};
 
-/// A command and its permit. A caller that waits for a permit and is never polled cannot keep the node from stopping.
-pub(crate) type Queued<S> = (Command<S>, Option<OwnedSemaphorePermit>);
+/// Most turns of a group have at most one command, which needs no allocation.
+pub(crate) type Commands<S> = SmallVec<[Command<S>; 1]>;
 
-/// Each job of a worker causes a few reports at most, and the jobs are limited.
-pub(crate) enum Report<V> {
-    Disk(DiskReport),
-    Apply(ApplyReport<V>),
-    Save(SaveReport),
-    Transfer(TransferReport),
-    Ended(Ended),
+/// Shared by the driver, the handles and the workers of a member.
+pub(crate) struct Inbox<S: Replicated> {
+    state: Mutex<State<S>>,
+    /// Set before the first turn.
+    task: OnceLock<(Arc<Mailbox>, Slot)>,
+    /// One for each further command that fits. The driver returns those of a turn at once.
+    permits: Semaphore,
+    /// The other direction. It is here because each turn needs both, and among many groups, each allocation is a cache miss.
+    pub(crate) published: Published,
 }
-
-/// Where a worker sends its reports. They are dropped if the node's task has ended.
-pub(crate) type Reports<R> = Arc<dyn Reported<R>>;
-
-pub(crate) trait Reported<R>: Send + Sync {
-    fn report(&self, report: R);
-}
-
-/// The receiving end.
-pub(crate) struct Inbox<S: Replicated>(Arc<Shared<S>>);
-
-/// The sending end for commands. It does not keep the node alive.
-pub(crate) struct Queue<S: Replicated>(Arc<Shared<S>>);
 
 pub(crate) struct Arrived<S: Replicated> {
-    pub(crate) commands: Vec<Queued<S>>,
+    pub(crate) commands: Commands<S>,
+    /// Each job of a worker causes a few reports at most, and the jobs are limited.
     pub(crate) reports: Vec<Report<S::View>>,
+    pub(crate) wants_shutdown: bool,
     /// The last handle was dropped.
     pub(crate) is_abandoned: bool,
 }
 
-struct Shared<S: Replicated> {
-    state: Mutex<State<S>>,
-    /// Closed when no more commands are accepted.
-    permits: Arc<Semaphore>,
-}
-
 struct State<S: Replicated> {
     arrived: Arrived<S>,
-    waker: Option<Waker>,
-    is_dropped: bool,
+    /// A turn is certain to come, so the task need not be told.
+    is_woken: bool,
+    takes_commands: bool,
+    takes_reports: bool,
 }
 
+/// The driver's hold on its inbox. Dropping it tells all callers that the node has stopped.
+pub(crate) struct OwnInbox<S: Replicated>(pub(crate) Arc<Inbox<S>>);
+
 impl<S: Replicated> Inbox<S> {
-    /// At most `max_queued` commands are in the queue. Further callers wait.
-    pub(crate) fn new(max_queued: usize) -> Self {
-        Self(Arc::new(Shared {
+    /// At most `max_queued` commands are in the inbox. Further callers wait.
+    pub(crate) fn new(max_queued: usize, published: Published) -> Arc<Self> {
+        Arc::new(Self {
             state: Mutex::new(State {
                 arrived: Arrived::default(),
-                waker: None,
-                is_dropped: false,
+                is_woken: true,
+                takes_commands: true,
+                takes_reports: true,
             }),
-            permits: Arc::new(Semaphore::new(max_queued)),
-        }))
+            task: OnceLock::new(),
+            permits: Semaphore::new(max_queued),
+            published,
+        })
     }
 
-    pub(crate) fn queue(&self) -> Queue<S> {
-        Queue(Arc::clone(&self.0))
+    /// Names the task that gives this member its turns. It must give the first one unasked.
+    pub(crate) fn attach(&self, mailbox: &Arc<Mailbox>, slot: Slot) {
+        self.task.get_or_init(|| (Arc::clone(mailbox), slot));
     }
 
-    pub(crate) fn reports<R: Into<Report<S::View>>>(&self) -> Reports<R> {
-        Arc::clone(&self.0) as Reports<R>
-    }
-
-    /// Takes everything that has arrived. The next arrival wakes `cx`.
-    pub(crate) fn take(&self, cx: &Context<'_>) -> Arrived<S> {
-        let mut state = lock(&self.0.state);
-        match &mut state.waker {
-            Some(waker) => waker.clone_from(cx.waker()),
-            none => *none = Some(cx.waker().clone()),
-        }
-        mem::take(&mut state.arrived)
+    /// Takes everything that has arrived. The next arrival asks for a turn.
+    pub(crate) fn take(&self) -> Arrived<S> {
+        let mut state = lock(&self.state);
+        state.is_woken = false;
+        let arrived = mem::take(&mut state.arrived);
+        drop(state);
+        self.permits.add_permits(arrived.commands.len());
+        arrived
     }
 
     /// Refuses further commands, and returns those that wait.
-    pub(crate) fn close_commands(&self) -> Vec<Queued<S>> {
-        self.0.permits.close();
-        mem::take(&mut lock(&self.0.state).arrived.commands)
-    }
-}
-
-impl<S: Replicated> Drop for Inbox<S> {
-    /// Dropping a command or a read tells its caller that the node has stopped.
-    fn drop(&mut self) {
-        self.0.permits.close();
-        let mut state = lock(&self.0.state);
-        state.is_dropped = true;
-        let left = (mem::take(&mut state.arrived), state.waker.take());
-        drop(state);
-        drop(left);
-    }
-}
-
-impl<S: Replicated> Queue<S> {
-    /// Adds a command, and waits while the queue is full.
-    pub(crate) async fn send(self, command: Command<S>) -> Result<(), Stopped> {
-        let permit = Arc::clone(&self.0.permits).acquire_owned().await;
-        self.push((command, Some(permit.map_err(|_| Stopped)?)))
+    pub(crate) fn close_commands(&self) -> Commands<S> {
+        self.permits.close();
+        let mut state = lock(&self.state);
+        state.takes_commands = false;
+        mem::take(&mut state.arrived.commands)
     }
 
-    /// Adds a shutdown, even if the queue is full.
-    pub(crate) fn send_shutdown(&self) {
-        // Fails if the node is already stopping.
-        let _ = self.push((Command::Shutdown, None));
+    /// Adds a command, and waits while the inbox is full.
+    pub(crate) async fn send(&self, command: Command<S>) -> Result<(), Stopped> {
+        let permit = match self.permits.try_acquire() {
+            Ok(permit) => Ok(permit),
+            // In a box, because every caller would carry the size of this future.
+            Err(_) => Box::pin(self.permits.acquire()).await,
+        };
+        let pushed = permit.map_err(|_| Stopped).and_then(|permit| {
+            permit.forget();
+            self.push(command)
+        });
+        if pushed.is_err() {
+            // A caller that tries again at once must not keep its thread.
+            consume_budget().await;
+        }
+        pushed
+    }
+
+    fn push(&self, command: Command<S>) -> Result<(), Stopped> {
+        let mut state = lock(&self.state);
+        if !state.takes_commands {
+            return Err(Stopped);
+        }
+        state.arrived.commands.push(command);
+        self.wake_with(state);
+        Ok(())
+    }
+
+    /// Asks for a shutdown, even if the inbox is full.
+    pub(crate) fn shut_down(&self) {
+        let mut state = lock(&self.state);
+        state.arrived.wants_shutdown = true;
+        self.wake_with(state);
     }
 
     /// Stops the node, because its last handle is dropped.
     pub(crate) fn abandon(&self) {
-        let mut state = lock(&self.0.state);
-        state.arrived.is_abandoned = true;
-        wake(state);
-    }
-
-    fn push(&self, command: Queued<S>) -> Result<(), Stopped> {
-        let mut state = lock(&self.0.state);
-        // Under the lock, so that `close_commands` misses no command.
-        if self.0.permits.is_closed() {
-            return Err(Stopped);
-        }
-        state.arrived.commands.push(command);
-        wake(state);
-        Ok(())
-    }
-}
-
-impl<S: Replicated> Clone for Queue<S> {
-    fn clone(&self) -> Self {
-        Self(Arc::clone(&self.0))
-    }
-}
-
-impl<S: Replicated, R: Into<Report<S::View>>> Reported<R> for Shared<S> {
-    fn report(&self, report: R) {
         let mut state = lock(&self.state);
-        if !state.is_dropped {
-            state.arrived.reports.push(report.into());
-            wake(state);
+        state.arrived.is_abandoned = true;
+        self.wake_with(state);
+    }
+
+    /// Asks for a turn.
+    pub(crate) fn wake(&self) {
+        self.wake_with(lock(&self.state));
+    }
+
+    fn wake_with(&self, mut state: MutexGuard<'_, State<S>>) {
+        let was_woken = mem::replace(&mut state.is_woken, true);
+        drop(state);
+        if !was_woken && let Some((mailbox, slot)) = self.task.get() {
+            mailbox.wake(*slot);
         }
     }
 }
 
-fn wake<S: Replicated>(mut state: MutexGuard<'_, State<S>>) {
-    let waker = state.waker.take();
-    drop(state);
-    if let Some(waker) = waker {
-        waker.wake();
-    }
-}
-
-impl<S: Replicated> Arrived<S> {
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.commands.is_empty() && self.reports.is_empty() && !self.is_abandoned
+impl<S: Replicated> Drop for OwnInbox<S> {
+    fn drop(&mut self) {
+        self.0.permits.close();
+        let mut state = lock(&self.0.state);
+        (state.takes_commands, state.takes_reports) = (false, false);
+        // The slot may soon belong to another member.
+        state.is_woken = true;
+        let left = mem::take(&mut state.arrived);
+        drop(state);
+        drop(left);
+        self.0.published.abandon();
     }
 }
 
 impl<S: Replicated> Default for Arrived<S> {
     fn default() -> Self {
         Self {
-            commands: Vec::new(),
+            commands: SmallVec::new(),
             reports: Vec::new(),
+            wants_shutdown: false,
             is_abandoned: false,
         }
     }
@@ -182,36 +173,33 @@ impl<S: Replicated> Default for Arrived<S> {
 
 macro_rules! reports {
     ($($variant:ident($report:ty)),*) => {$(
-        impl<V> From<$report> for Report<V> {
-            fn from(report: $report) -> Self {
-                Self::$variant(report)
+        impl<S: Replicated> Reported<$report> for Inbox<S> {
+            fn report(&self, report: $report) {
+                let mut state = lock(&self.state);
+                if state.takes_reports {
+                    state.arrived.reports.push(Report::$variant(report));
+                    self.wake_with(state);
+                }
             }
         }
     )*};
 }
 
 reports!(
-    Disk(DiskReport),
-    Apply(ApplyReport<V>),
+    Apply(ApplyReport<S::View>),
     Save(SaveReport),
     Transfer(TransferReport),
     Ended(Ended)
 );
 
-/// For tests of workers.
-#[cfg(test)]
-impl<R: Send> Reported<R> for std::sync::mpsc::Sender<R> {
-    fn report(&self, report: R) {
-        // Fails if the test has ended.
-        let _ = self.send(report);
-    }
-}
-
 #[cfg(all(test, loom))]
 mod loom_tests {
+    use std::time::Duration;
+
     use bytes::Bytes;
     use loom::thread::spawn;
-    use quorate_raft_core::Index;
+    use quorate_clocks::{Instant, NodeId};
+    use quorate_raft_core::{Config, Index, Raft, Recovered};
     use tokio::sync::oneshot::{self, error::TryRecvError};
 
     use super::*;
@@ -234,33 +222,54 @@ mod loom_tests {
         }
     }
 
+    /// An inbox after its first turn.
+    fn attached() -> (Arc<Inbox<Empty>>, Arc<Mailbox>) {
+        let config = Config::new(NodeId(1), [NodeId(1)]);
+        let raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN).unwrap();
+        let inbox = Inbox::new(1, Published::new(&raft, Index::ZERO, Index::ZERO));
+        let mailbox = Arc::default();
+        inbox.attach(&mailbox, Slot(0));
+        inbox.take();
+        (inbox, mailbox)
+    }
+
+    /// Gives a turn whenever one is asked for, until one returns true.
+    fn turns(mailbox: &Mailbox, mut turn: impl FnMut() -> bool) {
+        poll_until(|cx| {
+            let mut is_woken = false;
+            mailbox.take(cx, |_, _| is_woken = true);
+            is_woken && turn()
+        });
+    }
+
     /// Returns the answer, if the command is accepted.
-    fn send(queue: &Queue<Empty>) -> Result<oneshot::Receiver<bool>, Stopped> {
+    fn send(inbox: &Inbox<Empty>) -> Result<oneshot::Receiver<bool>, Stopped> {
         let (reply, answer) = oneshot::channel();
-        queue.push((Command::ForgetLeader { reply }, None))?;
+        inbox.push(Command::ForgetLeader { reply })?;
         Ok(answer)
     }
 
-    fn take(inbox: &Inbox<Empty>) -> Arrived<Empty> {
-        inbox.take(&Context::from_waker(Waker::noop()))
+    fn is_empty(inbox: &Inbox<Empty>) -> bool {
+        let arrived = inbox.take();
+        arrived.commands.is_empty() && arrived.reports.is_empty() && !arrived.is_abandoned
     }
 
     #[test]
-    fn each_arrival_wakes_the_task_and_is_taken_once() {
+    fn each_arrival_gets_a_turn_and_is_taken_once() {
         model(|| {
-            let inbox = Inbox::<Empty>::new(1);
-            let (queue, reports) = (inbox.queue(), inbox.reports());
+            let (inbox, mailbox) = attached();
+            let (caller, worker) = (Arc::clone(&inbox), Arc::clone(&inbox));
             let (name, panic) = ("worker", None);
             let threads = [
                 spawn(move || {
-                    send(&queue).unwrap();
-                    queue.abandon();
+                    send(&caller).unwrap();
+                    caller.abandon();
                 }),
-                spawn(move || reports.report(Ended { name, panic })),
+                spawn(move || worker.report(Ended { name, panic })),
             ];
             let mut taken = [0; 3];
-            poll_until(|cx| {
-                let arrived = inbox.take(cx);
+            turns(&mailbox, || {
+                let arrived = inbox.take();
                 taken[0] += arrived.commands.len();
                 taken[1] += arrived.reports.len();
                 taken[2] += usize::from(arrived.is_abandoned);
@@ -269,38 +278,54 @@ mod loom_tests {
             for thread in threads {
                 thread.join().unwrap();
             }
-            assert!(taken == [1; 3] && take(&inbox).is_empty());
+            assert!(taken == [1; 3] && is_empty(&inbox));
         });
     }
 
-    // Loom does not see tokio's semaphore. It finds the race below only if the thread that closes the semaphore starts last.
+    #[test]
+    fn a_driver_that_begins_to_wait_for_a_batch_learns_of_its_end() {
+        model(|| {
+            let (inbox, mailbox) = attached();
+            let worker = Arc::clone(&inbox);
+            let applying = spawn(move || {
+                if worker.published.note_batch(Index(1), Duration::ZERO) {
+                    worker.wake();
+                }
+            });
+            if inbox.published.await_batches(true, false) {
+                inbox.wake();
+            }
+            turns(&mailbox, || inbox.published.take_batches() == (1, Index(1)));
+            applying.join().unwrap();
+        });
+    }
+
     #[test]
     fn a_command_is_refused_or_returned_by_the_close() {
         model(|| {
-            let inbox = Inbox::<Empty>::new(1);
-            let queue = inbox.queue();
-            let closing = spawn(move || (inbox.close_commands().len(), inbox));
-            let is_accepted = send(&queue).is_ok();
-            let (returned, inbox) = closing.join().unwrap();
-            assert_eq!(returned, usize::from(is_accepted));
-            assert!(send(&queue).is_err() && take(&inbox).is_empty());
+            let (inbox, _) = attached();
+            let driver = Arc::clone(&inbox);
+            let closing = spawn(move || driver.close_commands().len());
+            let is_accepted = send(&inbox).is_ok();
+            assert_eq!(closing.join().unwrap(), usize::from(is_accepted));
+            assert!(send(&inbox).is_err() && is_empty(&inbox));
         });
     }
 
     #[test]
     fn nothing_stays_in_a_dropped_inbox() {
         model(|| {
-            let inbox = Inbox::<Empty>::new(1);
-            let (queue, reports) = (inbox.queue(), inbox.reports());
-            let dropping = spawn(move || drop(inbox));
-            let answer = send(&queue);
+            let (inbox, _) = attached();
+            let own = OwnInbox(Arc::clone(&inbox));
+            let dropping = spawn(move || drop(own));
+            let answer = send(&inbox);
             let (name, panic) = ("worker", None);
-            reports.report(Ended { name, panic });
+            inbox.report(Ended { name, panic });
             dropping.join().unwrap();
             if let Ok(mut answer) = answer {
                 assert_eq!(answer.try_recv(), Err(TryRecvError::Closed));
             }
-            assert!(lock(&queue.0.state).arrived.is_empty());
+            assert!(is_empty(&inbox));
         });
     }
 }

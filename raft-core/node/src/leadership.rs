@@ -45,10 +45,10 @@ impl<S: Replicated> Node<S> {
         &self,
         to: Option<NodeId>,
     ) -> impl Future<Output = Result<NodeId, TransferFailed>> + Send + use<S> {
-        let queue = self.queue();
+        let inbox = self.inbox();
         async move {
             let (reply, answer) = oneshot::channel();
-            let queued = queue.send(Command::Transfer { to, reply }).await;
+            let queued = inbox.send(Command::Transfer { to, reply }).await;
             queued.map_err(|_| TransferFailed::Stopped)?;
             answer.await.unwrap_or(Err(TransferFailed::Stopped))
         }
@@ -57,10 +57,10 @@ impl<S: Replicated> Node<S> {
     /// Makes this node stand for election now, without waiting for the election timeout. It cannot disturb a working leader, because it
     /// first asks the others whether they still hear one. Does not wait for the result.
     pub fn campaign(&self) -> impl Future<Output = Result<(), TransferFailed>> + Send + use<S> {
-        let queue = self.queue();
+        let inbox = self.inbox();
         async move {
             let (reply, answer) = oneshot::channel();
-            let queued = queue.send(Command::Campaign { reply }).await;
+            let queued = inbox.send(Command::Campaign { reply }).await;
             queued.map_err(|_| TransferFailed::Stopped)?;
             answer.await.unwrap_or(Err(TransferFailed::Stopped))
         }
@@ -69,20 +69,20 @@ impl<S: Replicated> Node<S> {
     /// Tells this node that the leader is certainly gone, for example because its machine was turned off, so that it can vote for another
     /// one immediately. Returns `false` if [leases](quorate_raft_core::Config::leases) are enabled, because then it must wait.
     pub fn forget_leader(&self) -> impl Future<Output = Result<bool, Stopped>> + Send + use<S> {
-        let queue = self.queue();
+        let inbox = self.inbox();
         async move {
             let (reply, answer) = oneshot::channel();
-            queue.send(Command::ForgetLeader { reply }).await?;
+            inbox.send(Command::ForgetLeader { reply }).await?;
             answer.await.map_err(|_| Stopped)
         }
     }
 
     /// Explains why there is no leader, what a commit waits for, or why a member lags. Print the result with `Display`.
     pub fn explain(&self) -> impl Future<Output = Result<Explanation, Stopped>> + Send + use<S> {
-        let queue = self.queue();
+        let inbox = self.inbox();
         async move {
             let (reply, answer) = oneshot::channel();
-            queue.send(Command::Explain { reply }).await?;
+            inbox.send(Command::Explain { reply }).await?;
             answer.await.map_err(|_| Stopped)
         }
     }

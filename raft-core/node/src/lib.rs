@@ -193,11 +193,13 @@
 #[doc = include_str!("changing_code.md")]
 pub mod changing_code {}
 
+mod alone;
 mod anywhere;
 mod apply;
 mod assemble;
 mod batch;
 mod command;
+mod contacts;
 mod disk;
 mod driver;
 mod durable;
@@ -210,6 +212,7 @@ mod host;
 mod inbox;
 mod leadership;
 mod machine;
+mod mailbox;
 mod many;
 mod membership;
 #[cfg(feature = "metrics")]
@@ -217,9 +220,11 @@ mod metrics;
 mod node;
 mod open;
 mod options;
+mod published;
 mod read;
 mod recorder;
 mod replicated;
+mod report;
 mod snapshots;
 mod staleness;
 mod start;
@@ -252,9 +257,9 @@ pub use quorate_raft_core::{
     Membership, MembershipChange, MembershipError, Message, Payload, Position, QuorumSet,
     RecoverError, Recovery, Rejection, Role, Status, Term, TransferError, Transition,
 };
-/// For [`Node::start`] on a log with your own settings.
+/// For [`Node::start`] on a log with your own settings, and for [`Node::open_with_store`].
 pub use quorate_raft_log::{
-    ClaimError, GroupInUse, Log, LogOptions, LogStore, OpenError, Opened, StoreError,
+    ClaimError, GroupInUse, Log, LogOptions, LogStore, MemoryLog, OpenError, Opened, StoreError,
 };
 /// [`Memory`] connects members in one process.
 pub use quorate_transport::{Memory, Transport};

@@ -36,7 +36,7 @@ impl<S: Replicated> Node<S> {
         commands: Vec<Bytes>,
     ) -> impl Future<Output = Vec<Result<Applied<S::Response>, ProposeFailed>>> + Send + use<S>
     {
-        let queue = self.queue();
+        let inbox = self.inbox();
         async move {
             let proposals = commands.into_iter().map(|command| {
                 let (reply, answer) = oneshot::channel();
@@ -44,7 +44,7 @@ impl<S: Replicated> Node<S> {
             });
             let (proposals, answers): (_, Vec<_>) = proposals.unzip();
             // A reply that is dropped after the node took the commands may belong to one that it proposed.
-            let unanswered = match queue.send(Command::ProposeMany { proposals }).await {
+            let unanswered = match inbox.send(Command::ProposeMany { proposals }).await {
                 Ok(()) => ProposeFailed::Unknown,
                 Err(_) => ProposeFailed::Stopped,
             };

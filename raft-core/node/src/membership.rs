@@ -115,10 +115,10 @@ impl<S: Replicated> Node<S> {
         lost: Option<Vec<NodeId>>,
         command: Option<Bytes>,
     ) -> impl Future<Output = Result<Recovery, RecoverFailed>> + Send + use<S> {
-        let queue = self.queue();
+        let inbox = self.inbox();
         async move {
             let (reply, answer) = oneshot::channel();
-            let queued = queue
+            let queued = inbox
                 .send(Command::Recover {
                     lost,
                     command,
@@ -149,11 +149,11 @@ impl<S: Replicated> Node<S> {
         &self,
         request: MembersRequest,
     ) -> impl Future<Output = Result<Position, ChangeFailed>> + Send + use<S> {
-        let queue = self.queue();
+        let inbox = self.inbox();
         async move {
             let (reply, answer) = oneshot::channel();
             let command = Command::Members { request, reply };
-            let queued = queue.send(command).await;
+            let queued = inbox.send(command).await;
             queued.map_err(|_| ChangeFailed::Stopped)?;
             // The node may have stopped after it began the change.
             answer.await.unwrap_or(Err(ChangeFailed::Unknown))

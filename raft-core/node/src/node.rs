@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::panic::resume_unwind;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use quorate_clocks::{NodeId, SystemClock};
@@ -11,10 +11,10 @@ use tokio::sync::{Semaphore, oneshot, watch};
 
 use crate::apply::{self, ApplyJob};
 use crate::command::Command;
-use crate::inbox::Queue;
+use crate::inbox::Inbox;
 use crate::read::{Closure, ReadWork};
 use crate::staleness::Proof;
-use crate::work::Jobs;
+use crate::work::{Jobs, lock};
 use crate::{Fault, NodeStatus, ProposeFailed, ReadAt, ReadFailed, ReadLevel, Replicated, Stopped};
 
 /// A running member of a cluster. Clones are handles of the same node.
@@ -27,30 +27,24 @@ pub struct Node<S: Replicated> {
     pub(crate) handle: Arc<Handle<S>>,
 }
 
-/// The result of a node, or `None` while it runs.
-pub(crate) type End = Option<Result<(), Fault>>;
-
 pub(crate) struct Handle<S: Replicated> {
     pub(crate) id: NodeId,
     pub(crate) clock: SystemClock,
-    pub(crate) commands: Queue<S>,
+    pub(crate) inbox: Arc<Inbox<S>>,
     pub(crate) shortcut: Option<Shortcut<S>>,
-    pub(crate) status: watch::Receiver<NodeStatus>,
-    pub(crate) applied: watch::Receiver<Index>,
-    pub(crate) end: watch::Receiver<End>,
     pub(crate) reads: Arc<Semaphore>,
 }
 
 /// Takes local reads directly to the state machine. A group of a host has none, because its task publishes no proofs while the group is idle.
 pub(crate) struct Shortcut<S: Replicated> {
     pub(crate) apply: Jobs<ApplyJob<S>>,
-    pub(crate) proof: watch::Receiver<Option<Proof>>,
+    pub(crate) proof: Arc<Mutex<Option<Proof>>>,
 }
 
 impl<S: Replicated> Drop for Handle<S> {
     /// Ends the node. Pending futures hold no handle.
     fn drop(&mut self) {
-        self.commands.abandon();
+        self.inbox.abandon();
     }
 }
 
@@ -69,8 +63,9 @@ impl<S: Replicated> Node<S> {
         Self { handle }
     }
 
-    pub(crate) fn queue(&self) -> Queue<S> {
-        self.handle.commands.clone()
+    /// It does not keep the node alive.
+    pub(crate) fn inbox(&self) -> Arc<Inbox<S>> {
+        Arc::clone(&self.handle.inbox)
     }
 
     /// The id of this member.
@@ -92,7 +87,7 @@ impl<S: Replicated> Node<S> {
         command: Bytes,
     ) -> impl Future<Output = Result<Applied<S::Response>, ProposeFailed>> + Send + use<S> {
         let (reply, answer) = oneshot::channel();
-        outcome(self.queue(), Command::Propose { command, reply }, answer)
+        outcome(self.inbox(), Command::Propose { command, reply }, answer)
     }
 
     /// Like [`propose`](Self::propose), for a command that is only valid in one term of this leader. If this node leads another term,
@@ -105,7 +100,7 @@ impl<S: Replicated> Node<S> {
     ) -> impl Future<Output = Result<Applied<S::Response>, ProposeFailed>> + Send + use<S> {
         let (reply, answer) = oneshot::channel();
         outcome(
-            self.queue(),
+            self.inbox(),
             Command::ProposeInTerm {
                 term,
                 command,
@@ -131,19 +126,19 @@ impl<S: Replicated> Node<S> {
         F: FnOnce(&S::View, ReadAt) -> R + Send + 'static,
     {
         let place = Arc::clone(&self.handle.reads).try_acquire_owned();
-        let queue = self.queue();
+        let inbox = self.inbox();
         let shortcut = self.handle.shortcut.as_ref();
         let shortcut = shortcut.filter(|_| level == ReadLevel::Local);
-        let shortcut = shortcut.map(|way| (way.apply.clone(), way.proof.clone()));
+        let shortcut = shortcut.map(|way| (way.apply.clone(), Arc::clone(&way.proof)));
         async move {
             let place = place.map_err(|_| ReadFailed::Overloaded)?;
             let (reply, answer) = oneshot::channel();
             let work: Box<dyn ReadWork<S::View>> = Box::new(Closure { view, reply, place });
             let taken = if let Some((apply, proof)) = shortcut {
-                let read = apply::Read::local(work, *proof.borrow());
+                let read = apply::Read::local(work, *lock(&proof));
                 apply.send(ApplyJob::Read(read))
             } else {
-                queue.send(Command::Read { level, work }).await.is_ok()
+                inbox.send(Command::Read { level, work }).await.is_ok()
             };
             if !taken {
                 return Err(ReadFailed::Stopped);
@@ -163,11 +158,8 @@ impl<S: Replicated> Node<S> {
         &self,
         index: Index,
     ) -> impl Future<Output = Result<(), Stopped>> + Send + use<S> {
-        let mut applied = self.handle.applied.clone();
-        async move {
-            let reached = applied.wait_for(|applied| *applied >= index).await;
-            reached.map(|_| ()).map_err(|_| Stopped)
-        }
+        let inbox = self.inbox();
+        async move { inbox.published.wait_applied(index).await }
     }
 
     /// Waits until a leader is known, and returns it. The leader can change at any time.
@@ -190,17 +182,17 @@ impl<S: Replicated> Node<S> {
 
     /// The last published status. Changes of the role are published immediately, all others within 50 ms.
     pub fn status(&self) -> NodeStatus {
-        self.handle.status.borrow().clone()
+        self.handle.inbox.published.status()
     }
 
     /// The current status, from the node's task.
     pub fn fresh_status(
         &self,
     ) -> impl Future<Output = Result<NodeStatus, Stopped>> + Send + use<S> {
-        let queue = self.queue();
+        let inbox = self.inbox();
         async move {
             let (reply, answer) = oneshot::channel();
-            queue.send(Command::Status { reply }).await?;
+            inbox.send(Command::Status { reply }).await?;
             answer.await.map_err(|_| Stopped)
         }
     }
@@ -210,20 +202,17 @@ impl<S: Replicated> Node<S> {
     pub fn recording(
         &self,
     ) -> impl Future<Output = Result<Option<Bytes>, Stopped>> + Send + use<S> {
-        let queue = self.queue();
+        let inbox = self.inbox();
         async move {
             let (reply, answer) = oneshot::channel();
-            queue.send(Command::Recording { reply }).await?;
+            inbox.send(Command::Recording { reply }).await?;
             answer.await.map_err(|_| Stopped)
         }
     }
 
     /// A receiver of all published statuses.
     pub fn subscribe(&self) -> watch::Receiver<NodeStatus> {
-        let mut status = self.handle.status.clone();
-        // The handle never marks a status as seen, so a clone would always report a change.
-        status.mark_unchanged();
-        status
+        self.handle.inbox.published.subscribe()
     }
 
     /// Stops the node: syncs and applies what it can, answers all callers, closes the transport and unlocks the directory. Fails if a fault
@@ -233,7 +222,7 @@ impl<S: Replicated> Node<S> {
     /// waits for the results of its open proposals. Both together take at most an election timeout. Meanwhile, further proposals
     /// fail with an error that names the next [leader](ProposeFailed::leader).
     pub async fn shutdown(&self) -> Result<(), Fault> {
-        self.handle.commands.send_shutdown();
+        self.handle.inbox.shut_down();
         let ended = self.ended().await;
         let raft = self.status().raft;
         let has_left =
@@ -251,14 +240,8 @@ impl<S: Replicated> Node<S> {
     }
 
     fn ended(&self) -> impl Future<Output = Result<(), Fault>> + Send + use<S> {
-        let mut end = self.handle.end.clone();
-        async move {
-            let end = end.wait_for(Option::is_some).await;
-            match end.as_deref() {
-                Ok(Some(end)) => end.clone(),
-                _ => Err(Fault::Abandoned),
-            }
-        }
+        let inbox = self.inbox();
+        async move { inbox.published.wait_end().await }
     }
 }
 
@@ -280,11 +263,11 @@ impl<S: Replicated> fmt::Debug for Node<S> {
 
 /// Hands a proposal to the node, and waits for its outcome.
 pub(crate) async fn outcome<S: Replicated>(
-    queue: Queue<S>,
+    inbox: Arc<Inbox<S>>,
     proposal: Command<S>,
     answer: oneshot::Receiver<Result<Applied<S::Response>, ProposeFailed>>,
 ) -> Result<Applied<S::Response>, ProposeFailed> {
-    queue
+    inbox
         .send(proposal)
         .await
         .map_err(|Stopped| ProposeFailed::Stopped)?;

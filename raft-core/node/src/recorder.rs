@@ -1,7 +1,6 @@
 //! The flight recorder: writes the last calls of the Raft core to a file after a failure.
 
 use std::io;
-use std::ops::{Deref, DerefMut};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -30,16 +29,13 @@ pub struct FlightRecorder {
     pub max_bytes: usize,
 }
 
-const ONLY_IN_TURNS: &str = "a driver uses its core only in a turn";
-
-/// The Raft core with an optional recorder.
-pub(crate) struct Core {
-    /// A group has its core only during a turn. The host keeps it in between.
-    raft: Option<RecordedRaft>,
+/// The core of a single node, and the file for its recording.
+pub(crate) struct Recorder {
+    pub(crate) raft: RecordedRaft,
     file: Option<(Arc<dyn FileSystem>, PathBuf)>,
 }
 
-impl Core {
+impl Recorder {
     pub(crate) fn new(
         raft: Raft,
         recorder: Option<&FlightRecorder>,
@@ -47,19 +43,9 @@ impl Core {
     ) -> Self {
         let max_bytes = recorder.map_or(0, |recorder| recorder.max_bytes);
         Self {
-            raft: Some(RecordedRaft::new(raft, max_bytes)),
+            raft: RecordedRaft::new(raft, max_bytes),
             file: recorder.map(|recorder| (Arc::clone(files), recorder.path.clone())),
         }
-    }
-
-    /// Takes the core of a group from its host.
-    pub(crate) fn take_over(&mut self, raft: Box<Raft>) {
-        self.raft = Some(raft.into());
-    }
-
-    /// Returns the core of a group to its host.
-    pub(crate) fn give_back(&mut self) -> Box<Raft> {
-        self.raft.take().expect(ONLY_IN_TURNS).into_box()
     }
 
     /// Writes the recording after a failure.
@@ -67,10 +53,10 @@ impl Core {
         let Some((files, path)) = &self.file else {
             return;
         };
-        let Some(bytes) = self.recording() else {
+        let Some(bytes) = self.raft.recording() else {
             return;
         };
-        let id = self.config().id.0;
+        let id = self.raft.config().id.0;
         match replace(&**files, path, &bytes) {
             Ok(()) => {
                 tracing::warn!(id, path = %path.display(), "wrote the flight recording; `quorate replay` prints it")
@@ -95,21 +81,7 @@ fn replace(files: &dyn FileSystem, path: &Path, bytes: &[u8]) -> io::Result<()> 
     replaced
 }
 
-impl Deref for Core {
-    type Target = RecordedRaft;
-
-    fn deref(&self) -> &RecordedRaft {
-        self.raft.as_ref().expect(ONLY_IN_TURNS)
-    }
-}
-
-impl DerefMut for Core {
-    fn deref_mut(&mut self) -> &mut RecordedRaft {
-        self.raft.as_mut().expect(ONLY_IN_TURNS)
-    }
-}
-
-impl Drop for Core {
+impl Drop for Recorder {
     fn drop(&mut self) {
         if std::thread::panicking() {
             // The core may be in the middle of a call. A second panic would abort the process.

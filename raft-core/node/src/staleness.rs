@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use quorate_raft_core::Index;
+use quorate_raft_core::{Index, Raft};
 
 /// Maximum number of proofs that wait for entries to be applied. Further ones are dropped, because older proofs become valid first.
 const MAX_WAITING: usize = 8;
@@ -14,6 +14,14 @@ const MAX_WAITING: usize = 8;
 pub(crate) struct Proof {
     pub(crate) at: Instant,
     pub(crate) commit: Index,
+}
+
+impl Proof {
+    /// The newest proof that a core has.
+    pub(crate) fn of(raft: &Raft) -> Option<Self> {
+        let (at, commit) = raft.current_as_of()?;
+        Some(Self { at, commit })
+    }
 }
 
 /// The proofs for a state while entries are applied.

@@ -7,13 +7,16 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::Message;
 use quorate_raft_log::{Log, LogStore, Opened};
 use quorate_transport::Transport;
-use tokio::sync::watch;
 
-use crate::assemble::{Member, assemble};
+use crate::alone::Alone;
+use crate::assemble::{Origin, assemble};
+use crate::contacts::Contacts;
+use crate::driver::Common;
 use crate::env::{Env, System};
 use crate::node::Shortcut;
+use crate::recorder::Recorder;
 use crate::snapshots::Folder;
-use crate::work::Crew;
+use crate::work::{Pools, Threads};
 use crate::{Node, NodeOptions, Replicated, StartError};
 
 impl<S: Replicated> Node<S> {
@@ -83,23 +86,38 @@ where
     S: Replicated,
     T: Transport<Message = Message> + Send + 'static,
 {
-    let crew = Crew::start(&options, folder.env(), 1, 1)?;
-    let member = Member {
+    let env = Arc::clone(folder.env());
+    let threads = Threads {
+        has_disk: !log.never_blocks(),
+        apply: 1,
+        snapshot: 1,
+    };
+    let pools = Pools::start(&options, &env, &threads)?;
+    let origin = Origin {
+        options: &options,
         config: options.raft.clone(),
-        options: Arc::new(options),
         log,
         opened,
         folder,
+        max_message_bytes: transport.max_message_bytes(),
     };
-    let (mut handle, driver) = assemble(member, &crew, transport, state)?;
-    let (proofs, proof) = watch::channel(None);
-    let apply = driver.apply_jobs();
-    handle.shortcut = Some(Shortcut { apply, proof });
+    let mut parts = assemble(origin, &pools, state)?;
+    let alone = Alone {
+        member: parts.member,
+        recorder: Recorder::new(parts.raft, options.flight_recorder.as_ref(), env.files()),
+        contacts: Contacts::new(transport),
+        common: Common::new(pools, Arc::new(options)),
+        proof: Arc::default(),
+    };
+    parts.handle.shortcut = Some(Shortcut {
+        apply: parts.apply,
+        proof: Arc::clone(&alone.proof),
+    });
+    let node = Node::new(parts.handle);
     #[cfg(feature = "metrics")]
-    crew.env
-        .spawn(Box::pin(crate::metrics::report(handle.status.clone())));
-    crew.env.spawn(Box::pin(driver.run(proofs)));
-    Ok(Node::new(handle))
+    env.spawn(Box::pin(crate::metrics::report(node.subscribe())));
+    env.spawn(Box::pin(alone.run(parts.log)));
+    Ok(node)
 }
 
 fn warn_of_losses(id: NodeId, log: &Log, opened: &Opened) {

@@ -1,26 +1,39 @@
-//! Open membership changes and leadership transfers.
+//! Open membership changes, and handovers of the leadership.
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{
-    Entries, Fate, Membership, Message, Payload, Position, Role, Snapshot, Term, TransferError,
-    TransferLoss,
+    Entries, Fate, Membership, Payload, Position, Role, Snapshot, Term, TransferError, TransferLoss,
 };
-use quorate_transport::Transport;
 use tokio::sync::oneshot;
 
-use super::Driver;
+use super::{Driver, RecoverReply};
 use crate::command::MembersRequest;
 use crate::{ChangeFailed, Replicated, TransferFailed};
 
-/// How many election timeouts a transfer waits for the next leader after this node has stepped down. Each attempt to elect one starts after
+/// How many election timeouts a handover waits for the next leader after this node has stepped down. Each attempt to elect one starts after
 /// one to two.
 const MAX_LEADERLESS: u32 = 5;
 
 pub(crate) type ChangeReply = oneshot::Sender<Result<Position, ChangeFailed>>;
 
-pub(crate) type TransferReply = oneshot::Sender<Result<NodeId, TransferFailed>>;
+pub(crate) type HandoverReply = oneshot::Sender<Result<NodeId, TransferFailed>>;
 
-pub(super) struct OpenChange {
+#[derive(Default)]
+pub(super) struct Changes {
+    /// Membership changes without a result. There can be several if this node has led before.
+    open: Vec<OpenChange>,
+    handover: Option<Box<Handover>>,
+    /// A recovery that waits for the survivors.
+    pub(super) recovery: Option<RecoverReply>,
+}
+
+impl Changes {
+    pub(super) fn handover_until(&self) -> Option<Instant> {
+        self.handover.as_ref()?.until
+    }
+}
+
+struct OpenChange {
     /// The entry that began the change.
     position: Position,
     /// Whether the joint membership is committed, and still has to be left.
@@ -28,22 +41,18 @@ pub(super) struct OpenChange {
     reply: ChangeReply,
 }
 
-pub(super) struct OpenTransfer {
+struct Handover {
     to: NodeId,
     /// The term of this node as the leader.
     term: Term,
     /// Set when this node has stepped down: how long to wait for the next leader.
     until: Option<Instant>,
-    reply: TransferReply,
+    reply: HandoverReply,
 }
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
+impl<S: Replicated> Driver<'_, S> {
     pub(super) fn change_members(&mut self, request: MembersRequest, reply: ChangeReply) {
-        if self.stopping {
+        if self.member.stop.is_due {
             let _ = reply.send(Err(ChangeFailed::Stopped));
             return;
         }
@@ -51,7 +60,7 @@ where
             MembersRequest::Change(change) => self.raft.change_membership(&change, self.now),
             MembersRequest::LeaveJoint => self.raft.leave_joint(self.now),
             MembersRequest::Force(membership) => {
-                let id = self.raft.config().id.0;
+                let id = self.member.id.0;
                 tracing::warn!(id, %membership, "the membership is being replaced without a majority, as requested");
                 self.raft.force_membership(membership, self.now)
             }
@@ -65,7 +74,7 @@ where
     }
 
     pub(super) fn await_change(&mut self, position: Position, reply: ChangeReply) {
-        self.changes.push(OpenChange {
+        self.member.changes.open.push(OpenChange {
             position,
             is_leaving: false,
             reply,
@@ -74,7 +83,7 @@ where
 
     /// Answers the changes that these committed entries complete.
     pub(super) fn settle_changes(&mut self, entries: &Entries) {
-        if self.changes.is_empty() {
+        if self.member.changes.open.is_empty() {
             return;
         }
         for entry in entries {
@@ -85,29 +94,29 @@ where
     }
 
     fn settle_change(&mut self, position: Position, membership: &Membership) {
-        for mut open in std::mem::take(&mut self.changes) {
+        for mut open in std::mem::take(&mut self.member.changes.open) {
             // The next membership entry leaves the joint membership, even if a new leader wrote it.
             let is_next = open.is_leaving && position.index > open.position.index;
             if open.position == position && membership.is_joint() && membership.leaves_alone() {
                 open.is_leaving = true;
-                self.changes.push(open);
+                self.member.changes.open.push(open);
             } else if open.position == position || is_next {
                 let _ = open.reply.send(Ok(position));
             } else {
-                self.changes.push(open);
+                self.member.changes.open.push(open);
             }
         }
     }
 
     /// Answers the changes that a snapshot from the leader completes.
     pub(super) fn settle_covered_changes(&mut self, snapshot: &Snapshot) {
-        for open in std::mem::take(&mut self.changes) {
+        for open in std::mem::take(&mut self.member.changes.open) {
             let membership = &snapshot.membership;
             let is_left = !membership.is_joint() || !membership.leaves_alone();
             if open.is_leaving && is_left {
                 let _ = open.reply.send(Ok(snapshot.position));
             } else {
-                self.changes.push(open);
+                self.member.changes.open.push(open);
             }
         }
     }
@@ -115,14 +124,14 @@ where
     pub(super) fn change_lost(&mut self, position: Position, fate: Fate) {
         if fate == Fate::InSnapshot {
             // The snapshot follows, and shows whether the joint membership has been left.
-            let mut changes = self.changes.iter_mut();
+            let mut changes = self.member.changes.open.iter_mut();
             if let Some(open) = changes.find(|open| open.position == position) {
                 open.is_leaving = true;
             }
             return;
         }
         let lost = |open: &mut OpenChange| open.position == position;
-        for open in self.changes.extract_if(.., lost) {
+        for open in self.member.changes.open.extract_if(.., lost) {
             let _ = open.reply.send(Err(match fate {
                 Fate::Replaced => ChangeFailed::Lost,
                 Fate::Unknown | Fate::InSnapshot => ChangeFailed::Unknown,
@@ -131,25 +140,25 @@ where
     }
 
     /// Transfers the leadership to a member, or to the voter that can lead soonest.
-    pub(super) fn transfer(&mut self, to: Option<NodeId>, reply: TransferReply) {
-        match self.begin_transfer(to) {
+    pub(super) fn hand_over_to(&mut self, to: Option<NodeId>, reply: HandoverReply) {
+        match self.begin_handover(to) {
             Err(failed) => {
                 let _ = reply.send(Err(failed));
             }
             Ok(to) => {
                 let term = self.raft.term();
-                self.transfer = Some(OpenTransfer {
+                self.member.changes.handover = Some(Box::new(Handover {
                     to,
                     term,
                     until: None,
                     reply,
-                });
+                }));
             }
         }
     }
 
-    fn begin_transfer(&mut self, to: Option<NodeId>) -> Result<NodeId, TransferFailed> {
-        if self.stopping {
+    fn begin_handover(&mut self, to: Option<NodeId>) -> Result<NodeId, TransferFailed> {
+        if self.member.stop.is_due {
             return Err(TransferFailed::Stopped);
         }
         let leader = self.raft.leader();
@@ -162,8 +171,8 @@ where
         Ok(to)
     }
 
-    pub(super) fn transfer_failed(&mut self, to: NodeId, cause: TransferLoss) {
-        if let Some(open) = self.transfer.take_if(|open| open.to == to) {
+    pub(super) fn handover_failed(&mut self, to: NodeId, cause: TransferLoss) {
+        if let Some(open) = self.member.changes.handover.take_if(|open| open.to == to) {
             let _ = open.reply.send(Err(match cause {
                 TransferLoss::CanNotLead => TransferError::CanNotLead { to }.into(),
                 _ => TransferFailed::GivenUp { to },
@@ -171,14 +180,18 @@ where
         }
     }
 
-    /// Answers the open transfer when there is a leader in a later term.
-    pub(super) fn settle_transfer(&mut self) {
+    /// Answers the open handover when there is a leader in a later term.
+    pub(super) fn settle_handover(&mut self) {
         let (term, leader) = (self.raft.term(), self.raft.leader());
         if let Some(leader) = leader
-            && let Some(open) = self.transfer.take_if(|open| open.term < term)
+            && let Some(open) = self
+                .member
+                .changes
+                .handover
+                .take_if(|open| open.term < term)
         {
             // If the other member lost its election, this node can be the leader again.
-            let ended = if leader == self.raft.config().id {
+            let ended = if leader == self.member.id {
                 Err(TransferFailed::GivenUp { to: open.to })
             } else {
                 Ok(leader)
@@ -186,7 +199,7 @@ where
             let _ = open.reply.send(ended);
         }
         if self.raft.role() != Role::Leader
-            && let Some(open) = &mut self.transfer
+            && let Some(open) = &mut self.member.changes.handover
         {
             let timeout = self.raft.config().election_timeout;
             let until = self.now + timeout.saturating_mul(MAX_LEADERLESS);
@@ -194,19 +207,20 @@ where
         }
     }
 
-    /// Ends the open transfer if nobody takes over. The other members may have stopped, too.
-    pub(super) fn expire_transfer(&mut self) {
-        if self.transfer_until().is_some_and(|until| until <= self.now) {
-            self.end_transfer(TransferFailed::NoLeader);
+    /// Ends the open handover if nobody takes over. The other members may have stopped, too.
+    pub(super) fn expire_handover(&mut self) {
+        if self
+            .member
+            .changes
+            .handover_until()
+            .is_some_and(|until| until <= self.now)
+        {
+            self.end_handover(TransferFailed::NoLeader);
         }
     }
 
-    pub(super) fn transfer_until(&self) -> Option<Instant> {
-        self.transfer.as_ref()?.until
-    }
-
     pub(super) fn campaign(&mut self) -> Result<(), TransferFailed> {
-        if self.stopping {
+        if self.member.stop.is_due {
             return Err(TransferFailed::Stopped);
         }
         self.raft
@@ -216,13 +230,13 @@ where
 
     /// Answers all open changes when this node can no longer learn their results.
     pub(super) fn end_changes(&mut self) {
-        for open in std::mem::take(&mut self.changes) {
+        for open in std::mem::take(&mut self.member.changes.open) {
             let _ = open.reply.send(Err(ChangeFailed::Unknown));
         }
     }
 
-    pub(super) fn end_transfer(&mut self, why: TransferFailed) {
-        if let Some(open) = self.transfer.take() {
+    pub(super) fn end_handover(&mut self, why: TransferFailed) {
+        if let Some(open) = self.member.changes.handover.take() {
             let _ = open.reply.send(Err(why));
         }
     }

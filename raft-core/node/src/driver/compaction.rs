@@ -1,20 +1,15 @@
 //! Removing old entries from the log after a snapshot.
 
-use quorate_raft_core::{Index, Message};
-use quorate_transport::Transport;
+use quorate_raft_core::Index;
 
 use super::{Driver, Step};
 use crate::Replicated;
 use crate::disk::DiskJob;
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
+impl<S: Replicated> Driver<'_, S> {
     /// Removes the entries that no member needs. A durable snapshot contains everything up to `covered`.
     pub(super) fn compact_behind(&mut self, covered: Index) {
-        let (options, sizes) = (&self.options, &self.snapshots.sizes);
+        let (options, sizes) = (&self.common.options, &self.member.snapshots.sizes);
         let kept = Index(covered.0.saturating_sub(options.keep_entries));
         let kept_bytes = sizes.before(options.keep_bytes);
         // Both limits apply. Entries that are not in the snapshot always stay.
@@ -24,26 +19,26 @@ where
             most => sizes.before(most),
         };
         let passed = self.passed_by_followers(through).max(at_least);
-        self.snapshots.kept_until_passed = (passed < through).then_some(through);
+        self.member.snapshots.kept_until_passed = (passed < through).then_some(through);
         self.remove_through(passed.min(through));
     }
 
     /// Removes the entries that were kept for followers, when these have received them or are gone.
     pub(super) fn compact_when_passed(&mut self) {
-        if let Some(through) = self.snapshots.kept_until_passed
-            && self.snapshots.is_idle()
+        if let Some(through) = self.member.snapshots.kept_until_passed
+            && self.member.snapshots.is_idle()
             && self.passed_by_followers(through) >= through
         {
-            self.snapshots.kept_until_passed = None;
+            self.member.snapshots.kept_until_passed = None;
             self.remove_through(through);
         }
     }
 
     /// The last entry, at most `through`, that all followers with a recent snapshot have.
     fn passed_by_followers(&mut self, through: Index) -> Index {
-        let (raft, newest) = (&self.raft, self.snapshots.durable);
+        let (raft, newest) = (&self.raft, self.member.snapshots.durable);
         let mut passed = through;
-        self.snapshots.followers.retain(|&follower| {
+        self.member.snapshots.followers.retain(|&follower| {
             let Some(its) = raft.passed_by(follower) else {
                 return false;
             };
@@ -55,19 +50,19 @@ where
     }
 
     fn remove_through(&mut self, through: Index) {
-        debug_assert!(through <= self.snapshots.durable);
+        debug_assert!(through <= self.member.snapshots.durable);
         self.raft.compact(through);
-        self.snapshots.step = Step::Purging(self.snapshots.sizes.forget(through));
+        self.member.snapshots.step = Step::Purging(self.member.snapshots.sizes.forget(through));
         self.purge_next();
     }
 
     /// Lets the log remove the next part of the old entries, or ends the snapshot.
     pub(super) fn purge_next(&mut self) {
-        let Step::Purging(parts) = &mut self.snapshots.step else {
+        let Step::Purging(parts) = &mut self.member.snapshots.step else {
             unreachable!("the log purges only in that step");
         };
         if let Some(through) = parts.pop_front() {
-            self.disk.ask(DiskJob::Purge { through });
+            self.ask_disk(DiskJob::Purge { through });
         } else {
             self.free_space();
             self.end_snapshot();
@@ -76,8 +71,8 @@ where
 
     /// Lets the log take the next step in freeing space. There can be thousands, so neither a snapshot nor a shutdown waits for them.
     pub(super) fn free_space(&mut self) {
-        if !self.disk.is_freeing() && !self.has_to_stop() {
-            self.disk.ask(DiskJob::FreeSpace);
+        if !self.member.disk.is_freeing() && !self.has_to_stop() {
+            self.ask_disk(DiskJob::FreeSpace);
         }
     }
 }

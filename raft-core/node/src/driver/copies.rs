@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Message, Position, Snapshot};
-use quorate_transport::Transport;
+use quorate_raft_core::{Position, Snapshot};
 
 use super::Driver;
 use crate::Replicated;
@@ -21,16 +20,16 @@ pub(super) struct Copies {
 }
 
 impl Copies {
+    pub(super) fn is_wanted_by(&self, follower: NodeId) -> bool {
+        self.wanted_by.contains(&follower)
+    }
+
     pub(super) fn forget(&mut self) {
         self.newest = None;
     }
 }
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
+impl<S: Replicated> Driver<'_, S> {
     /// Sends the newest copy, if the log still continues it. Otherwise makes one, for all followers that need it.
     pub(super) fn copy_for(&mut self, to: NodeId) {
         let raft = &self.raft;
@@ -38,23 +37,25 @@ where
             let position = copy.position;
             raft.position_at(position.index) == Some(position)
         };
-        if let Some(copy) = self.copies.newest.as_ref().filter(continues) {
-            self.send_files(to, copy.clone(), Shelf::Copies);
+        let copies = &mut self.member.transfers(self.common).copies;
+        if let Some(copy) = copies.newest.as_ref().filter(continues).cloned() {
+            self.send_files(to, copy, Shelf::Copies);
             return;
         }
-        self.copies.wanted_by.insert(to);
-        if !self.copies.is_running {
-            self.copies.is_running = true;
-            self.apply.ask(ApplyJob::Copy);
+        copies.wanted_by.insert(to);
+        if !copies.is_running {
+            copies.is_running = true;
+            self.member.apply.ask(ApplyJob::Copy);
         }
     }
 
     /// Frees the room of the copies from a time as the leader, unless one is being made.
     pub(super) fn remove_copies(&mut self) {
-        if !self.copies.is_running {
-            self.copies.forget();
-            self.copies.is_running = true;
-            self.transfers.ask(TransferJob::RemoveCopies);
+        let transfers = self.transfers();
+        if !transfers.copies.is_running {
+            transfers.copies.forget();
+            transfers.copies.is_running = true;
+            transfers.ask(TransferJob::RemoveCopies);
         }
     }
 
@@ -64,7 +65,7 @@ where
             self.send_copy(None);
             return;
         };
-        self.snapshots.save.send(SaveJob {
+        self.ask_save(SaveJob {
             position,
             membership,
             what,
@@ -72,19 +73,16 @@ where
     }
 
     pub(super) fn send_copy(&mut self, copy: Option<Snapshot>) {
-        debug_assert!(self.copies.is_running);
-        self.copies.is_running = false;
-        self.copies.newest.clone_from(&copy);
-        for to in std::mem::take(&mut self.copies.wanted_by) {
+        let copies = &mut self.transfers().copies;
+        debug_assert!(copies.is_running);
+        copies.is_running = false;
+        copies.newest.clone_from(&copy);
+        for to in std::mem::take(&mut copies.wanted_by) {
             match &copy {
                 Some(copy) => self.send_files(to, copy.clone(), Shelf::Copies),
                 // The core asks again.
                 None => self.raft.provide_snapshot(to, None, self.now),
             }
         }
-    }
-
-    pub(super) fn is_copying_for(&self, follower: NodeId) -> bool {
-        self.copies.wanted_by.contains(&follower)
     }
 }

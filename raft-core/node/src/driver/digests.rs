@@ -10,10 +10,10 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Index, Message, Role, StateDigest};
-use quorate_transport::{Lane, Refused, Transmit, Transport};
+use quorate_raft_core::{Index, Message, Raft, Role, StateDigest};
+use quorate_transport::{Lane, Refused, Transmit};
 
-use super::Driver;
+use super::{Driver, Member};
 use crate::Replicated;
 
 /// The number of digests to keep, for members that are ahead or behind.
@@ -48,6 +48,13 @@ enum Found {
 }
 
 impl Digests {
+    /// Only a leader lists members, and only current ones. So the alarm ends when the member is replaced.
+    pub(super) fn diverged(&self, raft: &Raft) -> Vec<(NodeId, Index)> {
+        let is_listed = |id| raft.role() == Role::Leader && raft.membership().contains(id);
+        let diverged = self.diverged.iter().map(|(id, index)| (*id, *index));
+        diverged.filter(|(id, _)| is_listed(*id)).collect()
+    }
+
     pub(super) fn versions(&self) -> Vec<(NodeId, u32)> {
         let versions = self.versions.iter();
         versions.map(|(id, version)| (*id, *version)).collect()
@@ -82,45 +89,40 @@ impl Digests {
     }
 }
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
-    /// Only a leader lists members, and only current ones. So the alarm ends when the member is replaced.
-    pub(super) fn diverged(&self) -> Vec<(NodeId, Index)> {
-        let is_listed =
-            |id| self.raft.role() == Role::Leader && self.raft.membership().contains(id);
-        let diverged = self.digests.diverged.iter();
-        let diverged = diverged.map(|(id, index)| (*id, *index));
-        diverged.filter(|(id, _)| is_listed(*id)).collect()
+impl<S: Replicated> Member<S> {
+    fn digests(&mut self) -> &mut Digests {
+        self.digests.get_or_insert_default()
     }
+}
 
+impl<S: Replicated> Driver<'_, S> {
     /// Sends the digest of this member to the leader, or compares it as the leader.
     pub(super) fn tell_digest(&mut self, index: Index, digest: u64) {
         let own = StateDigest {
             index,
-            version: self.options.state_version,
+            version: self.common.options.state_version,
             digest,
         };
-        self.digests.add(own);
+        self.member.digests().add(own);
         if self.raft.role() != Role::Leader {
-            self.digests.ahead.clear();
-            self.digests.diverged.clear();
+            self.member.digests().ahead.clear();
+            self.member.digests().diverged.clear();
             self.send_digest(own);
             return;
         }
-        for (from, theirs) in std::mem::take(&mut self.digests.ahead) {
+        for (from, theirs) in std::mem::take(&mut self.member.digests().ahead) {
             self.compare_digest(from, theirs);
         }
     }
 
     /// Tells the leader the version of this follower, unless it is 0, which a silent member has.
     pub(super) fn tell_version_when_due(&mut self) {
-        let version = self.options.state_version;
-        let told_at = self.digests.told_version_at;
-        let is_due = told_at.is_none_or(|at| self.now.since(at) >= TELL_VERSION_EVERY);
-        if version == 0 || !is_due || self.raft.role() == Role::Leader {
+        let version = self.common.options.state_version;
+        if version == 0 || self.raft.role() == Role::Leader {
+            return;
+        }
+        let told_at = self.member.digests().told_version_at;
+        if told_at.is_some_and(|at| self.now.since(at) < TELL_VERSION_EVERY) {
             return;
         }
         let version = StateDigest {
@@ -129,7 +131,7 @@ where
             digest: 0,
         };
         if self.send_digest(version) {
-            self.digests.told_version_at = Some(self.now);
+            self.member.digests().told_version_at = Some(self.now);
         }
     }
 
@@ -143,7 +145,7 @@ where
             return false;
         };
         let (lane, message) = (Lane::Urgent, Message::Digest(digest));
-        if let Err(Refused::Unreachable(_)) = self.transport.send(Transmit { to, lane, message }) {
+        if let Err(Refused::Unreachable(_)) = self.outlet.send(Transmit { to, lane, message }) {
             self.raft.handle_unreachable(to, self.now);
         }
         true
@@ -153,37 +155,37 @@ where
         if self.raft.role() != Role::Leader || !self.raft.trusts(from) {
             return;
         }
-        self.digests.versions.insert(from, theirs.version);
+        self.member.digests().versions.insert(from, theirs.version);
         if theirs.index != Index::ZERO {
             self.compare_digest(from, theirs);
         }
     }
 
     fn compare_digest(&mut self, from: NodeId, theirs: StateDigest) {
-        let digests = &mut self.digests;
+        let digests = self.member.digests.get_or_insert_default();
         match digests.compare(&theirs) {
             Found::Ahead => {
                 digests.ahead.push_back((from, theirs));
                 if digests.ahead.len() > MAX_KEPT {
                     digests.ahead.pop_front();
-                    self.counters.digests_skipped += 1;
+                    self.member.counters.digests_skipped += 1;
                 }
             }
-            Found::Incomparable => self.counters.digests_skipped += 1,
+            Found::Incomparable => self.member.counters.digests_skipped += 1,
             Found::Equal => {
-                self.counters.digests_compared += 1;
+                self.member.counters.digests_compared += 1;
                 // It was replaced, or has received a snapshot.
                 digests.diverged.remove(&from);
             }
             Found::Different => {
-                self.counters.digests_compared += 1;
+                self.member.counters.digests_compared += 1;
                 if let Entry::Vacant(first) = digests.diverged.entry(from) {
                     first.insert(theirs.index);
                     tracing::error!(
-                        id = self.raft.config().id.0,
+                        id = self.member.id.0,
                         member = from.0,
                         index = theirs.index.0,
-                        digest_every = self.options.digest_every,
+                        digest_every = self.common.options.digest_every,
                         "the state of this member differs from the leader's: a command had another result there, at this index or up to \
                          digest_every before. See NodeStatus::diverged"
                     );

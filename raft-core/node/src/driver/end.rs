@@ -1,81 +1,108 @@
-//! Stopping a node: answers all callers, saves what was accepted, and frees the directory and the transport.
+//! Stopping a member: answers all callers, saves what was accepted, and frees the directory.
 
-use std::future::poll_fn;
-use std::task::Poll;
+use std::mem;
 
-use quorate_raft_core::Message;
-use quorate_transport::Transport;
-
-use super::Driver;
+use super::leaving::Leaving;
+use super::{Driver, Member, Next};
 use crate::command::Command;
+use crate::disk::DiskJob;
+use crate::work::{Ended, Worker};
 use crate::{
-    ChangeFailed, NodeStatus, ProposeFailed, ReadFailed, RecoverFailed, Replicated, TransferFailed,
+    ChangeFailed, Fault, ProposeFailed, ReadFailed, RecoverFailed, Replicated, TransferFailed,
 };
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
-    pub(super) async fn finish(mut self) {
-        self.refuse_commands();
-        self.settle().await;
-        self.stop_workers().await;
-        // The rest was proposed, but this node can no longer learn the results.
-        let open = std::mem::take(&mut self.open).into_values();
-        for reply in open.chain(std::mem::take(&mut self.asked).into_values()) {
-            let _ = reply.send(Err(ProposeFailed::Unknown));
-        }
-        self.end_changes();
-        self.end_recovery();
-        self.end_transfer(TransferFailed::Stopped);
-        for read in std::mem::take(&mut self.reads).into_values() {
-            read.fail(ReadFailed::Stopped);
-        }
-        for read in std::mem::take(&mut self.reads_ahead).into_values() {
-            read.work.fail(ReadFailed::Stopped);
-        }
-        self.now = self.env.now();
-        let status = NodeStatus {
-            stopped: true,
-            ..self.status_now()
-        };
-        let id = status.raft.id.0;
-        if self.fault.is_some() {
-            self.raft.write_recording();
-        }
-        let Self {
-            mut transport,
-            fault,
-            end,
-            status: published,
-            ..
-        } = self;
-        // The caller may start the node again immediately, so free everything first.
-        poll_fn(|cx| transport.poll_close(cx)).await;
-        drop(transport);
-        published.send_replace(status);
-        match fault {
-            None => {
-                tracing::info!(id, "the node has stopped");
-                end.send_replace(Some(Ok(())));
-            }
-            Some(fault) => {
-                tracing::warn!(id, error = %fault, "the node has stopped because of a fault");
-                end.send_replace(Some(Err(fault)));
-            }
+/// Why a member stops, and how far it has come.
+#[derive(Default)]
+pub(super) struct Stop {
+    pub(super) leaving: Option<Leaving>,
+    /// The member is ready to stop, or nobody has a handle any more.
+    pub(super) is_due: bool,
+    fault: Option<Box<Fault>>,
+    pub(super) stage: Stage,
+    /// The names of the workers that have ended.
+    ended: Vec<&'static str>,
+}
+
+/// The life of a member, in its order.
+#[derive(Clone, Copy, Default, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) enum Stage {
+    #[default]
+    BeforeFirstTurn,
+    Running,
+    /// Writes and sends everything that the core still has, and applies what that commits.
+    Settling,
+    EndingWorkers,
+    /// Last, because the log locks the files of all workers.
+    ClosingLog,
+    Stopped,
+}
+
+impl Stop {
+    pub(super) const fn has_failed(&self) -> bool {
+        self.fault.is_some()
+    }
+}
+
+impl<S: Replicated> Driver<'_, S> {
+    pub(super) const fn has_to_stop(&self) -> bool {
+        self.member.stop.is_due || self.member.stop.has_failed()
+    }
+
+    /// Stops the member. The first fault is its result.
+    pub(super) fn fail(&mut self, fault: Fault) {
+        let first = &mut self.member.stop.fault;
+        first.get_or_insert_with(|| Box::new(fault));
+    }
+
+    pub(super) fn take_end(&mut self, Ended { name, panic }: Ended) {
+        self.member.stop.ended.push(name);
+        if let Some(fault) = panic {
+            tracing::warn!(id = self.member.id.0, error = %fault, "a thread panicked, so the node stops");
+            self.fail(fault);
         }
     }
 
-    /// Refuses all commands that wait in the queue.
+    /// Goes through the stages, up to one that waits for a report.
+    pub(super) fn go_on_stopping(&mut self) -> Next {
+        loop {
+            self.member.stop.stage = match self.member.stop.stage {
+                Stage::BeforeFirstTurn | Stage::Running => {
+                    self.refuse_commands();
+                    Stage::Settling
+                }
+                Stage::Settling => {
+                    if !self.settle() {
+                        return Next::Stops;
+                    }
+                    // The next start removes or continues what is unfinished.
+                    self.member.snapshots.files = None;
+                    Stage::EndingWorkers
+                }
+                Stage::EndingWorkers => {
+                    if !self.end_workers() {
+                        return Next::Stops;
+                    }
+                    self.ask_disk(DiskJob::Close);
+                    Stage::ClosingLog
+                }
+                Stage::ClosingLog => return Next::Stops,
+                Stage::Stopped => {
+                    self.answer_the_rest();
+                    self.update_status();
+                    return Next::HasStopped;
+                }
+            };
+        }
+    }
+
+    /// Refuses all commands that wait in the inbox.
     fn refuse_commands(&self) {
-        let me = self.raft.config().id;
-        let leader = self.raft.leader().filter(|leader| *leader != me);
+        let leader = self.raft.leader().filter(|id| *id != self.member.id);
         let refusal = match leader {
             Some(_) => ProposeFailed::NotLeader { leader },
             None => ProposeFailed::Stopped,
         };
-        for (command, _place) in self.inbox.close_commands() {
+        for command in self.member.inbox.0.close_commands() {
             match command {
                 Command::Propose { reply, .. }
                 | Command::ProposeInTerm { reply, .. }
@@ -107,47 +134,60 @@ where
                 Command::Status { reply } => {
                     let _ = reply.send(self.status_now());
                 }
-                Command::Shutdown => {}
             }
         }
     }
 
-    /// Writes and sends everything that the core still has, and applies what that commits.
-    async fn settle(&mut self) {
-        while self.fault.is_none() {
+    /// Returns whether nothing is left to do. After a fault, the outputs of the core cannot be trusted.
+    fn settle(&mut self) -> bool {
+        if !self.member.stop.has_failed() {
             self.drain();
-            if self.disk.is_idle() && self.apply.batches() == 0 {
-                return;
+        }
+        let member = &self.member;
+        member.stop.has_failed() || member.disk.is_idle() && member.apply.batches() == 0
+    }
+
+    /// Ends one worker after the other, because a copy that is being written may still use the state. Returns whether all have ended.
+    fn end_workers(&self) -> bool {
+        let member = &self.member;
+        let has_ended = |name: Option<_>| name.is_none_or(|name| member.stop.ended.contains(&name));
+        let transfers = member.transfers.as_ref();
+        has_ended(member.snapshots.save.as_ref().map(Worker::end))
+            && has_ended(transfers.and_then(|all| all.files.as_ref().map(Worker::end)))
+            && has_ended(Some(member.apply.end()))
+    }
+
+    /// These were proposed, but this member can no longer learn the results.
+    fn answer_the_rest(&mut self) {
+        let Member {
+            proposals, reads, ..
+        } = &mut *self.member;
+        let placed = proposals.placed.take_all().map(|(_, reply)| reply);
+        for reply in placed.chain(mem::take(&mut proposals.forwarded).into_values()) {
+            let _ = reply.send(Err(ProposeFailed::Unknown));
+        }
+        for read in mem::take(&mut reads.unconfirmed).into_values() {
+            read.fail(ReadFailed::Stopped);
+        }
+        for read in mem::take(&mut reads.ahead).into_values() {
+            read.work.fail(ReadFailed::Stopped);
+        }
+        self.end_changes();
+        self.end_recovery();
+        self.end_handover(TransferFailed::Stopped);
+    }
+}
+
+impl<S: Replicated> Member<S> {
+    pub(super) fn announce_end(self) {
+        let id = self.id.0;
+        match &self.stop.fault {
+            None => tracing::info!(id, "the node has stopped"),
+            Some(fault) => {
+                tracing::warn!(id, error = %fault, "the node has stopped because of a fault");
             }
-            self.await_reports().await;
         }
-    }
-
-    /// Stops the workers after their last jobs, and waits for them.
-    async fn stop_workers(&mut self) {
-        // The next start removes or continues what is unfinished.
-        self.pace.0.stop();
-        // A copy that is being written may still use the state. The log closes with the last worker.
-        self.await_end(self.snapshots.save.end()).await;
-        self.await_end(self.transfers.files.end()).await;
-        self.await_end(self.apply.end()).await;
-        self.await_end(self.disk.end()).await;
-    }
-
-    async fn await_end(&mut self, worker: &'static str) {
-        while !self.ended.contains(&worker) {
-            self.await_reports().await;
-        }
-    }
-
-    async fn await_reports(&mut self) {
-        let inbox = &self.inbox;
-        let reports = poll_fn(|cx| match inbox.take(cx).reports {
-            none if none.is_empty() => Poll::Pending,
-            reports => Poll::Ready(reports),
-        });
-        let reports = reports.await;
-        self.now = self.env.now();
-        self.take_reports(reports);
+        let result = self.stop.fault.map_or(Ok(()), Err);
+        self.inbox.0.published.end(result);
     }
 }

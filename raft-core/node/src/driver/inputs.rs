@@ -1,56 +1,85 @@
 //! Inputs of the Raft core: messages, commands and reports of the workers.
 
 use quorate_raft_core::Message;
-use quorate_transport::{Received, Transport};
+use quorate_transport::Received;
 
+use super::end::Stage;
 use super::publish::Cause;
 use super::reads::WaitingRead;
-use super::{Driver, Step};
-use crate::apply::ApplyReport;
+use super::{Driver, Input, Step};
 use crate::command::Command;
 use crate::disk::DiskReport;
-use crate::inbox::{Arrived, Queued, Report};
+use crate::inbox::{Arrived, Commands};
+use crate::report::{ApplyReport, Report};
 use crate::snapshots::SaveWhat;
-use crate::work::Ended;
 use crate::{ReadLevel, Replicated};
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
-    /// Begins a turn.
-    pub(super) fn take_inputs(
-        &mut self,
-        arrived: Arrived<S>,
-        received: impl Iterator<Item = Received<Message>>,
-    ) {
-        self.now = self.env.now();
-        self.stopping |= arrived.is_abandoned;
+impl<S: Replicated> Driver<'_, S> {
+    /// Begins a turn. A member that stops gets only reports: its inbox takes no commands, and its task passes no messages.
+    pub(super) fn take_inputs(&mut self, arrived: Arrived<S>, inputs: impl Iterator<Item = Input>) {
+        let stop = &mut self.member.stop;
+        stop.is_due |= arrived.is_abandoned;
+        let is_running = stop.stage <= Stage::Running;
+        if stop.stage == Stage::BeforeFirstTurn {
+            stop.stage = Stage::Running;
+            self.connect_members(&self.raft.membership().clone());
+        }
+        self.publish_role(Cause::TimeoutOrHeartbeat);
+        self.take_batches();
         self.take_reports(arrived.reports);
-        self.take_messages(received);
-        self.take_commands(arrived.commands);
+        for input in inputs {
+            match input {
+                Input::Disk(report) => self.take_disk_report(report),
+                Input::Message(received) => self.take_message(received),
+                Input::Time if is_running => self.take_time(),
+                Input::Time => {}
+            }
+        }
+        if is_running {
+            self.take_commands(arrived.commands);
+            if arrived.wants_shutdown {
+                self.leave();
+            }
+            self.follow_up();
+        }
     }
 
     /// Does what the inputs of this turn, or the time, have made due.
-    pub(super) fn follow_up(&mut self) {
-        self.expire_transfer();
+    fn follow_up(&mut self) {
+        self.expire_handover();
         self.stop_when_ready();
-        self.settle_standing(false);
+        self.member.settle_standing(self.raft, false);
         self.settle_reads_ahead();
         self.compact_when_passed();
         self.serve_as_witness();
         self.tell_version_when_due();
         self.continue_transfers();
-        self.uncommitted
-            .update(&self.raft, self.now, &mut self.times.commit);
-        self.publish_soon();
+        self.time_commits();
     }
 
-    pub(super) fn take_reports(&mut self, reports: Vec<Report<S::View>>) {
+    fn take_time(&mut self) {
+        if self.raft.poll_timeout().is_some_and(|due| due <= self.now) {
+            self.raft.handle_timeout(self.now);
+            self.publish_role(Cause::Timeout);
+        }
+    }
+
+    /// Learns how far the state machine has come since the last turn.
+    fn take_batches(&mut self) {
+        if self.member.apply.batches() == 0 {
+            return;
+        }
+        let (batches, applied) = self.member.inbox.0.published.take_batches();
+        if batches > 0 {
+            debug_assert!(applied <= self.raft.commit());
+            self.member.apply.note_done(batches, applied);
+            self.snapshot_when_due();
+        }
+    }
+
+    fn take_reports(&mut self, reports: Vec<Report<S::View>>) {
         for report in reports {
             match report {
-                Report::Disk(report) => self.take_disk_report(report),
                 Report::Apply(report) => self.take_apply_report(report),
                 Report::Save(report) => self.take_save_report(report),
                 Report::Transfer(report) => self.take_transfer_report(report),
@@ -59,25 +88,21 @@ where
         }
     }
 
-    fn take_messages(&mut self, received: impl Iterator<Item = Received<Message>>) {
-        for Received { from, message } in received {
-            self.counters.messages_received += 1;
-            if let Message::Transfer(message) = message {
-                self.handle_transfer(from, *message);
-                continue;
+    fn take_message(&mut self, Received { from, message }: Received<Message>) {
+        self.member.counters.messages_received += 1;
+        match message {
+            Message::Transfer(message) => self.handle_transfer(from, *message),
+            Message::Digest(theirs) => self.handle_digest(from, theirs),
+            message => {
+                let kind = kind(&message);
+                self.raft.handle_message(from, message, self.now);
+                self.publish_role(Cause::Message { kind, from });
             }
-            if let Message::Digest(theirs) = message {
-                self.handle_digest(from, theirs);
-                continue;
-            }
-            let kind = kind(&message);
-            self.raft.handle_message(from, message, self.now);
-            self.publish_role(Cause::Message { kind, from });
         }
     }
 
-    fn take_commands(&mut self, commands: Vec<Queued<S>>) {
-        for (command, _place) in commands {
+    fn take_commands(&mut self, commands: Commands<S>) {
+        for command in commands {
             match command {
                 Command::Propose { command, reply } => self.propose(command, reply),
                 Command::ProposeMany { proposals } => self.propose_many(proposals),
@@ -99,7 +124,7 @@ where
                     command,
                     reply,
                 } => self.recover(lost, command, reply),
-                Command::Transfer { to, reply } => self.transfer(to, reply),
+                Command::Transfer { to, reply } => self.hand_over_to(to, reply),
                 // The next replies fail if the caller has dropped the future.
                 Command::Campaign { reply } => {
                     let _ = reply.send(self.campaign());
@@ -118,13 +143,12 @@ where
                 Command::Status { reply } => {
                     let _ = reply.send(self.status_now());
                 }
-                Command::Shutdown => self.leave(),
             }
         }
     }
 
     fn take_disk_report(&mut self, report: DiskReport) {
-        self.disk.note(&report);
+        self.member.disk.note(&report);
         match report {
             DiskReport::Written {
                 receipt,
@@ -133,10 +157,9 @@ where
                 took,
                 ..
             } => {
-                self.counters.log_syncs += 1;
-                self.counters.log_entries += entries;
-                self.counters.log_bytes += bytes;
-                self.times.log_sync.record(took, 1);
+                self.member.counters.log_entries += entries;
+                self.member.counters.log_bytes += bytes;
+                self.record(|times| times.log_sync.record(took, 1));
                 self.raft.handle_written(receipt, self.now);
                 self.publish_role(Cause::Written);
             }
@@ -144,23 +167,23 @@ where
                 self.raft.provide_entries(from, entries.into(), self.now);
             }
             DiskReport::SnapshotLoaded { to, snapshot } => {
-                self.snapshots.loading_for.remove(&to);
-                self.send_snapshot(to, snapshot);
+                self.member.snapshots.loading_for.remove(&to);
+                self.send_snapshot(to, snapshot.map(|loaded| *loaded));
             }
             DiskReport::SnapshotDecayed { to } => {
-                self.snapshots.loading_for.remove(&to);
+                self.member.snapshots.loading_for.remove(&to);
                 self.replace_damaged(to);
             }
             DiskReport::NoRoom => {
-                debug_assert_eq!(self.snapshots.step, Step::Recording);
+                debug_assert_eq!(self.member.snapshots.step, Step::Recording);
                 self.end_snapshot();
             }
             DiskReport::Saved { position, bytes } => {
-                debug_assert_eq!(self.snapshots.step, Step::Recording);
-                self.counters.snapshots_saved += 1;
-                self.counters.log_bytes += bytes;
-                self.snapshots.durable = self.snapshots.durable.max(position.index);
-                self.transfers.clean(position.index);
+                debug_assert_eq!(self.member.snapshots.step, Step::Recording);
+                self.member.counters.snapshots_saved += 1;
+                self.member.counters.log_bytes += bytes;
+                self.member.snapshots.durable = self.member.snapshots.durable.max(position.index);
+                self.transfers().clean(position.index);
                 self.compact_behind(position.index);
             }
             DiskReport::Purged => self.purge_next(),
@@ -173,35 +196,25 @@ where
                 self.raft.remembered(number, self.now);
                 self.remember_next();
             }
-            DiskReport::Failed(fault) => {
-                self.fault.get_or_insert(fault);
-            }
+            DiskReport::Failed(fault) => self.fail(*fault),
+            DiskReport::Closed => self.member.stop.stage = Stage::Stopped,
         }
     }
 
     fn take_apply_report(&mut self, report: ApplyReport<S::View>) {
-        self.apply.note(&report);
         match report {
-            ApplyReport::Applied { index, took } => {
-                self.times.apply.record(took, 1);
-                debug_assert!(self.applied < index && index <= self.raft.commit());
-                let before = std::mem::replace(&mut self.applied, index);
-                self.counters.entries_applied += index.0 - before.0;
-                self.snapshot_when_due();
-            }
             ApplyReport::Restored { position } => {
-                debug_assert!(self.applied <= position.index);
-                self.applied = position.index;
-                self.counters.snapshots_restored += 1;
-                self.transfers.clean(position.index);
-                self.snapshots.durable = self.snapshots.durable.max(position.index);
+                self.member.apply.note_done(1, position.index);
+                self.member.counters.snapshots_restored += 1;
+                self.transfers().clean(position.index);
+                self.member.snapshots.durable = self.member.snapshots.durable.max(position.index);
             }
             ApplyReport::Saved {
                 position,
                 what,
                 took,
             } => {
-                self.times.freeze.record(took, 1);
+                self.record(|times| times.freeze.record(took, 1));
                 match what {
                     SaveWhat::Copy(_) => self.save_copy(position, what),
                     SaveWhat::State(_) | SaveWhat::Nothing(_) => self.save_state(position, what),
@@ -209,24 +222,14 @@ where
             }
             ApplyReport::Digest { index, digest } => self.tell_digest(index, digest),
             ApplyReport::LeaseOver(work) => {
-                self.counters.lease_fallbacks += 1;
+                self.member.counters.lease_fallbacks += 1;
                 self.confirm_and_run(work, ReadLevel::Linearizable);
             }
             ApplyReport::LeaseOverAfter(answer) => {
-                self.counters.lease_fallbacks += 1;
+                self.member.counters.lease_fallbacks += 1;
                 self.confirm(WaitingRead::Tell(answer));
             }
-            ApplyReport::Failed(fault) => {
-                self.fault.get_or_insert(fault);
-            }
-        }
-    }
-
-    fn take_end(&mut self, Ended { name, panic }: Ended) {
-        self.ended.push(name);
-        if let Some(fault) = panic {
-            tracing::warn!(id = self.raft.config().id.0, error = %fault, "a thread panicked, so the node stops");
-            self.fault.get_or_insert(fault);
+            ApplyReport::Failed(fault) => self.fail(fault),
         }
     }
 }

@@ -1,52 +1,37 @@
-//! The workers with the log and the state, and their jobs without a report. Only sending a job and taking its report change the counts.
+//! The jobs of the disk and of the state machine that are not done yet. Only sending a job and learning of its end change the counts.
 
+use quorate_raft_core::{DiskRecord, Index};
+
+use super::Driver;
 use crate::Replicated;
-use crate::apply::{ApplyJob, ApplyReport};
-use crate::disk::{DiskJob, DiskReport};
+use crate::apply::ApplyJob;
+use crate::disk::{DiskJob, DiskReport, Slot};
 use crate::work::Worker;
 
-/// A number of jobs without a report.
+/// A number of jobs that are not done.
 #[derive(Default)]
-struct Open(usize);
+struct Open(u32);
 
 impl Open {
     fn close(&mut self, jobs: usize) {
-        let left = self.0.checked_sub(jobs);
+        let left = self.0.checked_sub(jobs as u32);
         self.0 = left.expect("a worker reports each job at most once");
     }
 }
 
+#[derive(Default)]
 pub(super) struct DiskJobs {
-    worker: Worker<DiskJob>,
+    pub(super) slot: Slot,
     writes: Open,
     frees: Open,
     others: Open,
+    /// A record of the disk is being saved.
+    is_remembering: bool,
+    /// The newest record, if it waits for that.
+    next_record: Option<(Box<DiskRecord>, u64)>,
 }
 
 impl DiskJobs {
-    pub(super) fn new(worker: Worker<DiskJob>) -> Self {
-        Self {
-            worker,
-            writes: Open::default(),
-            frees: Open::default(),
-            others: Open::default(),
-        }
-    }
-
-    pub(super) fn ask(&mut self, job: DiskJob) {
-        let open = match job {
-            DiskJob::Write(_) => &mut self.writes,
-            DiskJob::FreeSpace => &mut self.frees,
-            DiskJob::Load { .. }
-            | DiskJob::LoadSnapshot { .. }
-            | DiskJob::Save(_)
-            | DiskJob::Remember { .. }
-            | DiskJob::Purge { .. } => &mut self.others,
-        };
-        open.0 += 1;
-        self.worker.send(job);
-    }
-
     pub(super) fn note(&mut self, report: &DiskReport) {
         match report {
             DiskReport::Written { writes, .. } => self.writes.close(*writes),
@@ -58,12 +43,12 @@ impl DiskJobs {
             | DiskReport::Saved { .. }
             | DiskReport::Purged
             | DiskReport::Remembered { .. } => self.others.close(1),
-            DiskReport::Failed(_) => {}
+            DiskReport::Failed(_) | DiskReport::Closed => {}
         }
     }
 
     pub(super) const fn writes(&self) -> usize {
-        self.writes.0
+        self.writes.0 as usize
     }
 
     pub(super) const fn is_freeing(&self) -> bool {
@@ -73,9 +58,40 @@ impl DiskJobs {
     pub(super) const fn is_idle(&self) -> bool {
         self.writes.0 + self.frees.0 + self.others.0 == 0
     }
+}
 
-    pub(super) fn end(&self) -> &'static str {
-        self.worker.end()
+impl<S: Replicated> Driver<'_, S> {
+    pub(super) fn ask_disk(&mut self, job: DiskJob) {
+        let disk = &mut self.member.disk;
+        match job {
+            DiskJob::Write(_) => disk.writes.0 += 1,
+            DiskJob::FreeSpace => disk.frees.0 += 1,
+            DiskJob::Load(_)
+            | DiskJob::Save(_)
+            | DiskJob::Remember { .. }
+            | DiskJob::Purge { .. } => {
+                disk.others.0 += 1;
+            }
+            DiskJob::Open(_) | DiskJob::Close => {}
+        }
+        self.common.disk_jobs.push((disk.slot, job));
+    }
+
+    /// Saves a record of the disk, after the one that is being saved.
+    pub(super) fn remember(&mut self, record: Box<DiskRecord>, number: u64) {
+        self.member.disk.next_record = Some((record, number));
+        if !self.member.disk.is_remembering {
+            self.remember_next();
+        }
+    }
+
+    /// Saves the record that waits, if there is one.
+    pub(super) fn remember_next(&mut self) {
+        let next = self.member.disk.next_record.take();
+        self.member.disk.is_remembering = next.is_some();
+        if let Some((record, number)) = next {
+            self.ask_disk(DiskJob::Remember { record, number });
+        }
     }
 }
 
@@ -83,36 +99,33 @@ pub(super) struct ApplyJobs<S: Replicated> {
     worker: Worker<ApplyJob<S>>,
     /// Jobs that change the state.
     batches: Open,
+    /// The last entry that the state contains, as far as the driver knows.
+    pub(super) applied: Index,
 }
 
 impl<S: Replicated> ApplyJobs<S> {
-    pub(super) fn new(worker: Worker<ApplyJob<S>>) -> Self {
-        let batches = Open::default();
-        Self { worker, batches }
+    pub(super) fn new(worker: Worker<ApplyJob<S>>, applied: Index) -> Self {
+        Self {
+            worker,
+            batches: Open::default(),
+            applied,
+        }
     }
 
     /// If the worker has ended, the job is dropped, and its callers learn that the node has stopped.
     pub(super) fn ask(&mut self, job: ApplyJob<S>) {
-        self.batches.0 += usize::from(matches!(job, ApplyJob::Apply(..) | ApplyJob::Restore(_)));
+        self.batches.0 += u32::from(matches!(job, ApplyJob::Apply(..) | ApplyJob::Restore(_)));
         self.worker.send(job);
     }
 
-    pub(super) fn note(&mut self, report: &ApplyReport<S::View>) {
-        if matches!(
-            report,
-            ApplyReport::Applied { .. } | ApplyReport::Restored { .. }
-        ) {
-            self.batches.close(1);
-        }
+    /// The driver learns of batches and of restored snapshots in different ways, so not always in their order.
+    pub(super) fn note_done(&mut self, batches: usize, applied: Index) {
+        self.batches.close(batches);
+        self.applied = self.applied.max(applied);
     }
 
     pub(super) const fn batches(&self) -> usize {
-        self.batches.0
-    }
-
-    /// For reads that pass the driver by.
-    pub(super) fn shortcut(&self) -> crate::work::Jobs<ApplyJob<S>> {
-        self.worker.jobs()
+        self.batches.0 as usize
     }
 
     pub(super) fn end(&self) -> &'static str {

@@ -1,8 +1,7 @@
 //! A shutdown that first hands over the leadership, so that the others need not wait for an election timeout.
 
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Message, Role};
-use quorate_transport::Transport;
+use quorate_raft_core::Role;
 
 use super::Driver;
 use crate::Replicated;
@@ -10,19 +9,15 @@ use crate::Replicated;
 /// A shutdown that has been requested.
 pub(super) struct Leaving {
     /// When the node stops in any case.
-    until: Instant,
-    /// This node has led since the request, so it waits for the next leader. Then its callers learn whom to ask.
+    pub(super) until: Instant,
+    /// The node has led during the shutdown. It waits for the next leader, to send its callers there.
     has_led: bool,
 }
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
+impl<S: Replicated> Driver<'_, S> {
     pub(super) fn leave(&mut self) {
         let until = self.now + self.raft.config().election_timeout;
-        self.leaving.get_or_insert(Leaving {
+        self.member.stop.leaving.get_or_insert(Leaving {
             until,
             has_led: false,
         });
@@ -30,7 +25,7 @@ where
 
     /// Stops the node once another member leads and all open proposals have a result, or after an election timeout.
     pub(super) fn stop_when_ready(&mut self) {
-        let Some(mut leaving) = self.leaving.take() else {
+        let Some(mut leaving) = self.member.stop.leaving.take() else {
             return;
         };
         let waits = match self.raft.role() {
@@ -42,9 +37,9 @@ where
             Role::Candidate => true,
             Role::Follower | Role::PreCandidate => {
                 let has_leader = self.raft.leader().is_some();
-                let has_open = !self.open.is_empty() || !self.asked.is_empty();
+                let has_open = self.member.proposals.len() > 0;
                 // A removed member does not hear from the next leader.
-                let is_member = self.raft.membership().contains(self.raft.config().id);
+                let is_member = self.raft.membership().contains(self.member.id);
                 if has_leader {
                     has_open
                 } else {
@@ -52,8 +47,8 @@ where
                 }
             }
         };
-        self.stopping |= !waits || self.now >= leaving.until;
-        self.leaving = Some(leaving);
+        self.member.stop.is_due |= !waits || self.now >= leaving.until;
+        self.member.stop.leaving = Some(leaving);
     }
 
     /// Returns false if no voter can take over.
@@ -62,18 +57,12 @@ where
         successor.is_some_and(|to| self.raft.transfer_leadership(to, self.now).is_ok())
     }
 
-    /// Stops without a successor if that has just stopped itself.
+    /// Stops at once if the chosen successor is unreachable.
     pub(super) fn peer_is_unreachable(&mut self, peer: NodeId) {
-        if let Some(leaving) = &mut self.leaving
+        if let Some(leaving) = &mut self.member.stop.leaving
             && self.raft.transferring() == Some(peer)
         {
             leaving.until = self.now;
         }
-    }
-
-    /// The next deadline of a shutdown or a transfer.
-    pub(super) fn leaving_or_transfer_due(&self) -> Option<Instant> {
-        let leaving = self.leaving.as_ref().map(|leaving| leaving.until);
-        leaving.into_iter().chain(self.transfer_until()).min()
     }
 }

@@ -1,18 +1,17 @@
-//! The node's task. It owns the Raft core and the transport, and moves data between them and the [workers](crate::work).
+//! The driver of a member. It moves data between the Raft core, the transport and the [workers](crate::work).
 //!
-//! Each turn feeds the core what has arrived ([`inputs`]) and then drains it ([`outputs`]). A single node makes its turns by itself
-//! ([`alone`]), and a group gets them from its host ([`hosted`]). The task never waits for the disk or the state machine: it limits the jobs
-//! on their way there, and the rest stays in the core.
+//! It works in turns. Each feeds the core what has arrived ([`inputs`]), drains it ([`outputs`]), and updates the status ([`publish`]). The
+//! turns are the same for a [single node](crate::alone) and for a group of a [host](crate::host). A turn never waits for the disk or the
+//! state machine: it limits the jobs on their way there, and the rest stays in the core.
 
-mod alone;
+mod callers;
 mod changes;
+mod common;
 mod compaction;
-mod contacts;
 mod copies;
 mod digests;
 mod due;
 mod end;
-mod hosted;
 mod inputs;
 mod jobs;
 mod leaving;
@@ -28,191 +27,230 @@ mod transfers;
 mod uncommitted;
 mod witness;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Index, Message, Position, ProposeTicket, ReadTicket, Role, Term};
-use quorate_transport::Transport;
-use tokio::sync::watch;
+use quorate_raft_core::recording::RecordedRaft;
+use quorate_raft_core::{Index, Message, Raft};
+use quorate_transport::{Received, Refused, Transmit};
 
-use crate::apply::{ApplyJob, Read, Reply};
-use crate::disk::DiskJob;
-use crate::env::{Env, Limits};
-use crate::inbox::Inbox;
-use crate::node::End;
-use crate::recorder::Core;
-use crate::snapshots::{Pace, SaveJob};
+use crate::apply::ApplyJob;
+use crate::disk::{DiskReport, Slot};
+use crate::inbox::{Inbox, OwnInbox};
+use crate::mailbox::Mailbox;
+use crate::snapshots::Folder;
 use crate::work::Worker;
-use crate::{Counters, Fault, NodeOptions, NodeStatus, Replicated, Times};
-pub(crate) use changes::{ChangeReply, TransferReply};
-use changes::{OpenChange, OpenTransfer};
-use contacts::Contacts;
-use copies::Copies;
+use crate::{Counters, NodeOptions, Replicated};
+use changes::Changes;
+pub(crate) use changes::{ChangeReply, HandoverReply};
+pub(crate) use common::Common;
 use digests::Digests;
-pub(crate) use hosted::{Hosted, Turn};
+use end::Stop;
 use jobs::{ApplyJobs, DiskJobs};
-use leaving::Leaving;
-use reads::WaitingRead;
+use proposals::Proposals;
+use publish::Publisher;
+use reads::Reads;
 pub(crate) use recovery::RecoverReply;
-use sizes::Sizes;
 use snapshots::{Snapshots, Step};
-pub(crate) use transfers::Transfers;
-use uncommitted::Uncommitted;
+use transfers::Transfers;
 pub(crate) use witness::Standing;
 
-pub(crate) struct Parts<S: Replicated, T> {
-    pub(crate) raft: Core,
-    pub(crate) transport: T,
-    pub(crate) env: Arc<dyn Env>,
-    pub(crate) options: Arc<NodeOptions>,
+/// Where the messages of a member go.
+pub(crate) trait Outlet {
+    fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>>;
+    fn connect(&mut self, peer: NodeId, address: &str, now: Instant);
+}
+
+/// What the task has for a turn. Commands and the reports of the other workers are in the member's [`Inbox`].
+pub(crate) enum Input {
+    Disk(DiskReport),
+    Message(Received<Message>),
+    /// The core's timeout may be due. A host handles those of its groups by itself.
+    Time,
+}
+
+/// The result of a turn.
+#[derive(Clone, Copy)]
+pub(crate) enum Next {
+    Runs {
+        /// The member needs a turn at this time even without an input, besides the timeouts of its core.
+        due: Option<Instant>,
+        now: Instant,
+    },
+    /// It waits for its workers. Its core must get no further messages or timeouts.
+    Stops,
+    /// Call [`AnyMember::end`].
+    HasStopped,
+}
+
+/// A [`Member`], whatever its state machine.
+pub(crate) trait AnyMember: Send {
+    /// Names the task that gives it its turns.
+    fn attach(&mut self, mailbox: &Arc<Mailbox>, slot: Slot);
+
+    /// Handles `inputs`, the inbox, and all outputs for which there is room.
+    fn turn(
+        &mut self,
+        raft: &mut RecordedRaft,
+        outlet: &mut dyn Outlet,
+        common: &mut Common,
+        inputs: &mut dyn Iterator<Item = Input>,
+    ) -> Next;
+
+    /// Lets the next turn begin a shutdown.
+    fn shut_down(&self);
+
+    fn has_failed(&self) -> bool;
+
+    /// Tells the handles that the member has stopped.
+    fn end(self: Box<Self>);
+}
+
+/// What a member keeps between its turns. Each part belongs to the module of its type.
+pub(crate) struct Member<S: Replicated> {
+    id: NodeId,
+    inbox: OwnInbox<S>,
+    disk: DiskJobs,
+    apply: ApplyJobs<S>,
+    standing: Standing,
+    proposals: Proposals<S::Response>,
+    reads: Reads<S::View>,
+    changes: Changes,
+    snapshots: Snapshots,
+    /// Most groups of a host never need these two.
+    transfers: Option<Box<Transfers>>,
+    digests: Option<Box<Digests>>,
+    counters: Counters,
+    publisher: Publisher,
+    stop: Stop,
+}
+
+/// The parts of a new [`Member`].
+pub(crate) struct Parts<S: Replicated> {
+    pub(crate) inbox: Arc<Inbox<S>>,
+    pub(crate) apply: Worker<ApplyJob<S>>,
+    pub(crate) folder: Folder,
     pub(crate) seed: u64,
     /// The last entry in the newest durable snapshot.
     pub(crate) snapshot: Index,
     /// The last entry that the state contains.
     pub(crate) applied: Index,
     pub(crate) standing: Standing,
-    pub(crate) inbox: Inbox<S>,
-    pub(crate) disk: Worker<DiskJob>,
-    pub(crate) apply: Worker<ApplyJob<S>>,
-    pub(crate) save: Worker<SaveJob>,
-    pub(crate) transfers: Transfers,
-    /// Limits how fast snapshots are written.
-    pub(crate) pace: Arc<Pace>,
-    pub(crate) end: watch::Sender<End>,
 }
 
-pub(crate) struct Driver<S: Replicated, T> {
-    raft: Core,
-    transport: T,
-    env: Arc<dyn Env>,
-    limits: Limits,
-    options: Arc<NodeOptions>,
+/// A member during one turn.
+struct Driver<'a, S: Replicated> {
+    member: &'a mut Member<S>,
+    raft: &'a mut RecordedRaft,
+    outlet: &'a mut dyn Outlet,
+    common: &'a mut Common,
     /// The start of this turn.
     now: Instant,
-    leaving: Option<Leaving>,
-    stopping: bool,
-    fault: Option<Fault>,
-
-    inbox: Inbox<S>,
-    /// The names of the workers that have ended.
-    ended: Vec<&'static str>,
-
-    disk: DiskJobs,
-    apply: ApplyJobs<S>,
-    /// The last entry that the state contains, by its reports.
-    applied: Index,
-    standing: Standing,
-    snapshots: Snapshots,
-    transfers: Transfers,
-    copies: Copies,
-    digests: Digests,
-    pace: PaceGuard,
-    contacts: Contacts,
-
-    /// Proposals without a result.
-    open: BTreeMap<Position, Reply<S::Response>>,
-    /// Proposals that the leader has not answered, while this node does not lead.
-    asked: BTreeMap<ProposeTicket, Reply<S::Response>>,
-    /// Reads that wait for a confirmation.
-    reads: BTreeMap<ReadTicket, WaitingRead<S::View>>,
-    /// Confirmed reads of entries that are not yet known to be committed here.
-    reads_ahead: BTreeMap<(Index, ReadTicket), Read<S::View>>,
-    /// Membership changes without a result. There can be several if this node has led before.
-    changes: Vec<OpenChange>,
-    transfer: Option<OpenTransfer>,
-    /// A recovery that waits for the survivors.
-    recovery: Option<RecoverReply>,
-
-    /// The last published role, term and leader.
-    published_role: (Role, Term, Option<NodeId>),
-    counters: Counters,
-    times: Times,
-    uncommitted: Uncommitted,
-    status: watch::Sender<NodeStatus>,
-    published_at: Instant,
-    publish_at: Option<Instant>,
-    /// The time of the last warning about a message that the transport always refuses.
-    warned_at: Option<Instant>,
-    end: watch::Sender<End>,
 }
 
-/// Ends the writing of snapshots when the driver is dropped, also without a shutdown.
-struct PaceGuard(Arc<Pace>);
-
-impl Drop for PaceGuard {
-    fn drop(&mut self) {
-        self.0.stop();
-    }
-}
-
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
-    pub(crate) fn new(parts: Parts<S, T>) -> (Self, watch::Receiver<NodeStatus>) {
-        let Parts { raft, env, .. } = parts;
-        let (now, limits) = (env.now(), *env.limits());
-        let counters = Counters::default();
-        let (status, published) = watch::channel(NodeStatus {
-            raft: raft.status(),
-            applied: parts.applied,
-            snapshot: parts.snapshot,
-            open_proposals: 0,
-            open_reads: 0,
-            diverged: Vec::new(),
-            state_versions: Vec::new(),
-            counters,
-            times: Times::default(),
-            stopped: false,
-            disk: raft.disk_record().map(|own| (own.disk, own.state)),
-        });
-        let sizes = Sizes::new(parts.options.snapshot_every_bytes, limits.purge_step_bytes);
-        let mut driver = Self {
-            published_role: (raft.role(), raft.term(), raft.leader()),
-            raft,
-            transport: parts.transport,
-            env,
-            limits,
-            now,
-            leaving: None,
-            stopping: false,
-            fault: None,
-            inbox: parts.inbox,
-            ended: Vec::new(),
-            disk: DiskJobs::new(parts.disk),
-            apply: ApplyJobs::new(parts.apply),
-            applied: parts.applied,
+impl<S: Replicated> Member<S> {
+    pub(crate) fn new(parts: Parts<S>, raft: &Raft, options: &NodeOptions) -> Box<Self> {
+        let now = parts.folder.env().now();
+        let mut member = Box::new(Self {
+            id: raft.config().id,
+            inbox: OwnInbox(parts.inbox),
+            disk: DiskJobs::default(),
+            apply: ApplyJobs::new(parts.apply, parts.applied),
             standing: parts.standing,
-            snapshots: Snapshots::new(parts.save, parts.snapshot, parts.seed, sizes),
-            transfers: parts.transfers,
-            copies: Copies::default(),
-            digests: Digests::default(),
-            pace: PaceGuard(parts.pace),
-            contacts: Contacts::default(),
-            options: parts.options,
-            open: BTreeMap::new(),
-            asked: BTreeMap::new(),
-            reads: BTreeMap::new(),
-            reads_ahead: BTreeMap::new(),
-            changes: Vec::new(),
-            transfer: None,
-            recovery: None,
-            counters,
-            times: Times::default(),
-            uncommitted: Uncommitted::default(),
-            status,
-            published_at: now,
-            publish_at: None,
-            warned_at: None,
-            end: parts.end,
-        };
-        driver.settle_standing(false);
-        (driver, published)
+            proposals: Proposals::default(),
+            reads: Reads::default(),
+            changes: Changes::default(),
+            snapshots: Snapshots::new(parts.folder, parts.snapshot, parts.seed, options),
+            transfers: None,
+            digests: None,
+            counters: Counters::default(),
+            publisher: Publisher::new(raft, now),
+            stop: Stop::default(),
+        });
+        // Before the first local read, which does not pass the driver.
+        member.settle_standing(raft, false);
+        member
+    }
+}
+
+impl<S: Replicated> AnyMember for Member<S> {
+    fn attach(&mut self, mailbox: &Arc<Mailbox>, slot: Slot) {
+        self.inbox.0.attach(mailbox, slot);
+        self.disk.slot = slot;
     }
 
-    const fn has_to_stop(&self) -> bool {
-        self.stopping || self.fault.is_some()
+    fn turn(
+        &mut self,
+        raft: &mut RecordedRaft,
+        outlet: &mut dyn Outlet,
+        common: &mut Common,
+        inputs: &mut dyn Iterator<Item = Input>,
+    ) -> Next {
+        // The time is read after all inputs have arrived. A follower's promise not to vote counts from it.
+        let arrived = self.inbox.0.take();
+        let mut driver = Driver {
+            now: common.env().now(),
+            member: self,
+            raft,
+            outlet,
+            common,
+        };
+        driver.take_inputs(arrived, inputs);
+        if !driver.has_to_stop() {
+            driver.drain();
+        }
+        let next = if driver.has_to_stop() {
+            driver.go_on_stopping()
+        } else {
+            driver.publish_when_due();
+            let (due, now) = (driver.due(), driver.now);
+            Next::Runs { due, now }
+        };
+        driver.await_batches();
+        next
+    }
+
+    fn shut_down(&self) {
+        self.inbox.0.shut_down();
+    }
+
+    fn has_failed(&self) -> bool {
+        self.stop.has_failed()
+    }
+
+    fn end(self: Box<Self>) {
+        self.announce_end();
+    }
+}
+
+impl<S: Replicated> Driver<'_, S> {
+    /// The next deadline besides those of the core.
+    fn due(&self) -> Option<Instant> {
+        let member = &self.member;
+        let transfers = member.transfers.as_ref();
+        let deadlines = [
+            member.publisher.due(),
+            member.stop.leaving.as_ref().map(|leaving| leaving.until),
+            member.changes.handover_until(),
+            transfers.and_then(|transfers| transfers.due(self.now)),
+        ];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// Decides whether the end of a batch gets the driver a turn. Usually it changes nothing that the driver would act on, and that turn
+    /// would be one in four.
+    fn await_batches(&self) {
+        let (member, inbox) = (&self.member, &self.member.inbox.0);
+        let batches = member.apply.batches();
+        if batches == 0 {
+            return;
+        }
+        let is_needed = self.has_to_stop()
+            || batches >= self.common.limits.max_batches
+            || self.is_snapshot_due(self.raft.applied());
+        let will_send = member.publisher.due().is_some();
+        if inbox.published.await_batches(is_needed, will_send) {
+            inbox.wake();
+        }
     }
 }

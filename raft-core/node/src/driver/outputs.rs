@@ -4,23 +4,19 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
-use quorate_raft_core::{Entries, Event, Fate, LogRegression, Message};
-use quorate_transport::{Lane, Refused, Transport};
+use quorate_raft_core::{Entries, Event, Fate, LogRegression, Membership, Message};
+use quorate_transport::{Lane, Refused};
 
 use super::Driver;
 use crate::apply::ApplyJob;
-use crate::disk::DiskJob;
+use crate::disk::{DiskJob, Load};
 use crate::replicated::Running;
 use crate::{Fault, ProposeFailed, Replicated};
 
 /// The shortest time between two warnings about messages that the transport always refuses.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
+impl<S: Replicated> Driver<'_, S> {
     /// Takes all outputs for which there is room. Repeats, because each kind can cause others.
     pub(super) fn drain(&mut self) {
         loop {
@@ -37,13 +33,14 @@ where
     fn drain_writes(&mut self) -> bool {
         let mut moved = false;
         // The core combines the remaining entries into larger writes.
-        while self.disk.writes() < self.limits.max_writes
+        while self.member.disk.writes() < self.common.limits.max_writes
             && let Some(write) = self.raft.poll_write()
         {
             if let Some(snapshot) = &write.what.snapshot {
-                self.snapshots.newest = self.snapshots.newest.max(snapshot.position.index);
+                self.member.snapshots.newest =
+                    self.member.snapshots.newest.max(snapshot.position.index);
             }
-            self.disk.ask(DiskJob::Write(write));
+            self.ask_disk(DiskJob::Write(write));
             moved = true;
         }
         moved
@@ -53,8 +50,8 @@ where
         let mut moved = false;
         while let Some(transmit) = self.raft.poll_transmit() {
             moved = true;
-            match self.transport.send(transmit) {
-                Ok(()) => self.counters.messages_sent += 1,
+            match self.outlet.send(transmit) {
+                Ok(()) => self.member.counters.messages_sent += 1,
                 Err(refused) => self.take_refusal(refused),
             }
         }
@@ -63,7 +60,7 @@ where
 
     /// Tells the core to stop streaming to a peer. Raft resends lost messages.
     fn take_refusal(&mut self, refused: Refused<Message>) {
-        self.counters.messages_refused += 1;
+        self.member.counters.messages_refused += 1;
         match &refused {
             Refused::Unreachable(transmit) => {
                 self.raft.handle_unreachable(transmit.to, self.now);
@@ -76,10 +73,10 @@ where
             Refused::Full(_) => {}
             Refused::Unsupported(transmit) => self.raft.handle_unsupported(transmit.to, self.now),
             _ => {
-                let quiet_until = self.warned_at.map(|at| at + WARN_EVERY);
+                let quiet_until = self.common.warned_at.map(|at| at + WARN_EVERY);
                 if quiet_until.is_none_or(|until| self.now >= until) {
-                    self.warned_at = Some(self.now);
-                    let id = self.raft.config().id.0;
+                    self.common.warned_at = Some(self.now);
+                    let id = self.member.id.0;
                     tracing::warn!(id, %refused, "the transport will never accept this message");
                 }
             }
@@ -98,7 +95,7 @@ where
 
     /// If the queue of the state machine is full, committed entries stay in the core, and only other events are returned.
     fn next_event(&mut self) -> Option<Event> {
-        if self.apply.batches() < self.limits.max_batches {
+        if self.member.apply.batches() < self.common.limits.max_batches {
             self.raft.poll_event()
         } else {
             self.raft.poll_notice()
@@ -116,14 +113,14 @@ where
                 from,
                 to,
                 max_bytes,
-            } => self.disk.ask(DiskJob::Load {
+            } => self.ask_disk(DiskJob::Load(Load::Entries {
                 from,
                 to,
                 max_bytes,
-            }),
+            })),
             Event::SnapshotWanted { to } => self.ask_snapshot_for(to),
             Event::ProposalLost { position, fate } => {
-                if let Some(reply) = self.open.remove(&position) {
+                if let Some(reply) = self.member.proposals.placed.remove(position) {
                     let _ = reply.send(Err(match fate {
                         Fate::Replaced => ProposeFailed::Lost,
                         Fate::Unknown | Fate::InSnapshot => ProposeFailed::Unknown,
@@ -136,14 +133,14 @@ where
             Event::ProposalRefused { ticket } => self.proposal_refused(ticket),
             Event::ProposalUnanswered { ticket } => self.proposal_unanswered(ticket),
             Event::MembershipChanged { index, membership } => {
-                let id = self.raft.config().id.0;
+                let id = self.member.id.0;
                 tracing::info!(id, index = index.0, %membership, "the members changed");
                 self.connect_members(&membership);
                 self.publish();
             }
             Event::LogRegressed { held, last } => {
                 let halts = self.raft.config().log_regression == LogRegression::Halt;
-                let id = self.raft.config().id.0;
+                let id = self.member.id.0;
                 tracing::error!(
                     id,
                     "this disk lost acknowledged entries: the log ends at {last}, but entry {held} was acknowledged. {}",
@@ -154,7 +151,7 @@ where
                     }
                 );
                 if halts {
-                    self.fault.get_or_insert(Fault::LogRegressed { held, last });
+                    self.fail(Fault::LogRegressed { held, last });
                 }
             }
             Event::LogsDiverged {
@@ -162,9 +159,9 @@ where
                 committed,
                 theirs,
             } => {
-                let id = self.raft.config().id.0;
+                let id = self.member.id.0;
                 tracing::error!(id, %leader, %committed, %theirs, "there are two clusters: the leader has another entry in place of a committed one");
-                self.fault.get_or_insert(Fault::LogsDiverged {
+                self.fail(Fault::LogsDiverged {
                     leader,
                     committed,
                     theirs,
@@ -173,16 +170,17 @@ where
             Event::Remember { record, number } => self.remember(record, number),
             Event::PeerAddress { peer, address } => self.connect(peer, &address),
             Event::Conflict(conflict) => {
-                let id = self.raft.config().id.0;
+                let id = self.member.id.0;
                 tracing::error!(id, "{conflict}");
             }
             Event::Rejected(cause) => {
-                self.save_last_record();
-                self.fault.get_or_insert(Fault::Rejected(cause));
+                // The member stops, so a record that waits cannot wait any longer.
+                self.remember_next();
+                self.fail(Fault::Rejected(cause));
             }
             Event::Recovering(recovery) => self.recovery_began(*recovery),
             Event::NotRecovered(error) => self.recovery_refused(error),
-            Event::TransferFailed { to, cause } => self.transfer_failed(to, cause),
+            Event::TransferFailed { to, cause } => self.handover_failed(to, cause),
             Event::ReadReady { ticket, index } => self.read_ready(ticket, index),
             Event::ReadLost { ticket, .. } => self.read_lost(ticket),
             // Changes of the role are published after each input, when the cause is known.
@@ -192,30 +190,42 @@ where
 
     fn apply_entries(&mut self, entries: Entries) {
         self.settle_changes(&entries);
-        let (open, sizes) = (&mut self.open, &mut self.snapshots.sizes);
-        let batch = entries.into_iter().map(|entry| {
+        let member = &mut *self.member;
+        for entry in &entries {
             let bytes = ENTRY_HEADER_BYTES + entry.payload.len();
-            sizes.note(entry.position.index, bytes as u64);
-            let caller = open.remove(&entry.position);
-            (entry, caller)
-        });
-        let (entries, callers): (Vec<_>, _) = batch.unzip();
-        if self.state_gets(&entries) {
-            self.apply.ask(ApplyJob::Apply(entries, callers));
+            (member.snapshots.sizes).note(entry.position.index, bytes as u64);
+        }
+        let callers = member.proposals.placed.take_for(&entries);
+        if member.state_gets(self.raft, &entries) {
+            member.apply.ask(ApplyJob::Apply(entries, callers));
+        }
+    }
+
+    pub(super) fn connect_members(&mut self, membership: &Membership) {
+        for (id, contact) in membership.contacts() {
+            if !contact.address.is_empty() {
+                self.connect(*id, &contact.address);
+            }
+        }
+    }
+
+    fn connect(&mut self, peer: NodeId, address: &str) {
+        if peer != self.member.id {
+            self.outlet.connect(peer, address, self.now);
         }
     }
 
     fn ask_snapshot_for(&mut self, to: NodeId) {
-        self.snapshots.followers.insert(to);
+        self.member.snapshots.followers.insert(to);
         // The core asks again if the follower needs long. One answer is enough.
-        if self.transfers.is_sending_to(to) || self.is_copying_for(to) {
+        if (self.member.transfers.as_ref()).is_some_and(|transfers| transfers.serves(to)) {
             return;
         }
         // A damaged snapshot is only replaced after the next entry, which may need this follower.
-        if S::Running::IS_DURABLE || self.snapshots.has_decayed {
+        if S::Running::IS_DURABLE || self.member.snapshots.has_decayed {
             self.copy_for(to);
-        } else if self.snapshots.loading_for.insert(to) {
-            self.disk.ask(DiskJob::LoadSnapshot { to });
+        } else if self.member.snapshots.loading_for.insert(to) {
+            self.ask_disk(DiskJob::Load(Load::Snapshot { to }));
         }
     }
 }

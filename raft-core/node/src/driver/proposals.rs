@@ -1,20 +1,42 @@
 //! Proposals, from the call until their position in the log is known.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use quorate_raft_core::{
     Message, Position, ProposeError, ProposeReply, ProposeRequest, ProposeTicket, Role, Term,
 };
-use quorate_transport::{Transmit, Transport};
+use quorate_transport::Transmit;
 
 use super::Driver;
+use super::callers::Callers;
 use crate::apply::Reply;
 use crate::{ProposeFailed, Replicated};
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
+/// The callers whose proposals have no result.
+pub(super) struct Proposals<R> {
+    /// Their entries have a position.
+    pub(super) placed: Callers<Reply<R>>,
+    /// The leader, which is another member, has not answered yet.
+    pub(super) forwarded: BTreeMap<ProposeTicket, Reply<R>>,
+}
+
+impl<R> Default for Proposals<R> {
+    fn default() -> Self {
+        Self {
+            placed: Callers::default(),
+            forwarded: BTreeMap::new(),
+        }
+    }
+}
+
+impl<R> Proposals<R> {
+    pub(super) fn len(&self) -> usize {
+        self.placed.len() + self.forwarded.len()
+    }
+}
+
+impl<S: Replicated> Driver<'_, S> {
     pub(super) fn propose(&mut self, command: Bytes, reply: Reply<S::Response>) {
         match self.append(command) {
             Ok(position) => self.await_entry(position, reply),
@@ -54,9 +76,8 @@ where
 
     #[inline]
     fn await_entry(&mut self, position: Position, reply: Reply<S::Response>) {
-        self.counters.proposals += 1;
-        let earlier = self.open.insert(position, reply);
-        debug_assert!(earlier.is_none(), "{position} has one caller");
+        self.member.counters.proposals += 1;
+        self.member.proposals.placed.insert(position, reply);
     }
 
     pub(super) fn propose_in_term(
@@ -75,7 +96,7 @@ where
     /// Proposes through the leader, if this node does not lead.
     pub(super) fn propose_anywhere(&mut self, command: Bytes, reply: Reply<S::Response>) {
         // A witness never learns the response, and a node that stops may not.
-        let can_answer = !self.raft.is_witness() && self.leaving.is_none();
+        let can_answer = !self.raft.is_witness() && self.member.stop.leaving.is_none();
         if self.raft.role() == Role::Leader || !can_answer {
             self.propose(command, reply);
             return;
@@ -86,8 +107,8 @@ where
         }
         match self.raft.propose_anywhere(command, self.now) {
             Ok(ticket) => {
-                self.counters.proposals += 1;
-                self.asked.insert(ticket, reply);
+                self.member.counters.proposals += 1;
+                self.member.proposals.forwarded.insert(ticket, reply);
             }
             Err(error) => self.refuse(reply, failed(error)),
         }
@@ -95,34 +116,34 @@ where
 
     /// Why this node accepts no proposals at the moment.
     fn refusal(&self) -> Option<ProposeFailed> {
-        if self.stopping {
+        if self.member.stop.is_due {
             return Some(ProposeFailed::Stopped);
         }
-        let open = self.open.len() + self.asked.len();
-        (open >= self.options.max_open_proposals).then_some(ProposeFailed::Overloaded)
+        let open = self.member.proposals.len();
+        (open >= self.common.options.max_open_proposals).then_some(ProposeFailed::Overloaded)
     }
 
     fn refuse(&mut self, reply: Reply<S::Response>, failed: ProposeFailed) {
-        self.counters.proposals_refused += 1;
+        self.member.counters.proposals_refused += 1;
         let _ = reply.send(Err(failed));
     }
 
     /// The leader has appended the command. Its response comes from this node's state machine.
     pub(super) fn proposal_placed(&mut self, ticket: ProposeTicket, position: Position) {
-        if let Some(reply) = self.asked.remove(&ticket) {
-            self.open.insert(position, reply);
+        if let Some(reply) = self.member.proposals.forwarded.remove(&ticket) {
+            self.member.proposals.placed.insert(position, reply);
         }
     }
 
     pub(super) fn proposal_refused(&mut self, ticket: ProposeTicket) {
-        if let Some(reply) = self.asked.remove(&ticket) {
+        if let Some(reply) = self.member.proposals.forwarded.remove(&ticket) {
             let leader = self.raft.leader();
             self.refuse(reply, ProposeFailed::NotLeader { leader });
         }
     }
 
     pub(super) fn proposal_unanswered(&mut self, ticket: ProposeTicket) {
-        if let Some(reply) = self.asked.remove(&ticket) {
+        if let Some(reply) = self.member.proposals.forwarded.remove(&ticket) {
             let _ = reply.send(Err(ProposeFailed::Unknown));
         }
     }

@@ -1,24 +1,55 @@
-//! Publishing the role, the status, and the proof for local reads.
+//! Publishing the role and the status.
 
 use std::fmt;
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Message, Role};
-use quorate_transport::Transport;
+use quorate_raft_core::{Raft, Role, Term};
 
 use super::Driver;
-use crate::staleness::Proof;
-use crate::{Counters, NodeStatus, Replicated};
+use super::uncommitted::Uncommitted;
+use crate::{Counters, NodeStatus, Replicated, Times};
 
-/// Maximum age of a published status. Changes of the role are published immediately.
-pub(super) const PUBLISH_EVERY: Duration = Duration::from_millis(50);
+/// Maximum age of the status that subscribers have. They get changes of the role immediately.
+const PUBLISH_EVERY: Duration = Duration::from_millis(50);
+
+pub(super) struct Publisher {
+    /// The last published role, term and leader.
+    role: (Role, Term, Option<NodeId>),
+    uncommitted: Uncommitted,
+    /// When subscribers last got a status.
+    sent_at: Instant,
+    subscribers: Subscribers,
+}
+
+#[derive(Clone, Copy, Eq, PartialEq)]
+enum Subscribers {
+    None,
+    UpToDate,
+    /// A turn has come too soon after the last status.
+    Behind,
+}
+
+impl Publisher {
+    pub(super) fn new(raft: &Raft, now: Instant) -> Self {
+        Self {
+            role: (raft.role(), raft.term(), raft.leader()),
+            uncommitted: Uncommitted::default(),
+            sent_at: now,
+            subscribers: Subscribers::None,
+        }
+    }
+
+    pub(super) fn due(&self) -> Option<Instant> {
+        (self.subscribers == Subscribers::Behind).then(|| self.sent_at + PUBLISH_EVERY)
+    }
+}
 
 /// The input that changed the role, for the log.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Cause {
     Timeout,
-    /// A host handles both for its groups.
+    /// A host gives both to the core of a group between its turns, so the driver cannot tell them apart.
     TimeoutOrHeartbeat,
     Written,
     Request,
@@ -40,21 +71,17 @@ impl fmt::Display for Cause {
     }
 }
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
+impl<S: Replicated> Driver<'_, S> {
     /// Publishes a change of the role, the term or the leader immediately.
     pub(super) fn publish_role(&mut self, cause: Cause) {
         let state = (self.raft.role(), self.raft.term(), self.raft.leader());
-        if state == self.published_role {
+        if state == self.member.publisher.role {
             return;
         }
         let (role, term, leader) = state;
-        let (was, _, _) = std::mem::replace(&mut self.published_role, state);
+        let (was, _, _) = std::mem::replace(&mut self.member.publisher.role, state);
         tracing::info!(
-            id = self.raft.config().id.0,
+            id = self.member.id.0,
             ?role,
             ?was,
             term = term.0,
@@ -62,71 +89,75 @@ where
             %cause,
             "the role, the term or the leader changed"
         );
-        self.digests.forget_versions();
-        self.settle_transfer();
+        if let Some(digests) = &mut self.member.digests {
+            digests.forget_versions();
+        }
+        self.settle_handover();
         if was == Role::Leader && role != Role::Leader {
             self.settle_if_removed();
         }
         self.publish();
     }
 
+    pub(super) fn record(&self, record: impl FnOnce(&mut Times)) {
+        self.member.inbox.0.published.record(record);
+    }
+
+    /// Records how long the entries took that this leader has committed in this turn.
+    pub(super) fn time_commits(&mut self) {
+        let published = &self.member.inbox.0.published;
+        let record = |took, entries| published.record(|times| times.commit.record(took, entries));
+        let uncommitted = &mut self.member.publisher.uncommitted;
+        uncommitted.update(self.raft, self.now, record);
+    }
+
+    /// Writes the driver's part of the status. Returns whether somebody subscribes.
+    pub(super) fn update_status(&self) -> bool {
+        let (member, raft) = (&self.member, &self.raft);
+        let of_core = raft.counters();
+        member.inbox.0.published.update(|status| {
+            raft.update_status(&mut status.raft);
+            status.snapshot = member.snapshots.durable;
+            status.open_proposals = member.proposals.len();
+            status.open_reads = member.reads.unconfirmed.len();
+            status.counters = Counters {
+                entries_applied: status.counters.entries_applied,
+                elections_started: of_core.candidacies,
+                elections_won: of_core.elected,
+                resends: of_core.resends,
+                ..member.counters
+            };
+            if let Some(digests) = &member.digests {
+                status.diverged = digests.diverged(raft);
+                status.state_versions = digests.versions();
+            }
+            status.disk = raft.disk_record().map(|own| (own.disk, own.state));
+        })
+    }
+
     pub(super) fn status_now(&self) -> NodeStatus {
-        let raft = self.raft.counters();
-        NodeStatus {
-            raft: self.raft.status(),
-            applied: self.applied,
-            snapshot: self.snapshots.durable,
-            open_proposals: self.open.len() + self.asked.len(),
-            open_reads: self.reads.len(),
-            counters: Counters {
-                elections_started: raft.candidacies,
-                elections_won: raft.elected,
-                resends: raft.resends,
-                ..self.counters
-            },
-            times: self.times.clone(),
-            diverged: self.diverged(),
-            state_versions: self.digests.versions(),
-            stopped: false,
-            disk: self.raft.disk_record().map(|own| (own.disk, own.state)),
-        }
+        self.update_status();
+        self.member.inbox.0.published.newest()
     }
 
-    pub(super) fn publish_soon(&mut self) {
-        let soon = self.published_at + PUBLISH_EVERY;
-        self.publish_at.get_or_insert(soon);
-    }
-
+    /// Ends a turn.
     pub(super) fn publish_when_due(&mut self) {
-        if self.publish_at.is_some_and(|at| at <= self.now) {
+        let is_due = self.now >= self.member.publisher.sent_at + PUBLISH_EVERY;
+        if is_due {
             self.publish();
+        } else if self.member.publisher.subscribers != Subscribers::None || self.update_status() {
+            // While the channel exists, handles see only its status, so the update can wait.
+            self.member.publisher.subscribers = Subscribers::Behind;
         }
     }
 
     pub(super) fn publish(&mut self) {
-        self.published_at = self.now;
-        self.publish_at = None;
-        self.forget_strangers();
-        let status = self.status_now();
-        self.status.send_if_modified(|published| {
-            let changed = *published != status;
-            *published = status;
-            changed
-        });
-    }
-
-    /// The next deadline besides those of the core.
-    pub(super) fn due(&self) -> Option<Instant> {
-        let leaving = self.leaving_or_transfer_due();
-        let transfers = self.transfers.due(self.now);
-        [self.publish_at, leaving, transfers]
-            .into_iter()
-            .flatten()
-            .min()
-    }
-
-    pub(super) fn proof_now(&self) -> Option<Proof> {
-        let (at, commit) = self.raft.current_as_of()?;
-        Some(Proof { at, commit })
+        self.member.publisher.subscribers = if self.update_status() {
+            self.member.inbox.0.published.send();
+            self.member.publisher.sent_at = self.now;
+            Subscribers::UpToDate
+        } else {
+            Subscribers::None
+        };
     }
 }

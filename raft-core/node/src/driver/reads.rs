@@ -1,14 +1,31 @@
 //! Reads that need a confirmation by the leader.
 
+use std::collections::BTreeMap;
+
 use quorate_clocks::Instant;
-use quorate_raft_core::{Index, Message, ReadError, ReadTicket};
-use quorate_transport::Transport;
+use quorate_raft_core::{Index, ReadError, ReadTicket};
 
 use super::Driver;
 use crate::apply::{ApplyJob, Read};
 use crate::read::{Answer, ReadWork};
 use crate::staleness::Proof;
 use crate::{ReadFailed, ReadLevel, Replicated};
+
+/// The reads that the state machine does not have yet.
+pub(super) struct Reads<V> {
+    pub(super) unconfirmed: BTreeMap<ReadTicket, WaitingRead<V>>,
+    /// Confirmed reads of entries that are not yet known to be committed here.
+    pub(super) ahead: BTreeMap<(Index, ReadTicket), Read<V>>,
+}
+
+impl<V> Default for Reads<V> {
+    fn default() -> Self {
+        Self {
+            unconfirmed: BTreeMap::new(),
+            ahead: BTreeMap::new(),
+        }
+    }
+}
 
 /// A read that waits for a confirmation.
 pub(super) enum WaitingRead<V> {
@@ -40,14 +57,10 @@ impl<V> WaitingRead<V> {
     }
 }
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
+impl<S: Replicated> Driver<'_, S> {
     pub(super) fn read(&mut self, level: ReadLevel, work: Box<dyn ReadWork<S::View>>) {
         match level {
-            ReadLevel::Local => self.serve(Read::local(work, self.proof_now())),
+            ReadLevel::Local => self.serve(Read::local(work, Proof::of(self.raft))),
             ReadLevel::Lease => self.read_on_lease(work),
             ReadLevel::Linearizable | ReadLevel::Anywhere => self.confirm_and_run(work, level),
         }
@@ -56,16 +69,16 @@ where
     fn read_on_lease(&mut self, work: Box<dyn ReadWork<S::View>>) {
         let level = ReadLevel::Lease;
         // `self.now` can be too old to check a lease.
-        match self.raft.lease_read(self.env.now()) {
+        match self.raft.lease_read(self.common.env().now()) {
             Ok(permit) => self.serve(Read {
                 level,
                 after: permit.index,
                 until: Some(permit.until),
-                proof: self.proof_now(),
+                proof: Proof::of(self.raft),
                 work,
             }),
             Err(ReadError::NoLease) => {
-                self.counters.lease_fallbacks += 1;
+                self.member.counters.lease_fallbacks += 1;
                 self.confirm_and_run(work, ReadLevel::Linearizable);
             }
             Err(error) => work.fail(failed(error, level)),
@@ -94,21 +107,21 @@ where
         };
         match taken {
             Ok(ticket) => {
-                self.reads.insert(ticket, read);
+                self.member.reads.unconfirmed.insert(ticket, read);
             }
             Err(error) => read.fail(failed(error, level)),
         }
     }
 
     pub(super) fn read_ready(&mut self, ticket: ReadTicket, index: Index) {
-        match self.reads.remove(&ticket) {
+        match self.member.reads.unconfirmed.remove(&ticket) {
             None => {}
             Some(WaitingRead::Run {
                 work,
                 level,
                 asked_at,
             }) => {
-                self.counters.reads_confirmed += 1;
+                self.member.counters.reads_confirmed += 1;
                 let read = Read {
                     level,
                     after: index,
@@ -122,11 +135,11 @@ where
                 if self.will_apply(index) {
                     self.serve(read);
                 } else {
-                    self.reads_ahead.insert((index, ticket), read);
+                    self.member.reads.ahead.insert((index, ticket), read);
                 }
             }
             Some(WaitingRead::Tell(answer)) => {
-                self.counters.reads_confirmed += 1;
+                self.member.counters.reads_confirmed += 1;
                 answer(Ok(()));
             }
         }
@@ -134,9 +147,9 @@ where
 
     /// Serves the reads whose entry is now committed here. Fails them if there is no leader, because this member may have been removed.
     pub(super) fn settle_reads_ahead(&mut self) {
-        while let Some((&(index, _), _)) = self.reads_ahead.first_key_value()
+        while let Some((&(index, _), _)) = self.member.reads.ahead.first_key_value()
             && (self.will_apply(index) || self.raft.leader().is_none())
-            && let Some((_, read)) = self.reads_ahead.pop_first()
+            && let Some((_, read)) = self.member.reads.ahead.pop_first()
         {
             if self.will_apply(index) {
                 self.serve(read);
@@ -148,11 +161,11 @@ where
 
     /// Whether the state reaches this entry without another message.
     fn will_apply(&self, index: Index) -> bool {
-        index <= self.raft.commit() && self.standing.has_state()
+        index <= self.raft.commit() && self.member.standing.has_state()
     }
 
     pub(super) fn read_lost(&mut self, ticket: ReadTicket) {
-        if let Some(read) = self.reads.remove(&ticket) {
+        if let Some(read) = self.member.reads.unconfirmed.remove(&ticket) {
             let leader = self.raft.leader();
             let error = ReadError::NotLeader { leader };
             let failed = failed(error, read.level());
@@ -161,7 +174,7 @@ where
     }
 
     fn serve(&mut self, read: Read<S::View>) {
-        self.apply.ask(ApplyJob::Read(read));
+        self.member.apply.ask(ApplyJob::Read(read));
     }
 }
 

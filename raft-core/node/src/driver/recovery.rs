@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Message, Position, RecoverError, Recovery};
-use quorate_transport::Transport;
+use quorate_raft_core::{Position, RecoverError, Recovery};
 use tokio::sync::oneshot;
 
 use super::Driver;
@@ -14,20 +13,16 @@ pub(crate) type RecoverReply = oneshot::Sender<
     Result<(Recovery, oneshot::Receiver<Result<Position, ChangeFailed>>), RecoverFailed>,
 >;
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
+impl<S: Replicated> Driver<'_, S> {
     pub(super) fn recover(
         &mut self,
         lost: Option<Vec<NodeId>>,
         command: Option<Bytes>,
         reply: RecoverReply,
     ) {
-        let begun = if self.stopping {
+        let begun = if self.member.stop.is_due {
             Err(RecoverFailed::Stopped)
-        } else if self.recovery.is_some() {
+        } else if self.member.changes.recovery.is_some() {
             Err(RecoverError::Interrupted.into())
         } else {
             self.raft
@@ -35,13 +30,13 @@ where
                 .map_err(RecoverFailed::from)
         };
         match begun {
-            Ok(()) => self.recovery = Some(reply),
+            Ok(()) => self.member.changes.recovery = Some(reply),
             Err(failed) => drop(reply.send(Err(failed))),
         }
     }
 
     pub(super) fn recovery_began(&mut self, recovery: Recovery) {
-        let (id, Recovery { lost, dropped, .. }) = (self.raft.config().id.0, &recovery);
+        let (id, Recovery { lost, dropped, .. }) = (self.member.id.0, &recovery);
         tracing::warn!(
             id,
             ?lost,
@@ -50,20 +45,20 @@ where
         );
         let (done, result) = oneshot::channel();
         self.await_change(recovery.position, done);
-        if let Some(reply) = self.recovery.take() {
+        if let Some(reply) = self.member.changes.recovery.take() {
             let _ = reply.send(Ok((recovery, result)));
         }
     }
 
     pub(super) fn recovery_refused(&mut self, error: RecoverError) {
-        if let Some(reply) = self.recovery.take() {
+        if let Some(reply) = self.member.changes.recovery.take() {
             let _ = reply.send(Err(error.into()));
         }
     }
 
     /// After a fault, the core may have begun the recovery without reporting it.
     pub(super) fn end_recovery(&mut self) {
-        if let Some(reply) = self.recovery.take() {
+        if let Some(reply) = self.member.changes.recovery.take() {
             let _ = reply.send(Err(RecoverFailed::Unknown));
         }
     }

@@ -1,25 +1,29 @@
 //! This node's own snapshots: when one is due, and its steps until the log has its record.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Index, Message, Position};
-use quorate_transport::Transport;
+use quorate_raft_core::{Index, Position};
 
 use super::Driver;
 use super::due::Due;
 use super::sizes::Sizes;
-use crate::Replicated;
 use crate::apply::ApplyJob;
 use crate::disk::DiskJob;
-use crate::snapshots::{SaveJob, SaveReport, SaveWhat, Stored};
-use crate::work::Worker;
+use crate::snapshots::{Folder, Save, SaveJob, SaveReport, SaveWhat, Stored};
+use crate::work::{Pools, Worker};
+use crate::{NodeOptions, Pace, Replicated};
 
 /// States above this size are saved less often.
 const LARGE_STATE_BYTES: u64 = 64 << 20;
 
 pub(super) struct Snapshots {
-    pub(super) save: Worker<SaveJob>,
+    /// `None` once the member stops. Then no further worker starts.
+    pub(super) files: Option<Files>,
+    /// It starts with the first job.
+    pub(super) save: Option<Worker<SaveJob>>,
+    pub(super) seed: u64,
     pub(super) step: Step,
     /// The last entry in the newest snapshot, durable or not.
     pub(super) newest: Index,
@@ -39,6 +43,27 @@ pub(super) struct Snapshots {
     pub(super) sizes: Sizes,
 }
 
+/// What the workers with snapshot files need. Dropping it interrupts their writing.
+pub(super) struct Files {
+    folder: Folder,
+    pace: Option<Arc<Pace>>,
+}
+
+impl Files {
+    pub(super) fn for_worker(&mut self, pools: &Pools) -> (Folder, Arc<Pace>) {
+        let pace = self.pace.get_or_insert_with(|| pools.pace.share().into());
+        (self.folder.clone(), Arc::clone(pace))
+    }
+}
+
+impl Drop for Files {
+    fn drop(&mut self) {
+        if let Some(pace) = &self.pace {
+            pace.stop();
+        }
+    }
+}
+
 /// The steps of a snapshot, in their order. Each waits for the report of one job, so there is one snapshot at a time.
 #[derive(Debug, Eq, PartialEq)]
 pub(super) enum Step {
@@ -54,9 +79,12 @@ pub(super) enum Step {
 }
 
 impl Snapshots {
-    pub(super) fn new(save: Worker<SaveJob>, newest: Index, seed: u64, sizes: Sizes) -> Self {
+    pub(super) fn new(folder: Folder, newest: Index, seed: u64, options: &NodeOptions) -> Self {
+        let step_bytes = folder.env().limits().purge_step_bytes;
         Self {
-            save,
+            files: Some(Files { folder, pace: None }),
+            save: None,
+            seed,
             step: Step::Idle,
             newest,
             durable: newest,
@@ -66,7 +94,7 @@ impl Snapshots {
             loading_for: BTreeSet::new(),
             followers: BTreeSet::new(),
             kept_until_passed: None,
-            sizes,
+            sizes: Sizes::new(options.snapshot_every_bytes, step_bytes),
         }
     }
 
@@ -84,73 +112,92 @@ impl Snapshots {
     }
 }
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
-    pub(super) fn snapshot_when_due(&mut self) {
-        let snapshots = &mut self.snapshots;
-        let every = snapshots.due.after(self.options.snapshot_every);
-        let every_bytes = snapshots.due.after(self.options.snapshot_every_bytes);
-        if !snapshots.is_idle() || self.applied <= snapshots.newest {
-            return;
+impl<S: Replicated> Driver<'_, S> {
+    /// Whether to take a snapshot when the state has reached `applied`.
+    pub(super) fn is_snapshot_due(&self, applied: Index) -> bool {
+        let (snapshots, options) = (&self.member.snapshots, &self.common.options);
+        if !snapshots.is_idle() || applied <= snapshots.newest {
+            return false;
         }
-        let since = self.applied.0 - snapshots.newest.0;
+        let every = snapshots.due.after(options.snapshot_every);
+        let every_bytes = snapshots.due.after(options.snapshot_every_bytes);
+        let since = applied.0 - snapshots.newest.0;
         let bytes = snapshots.sizes.after(snapshots.newest);
         let by_entries = every > 0 && since >= every && bytes >= snapshots.worth_bytes();
         let by_bytes = every_bytes > 0 && bytes >= every_bytes;
         // A joining member can have applied entries before it knows any membership, and a snapshot needs one.
-        let has_membership = || self.raft.membership_at(self.applied).is_some();
-        if (by_entries || by_bytes || snapshots.has_decayed) && has_membership() {
+        (by_entries || by_bytes || snapshots.has_decayed)
+            && self.raft.membership_at(applied).is_some()
+    }
+
+    pub(super) fn snapshot_when_due(&mut self) {
+        if self.is_snapshot_due(self.member.apply.applied) {
+            let snapshots = &mut self.member.snapshots;
             snapshots.has_decayed = false;
             snapshots.step = Step::Freezing;
             snapshots.due.begin();
-            self.apply.ask(ApplyJob::Save);
+            self.member.apply.ask(ApplyJob::Save);
         }
+    }
+
+    /// Drops the job if the member stops.
+    pub(super) fn ask_save(&mut self, job: SaveJob) {
+        let (Snapshots { files, save, .. }, inbox) =
+            (&mut self.member.snapshots, &self.member.inbox.0);
+        let Some(files) = files else {
+            return;
+        };
+        let pools = &self.common.pools;
+        let worker = save.get_or_insert_with(|| {
+            let ((folder, pace), done) = (files.for_worker(pools), Arc::clone(inbox) as _);
+            Worker::start(
+                Save { folder, pace, done },
+                &pools.save,
+                Arc::clone(inbox) as _,
+            )
+        });
+        worker.send(job);
     }
 
     /// Finishes a snapshot on another thread.
     pub(super) fn save_state(&mut self, position: Position, what: SaveWhat) {
-        debug_assert_eq!(self.snapshots.step, Step::Freezing);
+        debug_assert_eq!(self.member.snapshots.step, Step::Freezing);
         debug_assert!(position.index <= self.raft.commit());
         // A snapshot from the leader can be newer.
-        let is_newest = position.index > self.snapshots.newest;
+        let is_newest = position.index > self.member.snapshots.newest;
         if is_newest && let Some(membership) = self.raft.membership_at(position.index) {
             let membership = membership.clone();
-            self.snapshots.newest = position.index;
-            self.snapshots.step = Step::Writing { since: self.now };
+            self.member.snapshots.newest = position.index;
+            self.member.snapshots.step = Step::Writing { since: self.now };
             let job = SaveJob {
                 position,
                 membership,
                 what,
             };
-            self.snapshots.save.send(job);
+            self.ask_save(job);
         } else {
             self.end_snapshot();
         }
     }
 
     pub(super) fn take_save_report(&mut self, report: SaveReport) {
-        match (report, &self.snapshots.step) {
+        match (report, &self.member.snapshots.step) {
             (SaveReport::Copied(copy), _) => self.send_copy(copy),
-            (SaveReport::Failed(fault), _) => {
-                self.fault.get_or_insert(fault);
-            }
+            (SaveReport::Failed(fault), _) => self.fail(fault),
             // The log has a newer one from the leader.
             (SaveReport::Written(snapshot), Step::Writing { .. })
-                if snapshot.position.index < self.snapshots.newest =>
+                if snapshot.position.index < self.member.snapshots.newest =>
             {
-                self.transfers
-                    .clean(self.snapshots.durable.min(self.applied));
+                let newest = self.member.snapshots.durable.min(self.member.apply.applied);
+                self.transfers().clean(newest);
                 self.end_snapshot();
             }
             (SaveReport::Written(snapshot), &Step::Writing { since }) => {
-                self.times.save.record(self.now.since(since), 1);
+                self.record(|times| times.save.record(self.now.since(since), 1));
                 let stored = Stored::decode(&snapshot.data);
-                self.snapshots.state_bytes = stored.map_or(0, |stored| stored.bytes());
-                self.snapshots.step = Step::Recording;
-                self.disk.ask(DiskJob::Save(snapshot));
+                self.member.snapshots.state_bytes = stored.map_or(0, |stored| stored.bytes());
+                self.member.snapshots.step = Step::Recording;
+                self.ask_disk(DiskJob::Save(snapshot));
             }
             (SaveReport::GivenUp, Step::Writing { .. }) => self.end_snapshot(),
             (report, step) => unreachable!("{report:?} answers no job of {step:?}"),
@@ -159,7 +206,7 @@ where
 
     /// Lets the next snapshot begin. It may be due, and no further entry may come.
     pub(super) fn end_snapshot(&mut self) {
-        self.snapshots.step = Step::Idle;
+        self.member.snapshots.step = Step::Idle;
         if !self.has_to_stop() {
             self.snapshot_when_due();
         }

@@ -9,31 +9,30 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Config, Index, Message, Role, Snapshot};
+use quorate_raft_core::{Index, Message, Role, Snapshot};
 use quorate_transport::bulk::{
     Bulk, BulkConfig, BulkEvent, BulkMessage, CHUNK_LIMIT_BYTES, Manifest, TransferId,
 };
-use quorate_transport::{Lane, Refused, Transmit, Transport};
+use quorate_transport::{Lane, Refused, Transmit};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::Driver;
-use crate::inbox::Inbox;
+use super::copies::Copies;
+use super::{Common, Driver, Member};
+use crate::Replicated;
 use crate::replicated::Running;
-use crate::snapshots::{
-    Folder, Pace, Shelf, Stored, TransferFiles, TransferJob, TransferReport, TransferSlots,
-};
-use crate::work::{Crew, Worker};
-use crate::{Replicated, StartError};
+use crate::snapshots::{Shelf, Stored, TransferFiles, TransferJob, TransferReport};
+use crate::work::Worker;
 
 /// A snapshot that makes no progress for this long gives way to that of another member.
 const STALLED_AFTER: Duration = Duration::from_secs(5);
 /// When to try again if the transport has no room.
 const RETRY_AFTER: Duration = Duration::from_millis(1);
 
-pub(crate) struct Transfers {
+pub(super) struct Transfers {
     bulk: Bulk,
-    pub(super) files: Worker<TransferJob>,
-    slots: TransferSlots,
+    /// `None` if the member was already stopping at the first use.
+    pub(super) files: Option<Worker<TransferJob>>,
+    pub(super) copies: Copies,
     /// A message for which the transport had no room.
     held: Option<Transmit<BulkMessage>>,
     /// The snapshot for each follower that needs one.
@@ -78,48 +77,51 @@ struct Receiving {
     progressed_at: Instant,
 }
 
-impl Transfers {
-    pub(crate) fn start<S: Replicated>(
-        raft: &Config,
-        seed: u64,
-        folder: Folder,
-        pace: Arc<Pace>,
-        crew: &Crew,
-        inbox: &Inbox<S>,
-    ) -> Result<Self, StartError> {
-        let chunk_bytes = u32::try_from(raft.snapshot_chunk_bytes);
-        let config = BulkConfig {
-            chunk_bytes: chunk_bytes
-                .map_or(CHUNK_LIMIT_BYTES, |bytes| bytes.min(CHUNK_LIMIT_BYTES)),
-            max_chunk_bytes: CHUNK_LIMIT_BYTES,
-            max_length_bytes: u64::MAX,
-            // A member that restarts during a transfer waits for the next offer.
-            retry_cap: Duration::from_secs(1),
-            ..BulkConfig::default()
-        };
-        let window = u64::from(config.window_chunks) * u64::from(config.chunk_bytes);
-        let bulk = Bulk::new(config, seed).map_err(|_| StartError::Setting {
-            what: "Config::snapshot_chunk_bytes is 0; it must be at least 1",
-        })?;
-        let files = TransferFiles::new(folder, pace, window, inbox.reports());
-        Ok(Self {
-            bulk,
-            files: Worker::start(files, &crew.transfer, inbox.reports()),
-            slots: crew.slots.clone(),
-            held: None,
-            sending: BTreeMap::new(),
-            offers: Vec::new(),
-            receiving: None,
-            arrived: None,
+impl<S: Replicated> Member<S> {
+    /// Starts them at the first use.
+    #[inline]
+    pub(super) fn transfers(&mut self, common: &Common) -> &mut Transfers {
+        self.transfers.get_or_insert_with(|| {
+            let chunk_bytes = common.options.raft.snapshot_chunk_bytes;
+            let config = BulkConfig {
+                chunk_bytes: chunk_bytes.min(CHUNK_LIMIT_BYTES as usize) as u32,
+                max_chunk_bytes: CHUNK_LIMIT_BYTES,
+                max_length_bytes: u64::MAX,
+                // A member that restarts during a transfer waits for the next offer.
+                retry_cap: Duration::from_secs(1),
+                ..BulkConfig::default()
+            };
+            let window = u64::from(config.window_chunks) * u64::from(config.chunk_bytes);
+            let files = self.snapshots.files.as_mut().map(|files| {
+                let ((folder, pace), inbox) = (files.for_worker(&common.pools), &self.inbox.0);
+                let files = TransferFiles::new(folder, pace, window, Arc::clone(inbox) as _);
+                Worker::start(files, &common.pools.transfer, Arc::clone(inbox) as _)
+            });
+            let bulk = Bulk::new(config, self.snapshots.seed);
+            Box::new(Transfers {
+                bulk: bulk.expect("the core has refused a `snapshot_chunk_bytes` of 0"),
+                files,
+                copies: Copies::default(),
+                held: None,
+                sending: BTreeMap::new(),
+                offers: Vec::new(),
+                receiving: None,
+                arrived: None,
+            })
         })
     }
+}
 
+impl Transfers {
     pub(super) fn ask(&self, job: TransferJob) {
-        self.files.send(job);
+        if let Some(files) = &self.files {
+            files.send(job);
+        }
     }
 
-    pub(super) fn is_sending_to(&self, follower: NodeId) -> bool {
-        self.sending.contains_key(&follower)
+    /// Whether a snapshot is on its way to this follower, or a copy is being made for it.
+    pub(super) fn serves(&self, follower: NodeId) -> bool {
+        self.sending.contains_key(&follower) || self.copies.is_wanted_by(follower)
     }
 
     pub(super) fn clean(&self, newest: Index) {
@@ -152,11 +154,11 @@ impl Transfers {
     }
 }
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
+impl<S: Replicated> Driver<'_, S> {
+    pub(super) fn transfers(&mut self) -> &mut Transfers {
+        self.member.transfers(self.common)
+    }
+
     /// Sends a snapshot to a follower that needs it. A large one travels as files.
     pub(super) fn send_snapshot(&mut self, to: NodeId, snapshot: Option<Snapshot>) {
         match snapshot {
@@ -168,7 +170,7 @@ where
     }
 
     pub(super) fn send_files(&mut self, to: NodeId, snapshot: Snapshot, shelf: Shelf) {
-        let Some(slot) = self.transfers.slots.take(to) else {
+        let Some(slot) = self.common.pools.slots.take(to) else {
             // The core asks again.
             self.raft.provide_snapshot(to, None, self.now);
             return;
@@ -178,8 +180,8 @@ where
             whole_bytes: None,
             _slot: slot,
         };
-        self.transfers.sending.insert(to, sending);
-        self.transfers.ask(TransferJob::Open {
+        self.transfers().sending.insert(to, sending);
+        self.transfers().ask(TransferJob::Open {
             to,
             snapshot,
             shelf,
@@ -193,23 +195,28 @@ where
     }
 
     fn forget_sending(&mut self, to: NodeId) {
-        if let Some(sent) = self.transfers.sending.remove(&to) {
-            self.transfers.bulk.cancel(to, sent.id());
-            self.transfers.ask(TransferJob::Close { to });
+        if let Some(sent) = self.transfers().sending.remove(&to) {
+            self.transfers().bulk.cancel(to, sent.id());
+            self.transfers().ask(TransferJob::Close { to });
         }
     }
 
     pub(super) fn handle_transfer(&mut self, from: NodeId, message: BulkMessage) {
         if self.raft.trusts(from) {
-            self.transfers.bulk.handle_message(from, message, self.now);
+            self.member
+                .transfers(self.common)
+                .bulk
+                .handle_message(from, message, self.now);
         }
     }
 
     /// Does what is due.
     pub(super) fn continue_transfers(&mut self) {
-        let due = self.transfers.bulk.poll_timeout();
-        if due.is_some_and(|due| due <= self.now) {
-            self.transfers.bulk.handle_timeout(self.now);
+        let Some(Transfers { bulk, .. }) = self.member.transfers.as_deref_mut() else {
+            return;
+        };
+        if bulk.poll_timeout().is_some_and(|due| due <= self.now) {
+            bulk.handle_timeout(self.now);
         }
         // The id of a removed member can return as a witness, which must get no state.
         while let Some(removed) = self.removed_receiver() {
@@ -220,14 +227,14 @@ where
     }
 
     fn removed_receiver(&self) -> Option<NodeId> {
-        let mut receivers = self.transfers.sending.keys().copied();
+        let mut receivers = self.member.transfers.as_ref()?.sending.keys().copied();
         receivers.find(|id| !self.raft.membership().contains(*id))
     }
 
     /// Hands a complete snapshot to the core, which may not accept it yet.
     fn install_arrived(&mut self) {
         let is_checked = |arrived: &mut Arrived| matches!(arrived, Arrived::Checked(_));
-        let Some(Arrived::Checked(snapshot)) = self.transfers.arrived.take_if(is_checked) else {
+        let Some(Arrived::Checked(snapshot)) = self.transfers().arrived.take_if(is_checked) else {
             return;
         };
         let is_needed = snapshot.position.index > self.raft.commit();
@@ -236,18 +243,18 @@ where
         }
         let installed = self.raft.install_snapshot(snapshot.clone(), self.now);
         if installed.is_err() {
-            self.transfers.arrived = Some(Arrived::Checked(snapshot));
+            self.transfers().arrived = Some(Arrived::Checked(snapshot));
         }
     }
 
     /// Receives one snapshot at a time. The first one may finish, even if the leader has changed since.
     fn choose_offer(&mut self) {
-        if self.transfers.offers.is_empty() || self.transfers.arrived.is_some() {
+        if self.transfers().offers.is_empty() || self.transfers().arrived.is_some() {
             return;
         }
         self.refuse_needless_offers();
-        let installed = self.applied.next()..=self.raft.commit();
-        let transfers = &mut self.transfers;
+        let installed = self.member.apply.applied.next()..=self.raft.commit();
+        let transfers = self.member.transfers(self.common);
         if let Some(Receiving {
             from,
             progressed_at,
@@ -261,7 +268,7 @@ where
         }
         if let Some((from, manifest)) = transfers.offers.pop() {
             self.remove_copies();
-            let transfers = &mut self.transfers;
+            let transfers = self.member.transfers(self.common);
             transfers.receiving = Some(Receiving {
                 from,
                 id: manifest.id,
@@ -278,9 +285,13 @@ where
     fn refuse_needless_offers(&mut self) {
         let (commit, leads) = (self.raft.commit(), self.raft.role() == Role::Leader);
         let is_needless = |(_, offer): &mut (NodeId, Manifest)| offer.id.0 <= commit.0 || leads;
-        let needless: Vec<_> = self.transfers.offers.extract_if(.., is_needless).collect();
+        let needless: Vec<_> = self
+            .transfers()
+            .offers
+            .extract_if(.., is_needless)
+            .collect();
         for (from, offer) in needless {
-            self.transfers.bulk.refuse(from, offer.id);
+            self.transfers().bulk.refuse(from, offer.id);
             self.acknowledge_committed();
         }
     }
@@ -302,12 +313,15 @@ where
 
     /// Takes all outputs of the transfers for which there is room.
     pub(super) fn drain_transfers(&mut self) -> bool {
+        if self.member.transfers.is_none() {
+            return false;
+        }
         let mut moved = false;
-        while let Some(write) = self.transfers.bulk.poll_write() {
-            self.transfers.ask(TransferJob::Write(write));
+        while let Some(write) = self.transfers().bulk.poll_write() {
+            self.transfers().ask(TransferJob::Write(write));
             moved = true;
         }
-        while let Some(event) = self.transfers.bulk.poll_event() {
+        while let Some(event) = self.transfers().bulk.poll_event() {
             self.take_bulk_event(event);
             moved = true;
         }
@@ -321,8 +335,8 @@ where
     }
 
     fn next_bulk_message(&mut self) -> Option<Transmit<BulkMessage>> {
-        let held = self.transfers.held.take();
-        held.or_else(|| self.transfers.bulk.poll_transmit())
+        let held = self.transfers().held.take();
+        held.or_else(|| self.transfers().bulk.poll_transmit())
     }
 
     /// Returns whether the transport can take more. Lost messages are sent again.
@@ -332,32 +346,32 @@ where
             return true;
         }
         let message = Message::Transfer(Box::new(message));
-        let Err(refused) = self.transport.send(Transmit { to, lane, message }) else {
-            self.counters.messages_sent += 1;
+        let Err(refused) = self.outlet.send(Transmit { to, lane, message }) else {
+            self.member.counters.messages_sent += 1;
             return true;
         };
         match refused {
             Refused::Full(full) => {
                 if let Message::Transfer(message) = full.message {
                     let message = *message;
-                    self.transfers.held = Some(Transmit { to, lane, message });
+                    self.transfers().held = Some(Transmit { to, lane, message });
                 }
                 return false;
             }
             Refused::Unsupported(_) => self.send_to_old(to),
             // The bulk lane can have a connection of its own.
             Refused::Unreachable(_) if lane != Lane::Bulk => {
-                self.counters.messages_refused += 1;
+                self.member.counters.messages_refused += 1;
                 self.raft.handle_unreachable(to, self.now);
             }
-            _ => self.counters.messages_refused += 1,
+            _ => self.member.counters.messages_refused += 1,
         }
         true
     }
 
     /// Sends the state to a member that cannot receive files.
     fn send_to_old(&mut self, to: NodeId) {
-        let Some(sending) = self.transfers.sending.get_mut(&to) else {
+        let Some(sending) = self.member.transfers(self.common).sending.get_mut(&to) else {
             return;
         };
         let id = sending.id();
@@ -370,9 +384,9 @@ where
         let length = u32::try_from(bytes).ok();
         let length = length.filter(|length| *length as usize <= limit && files.len() == 1);
         sending.whole_bytes = length;
-        self.transfers.bulk.cancel(to, id);
+        self.transfers().bulk.cancel(to, id);
         match length {
-            Some(length) => self.transfers.ask(TransferJob::Read {
+            Some(length) => self.transfers().ask(TransferJob::Read {
                 to,
                 id,
                 offset: 0,
@@ -391,7 +405,7 @@ where
     }
 
     fn take_bulk_event(&mut self, event: BulkEvent) {
-        let transfers = &mut self.transfers;
+        let transfers = self.member.transfers(self.common);
         match event {
             BulkEvent::Wanted {
                 to,
@@ -436,7 +450,7 @@ where
     }
 
     pub(super) fn take_transfer_report(&mut self, report: TransferReport) {
-        let transfers = &mut self.transfers;
+        let transfers = self.member.transfers(self.common);
         match report {
             TransferReport::Opened { to, manifest } => match manifest {
                 // The transfer has ended meanwhile.
@@ -501,8 +515,8 @@ where
     /// The state machine still has the content of a damaged snapshot, so the node takes a new one.
     pub(super) fn replace_damaged(&mut self, to: NodeId) {
         self.stop_sending(to);
-        self.copies.forget();
-        self.snapshots.has_decayed = !S::Running::IS_DURABLE;
+        self.transfers().copies.forget();
+        self.member.snapshots.has_decayed = !S::Running::IS_DURABLE;
         self.snapshot_when_due();
     }
 }

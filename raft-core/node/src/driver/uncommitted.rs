@@ -1,11 +1,10 @@
 //! How long a leader takes to commit its entries.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft_core::{Index, Raft, Role};
-
-use crate::Histogram;
 
 /// The entries that this leader has appended and not committed yet.
 #[derive(Debug, Default)]
@@ -18,7 +17,12 @@ pub(super) struct Uncommitted {
 
 impl Uncommitted {
     /// Notes the entries of this turn, and records the times of those that are committed by now.
-    pub(super) fn update(&mut self, raft: &Raft, now: Instant, times: &mut Histogram) {
+    pub(super) fn update(
+        &mut self,
+        raft: &Raft,
+        now: Instant,
+        mut record: impl FnMut(Duration, u64),
+    ) {
         let (last, commit) = (raft.last().index, raft.commit());
         if raft.role() != Role::Leader {
             self.appended.clear();
@@ -29,7 +33,7 @@ impl Uncommitted {
             && self.before < commit
         {
             let committed = end.min(commit);
-            times.record(now.since(at), committed.0 - self.before.0);
+            record(now.since(at), committed.0 - self.before.0);
             self.before = committed;
             if committed == end {
                 self.appended.pop_front();
@@ -44,12 +48,11 @@ impl Uncommitted {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use quorate_clocks::NodeId;
     use quorate_raft_core::{Config, Recovered};
 
     use super::*;
+    use crate::Histogram;
 
     #[test]
     fn each_entry_is_timed_from_its_append_to_its_commit() {
@@ -59,7 +62,7 @@ mod tests {
         let (mut uncommitted, mut times) = (Uncommitted::default(), Histogram::default());
         let mut at = |raft: &Raft, millis| {
             let now = start + Duration::from_millis(millis);
-            uncommitted.update(raft, now, &mut times);
+            uncommitted.update(raft, now, |took, entries| times.record(took, entries));
             times.clone()
         };
         let write = |raft: &mut Raft| {

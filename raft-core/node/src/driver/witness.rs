@@ -8,10 +8,9 @@ use std::mem;
 
 use bytes::Bytes;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
-use quorate_raft_core::{Entry, Message, Snapshot};
-use quorate_transport::Transport;
+use quorate_raft_core::{Entries, EntryRef, Raft, Snapshot};
 
-use super::{Driver, Step};
+use super::{Driver, Member, Step};
 use crate::apply::ApplyJob;
 use crate::batch::command;
 use crate::snapshots::SaveWhat;
@@ -45,18 +44,14 @@ impl Standing {
     }
 }
 
-impl<S, T> Driver<S, T>
-where
-    S: Replicated,
-    T: Transport<Message = Message>,
-{
+impl<S: Replicated> Member<S> {
     /// Ends the doubt if the log shows that this member has a state, or if `is_shown`. Returns whether it has one.
-    pub(super) fn settle_standing(&mut self, is_shown: bool) -> bool {
+    pub(super) fn settle_standing(&mut self, raft: &Raft, is_shown: bool) -> bool {
         if let Standing::InDoubt { withheld } = &mut self.standing
-            && (is_shown || self.raft.is_known_to_have_state())
+            && (is_shown || raft.is_known_to_have_state())
         {
             if let Some(snapshot) = withheld.take() {
-                self.apply.ask(ApplyJob::Restore(*snapshot));
+                self.apply.ask(ApplyJob::Restore(snapshot));
             }
             self.standing = Standing::HasState;
         }
@@ -64,20 +59,22 @@ where
     }
 
     /// Whether the state gets these entries. If not, they have no commands, so a state that gets later ones misses nothing.
-    pub(super) fn state_gets(&mut self, entries: &[Entry]) -> bool {
-        let is_command = |entry| command(entry).is_some();
-        self.standing.has_state() || self.settle_standing(entries.iter().any(is_command))
+    pub(super) fn state_gets(&mut self, raft: &Raft, entries: &Entries) -> bool {
+        let is_command = |entry: EntryRef<'_>| command(entry.payload).is_some();
+        self.standing.has_state() || self.settle_standing(raft, entries.iter().any(is_command))
     }
+}
 
+impl<S: Replicated> Driver<'_, S> {
     /// Installs a snapshot from the leader.
     pub(super) fn restore(&mut self, snapshot: Snapshot) {
-        let had_state = self.standing.has_state() && !self.raft.is_witness();
+        let had_state = self.member.standing.has_state() && !self.raft.is_witness();
         let is_shown = had_state || !snapshot.data.is_empty();
         let index = snapshot.position.index;
         let withheld = Some(Box::new(snapshot));
-        self.standing = Standing::InDoubt { withheld };
-        if !self.settle_standing(is_shown) {
-            self.snapshots.durable = self.snapshots.durable.max(index);
+        self.member.standing = Standing::InDoubt { withheld };
+        if !self.member.settle_standing(self.raft, is_shown) {
+            self.member.snapshots.durable = self.member.snapshots.durable.max(index);
         }
     }
 
@@ -87,10 +84,10 @@ where
             return;
         }
         let leader = self.raft.leader();
-        for read in mem::take(&mut self.reads_ahead).into_values() {
+        for read in mem::take(&mut self.member.reads.ahead).into_values() {
             read.work.fail(ReadFailed::NotLeader { leader });
         }
-        for reply in mem::take(&mut self.open).into_values() {
+        for (_, reply) in self.member.proposals.placed.take_all() {
             let _ = reply.send(Err(ProposeFailed::Unknown));
         }
         self.save_empty_snapshot_when_due();
@@ -98,15 +95,15 @@ where
 
     fn save_empty_snapshot_when_due(&mut self) {
         let applied = self.raft.applied();
-        let entries = applied.0.saturating_sub(self.snapshots.newest.0);
+        let entries = applied.0.saturating_sub(self.member.snapshots.newest.0);
         let bytes = entries.saturating_mul(ENTRY_HEADER_BYTES as u64);
         let is_due = |every, since| every > 0 && since >= every;
-        let options = &self.options;
+        let options = &self.common.options;
         if (is_due(options.snapshot_every, entries) || is_due(options.snapshot_every_bytes, bytes))
-            && self.snapshots.is_idle()
+            && self.member.snapshots.is_idle()
             && let Some(position) = self.raft.position_at(applied)
         {
-            self.snapshots.step = Step::Freezing;
+            self.member.snapshots.step = Step::Freezing;
             self.save_state(position, SaveWhat::State(Bytes::new().into()));
         }
     }

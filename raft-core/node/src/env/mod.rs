@@ -51,9 +51,9 @@ pub trait Schedule: Send + Sync {
     /// Runs a worker until [`Run::finish`] returns false.
     fn schedule(&self, worker: Arc<dyn Run>);
     /// Delays the workers that are scheduled from now on, until [`release`](Self::release). A thread then wakes once for all of them.
-    fn hold(&self);
+    fn hold(&self) {}
     /// Ends a [`hold`](Self::hold).
-    fn release(&self);
+    fn release(&self) {}
 }
 
 /// A worker, for its pool. It is on one thread at a time.

@@ -5,7 +5,6 @@
 
 #[cfg(all(test, not(loom)))]
 mod crashes;
-mod door;
 mod folders;
 mod options;
 mod spread;
@@ -15,7 +14,7 @@ mod tombstones;
 
 use std::fmt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
@@ -23,18 +22,19 @@ use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft, Parcel};
 use quorate_raft_core::{Membership, Snapshot};
 use quorate_raft_log::{GroupLog, LogStore, SharedLog, StoreError};
 use quorate_transport::Transport;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
-use crate::assemble::{Member, assemble};
+use crate::assemble::{Origin, assemble};
+use crate::driver::Common;
 use crate::env::{Env, System};
 use crate::snapshots::{SaveJob, save_first};
-use crate::work::Crew;
+use crate::work::{Pools, Threads};
 use crate::{Node, NodeOptions, RemoveFailed, Replicated, StartError};
-use door::{Door, Request};
 use folders::Folders;
 pub use options::HostOptions;
-use switch::{GROUP_BYTES, Port, Switch};
-use task::Task;
+use switch::{GROUP_BYTES, Switch};
+use task::{Request, Start, Task};
 
 /// Threads that write the snapshots of all groups, and as many that transfer them.
 const SNAPSHOT_THREADS: usize = 4;
@@ -58,9 +58,11 @@ struct Open {
     options: Arc<NodeOptions>,
     log: SharedLog,
     folders: Folders,
-    crew: Crew,
-    switch: Arc<Mutex<Switch>>,
-    door: Arc<Door>,
+    pools: Arc<Pools>,
+    /// The longest message of a group that the transport accepts.
+    carried_bytes: usize,
+    /// Once this is dropped, the task ends with its last group.
+    requests: UnboundedSender<Request>,
 }
 
 impl Host {
@@ -104,31 +106,34 @@ impl Host {
         let log = SharedLog::open_in(Arc::clone(env.files()), directory, options.log)?;
         let folders =
             Folders::open(Arc::clone(&env), directory, &log).map_err(StartError::Store)?;
-        let crew = Crew::start(&groups, &env, options.apply_threads, SNAPSHOT_THREADS)?;
+        let threads = Threads {
+            has_disk: true,
+            apply: options.apply_threads,
+            snapshot: SNAPSHOT_THREADS,
+        };
+        let pools = Pools::start(&groups, &env, &threads)?;
         transport.accept_strangers();
-        let switch = Arc::new(Mutex::new(Switch::new(transport)));
-        let door = Arc::<Door>::default();
+        let groups = Arc::new(groups);
+        let (requests, requested) = unbounded_channel();
         let (running, ended) = watch::channel(());
-        let spreads = options.spread_leaders;
         let task = Task::new(
             cores,
-            Arc::clone(&env),
-            Arc::clone(&switch),
-            Arc::clone(&door),
-            [crew.disk.clone(), crew.apply.clone()],
-            spreads,
+            Switch::new(transport),
+            Common::new(Arc::clone(&pools), Arc::clone(&groups)),
+            requested,
+            options.spread_leaders,
         );
         env.spawn(Box::pin(async move {
             task.run().await;
             drop(running);
         }));
         let open = RwLock::new(Some(Open {
-            options: Arc::new(groups),
+            options: groups,
             log,
             folders,
-            crew,
-            switch,
-            door,
+            pools,
+            carried_bytes,
+            requests,
         }));
         Ok(Self(Arc::new(Shared { id, open, ended })))
     }
@@ -266,7 +271,8 @@ impl Host {
             .unwrap_or_else(PoisonError::into_inner)
             .take();
         if let Some(open) = open {
-            open.door.request(Request::Shutdown);
+            // Fails if the runtime has dropped the task.
+            let _ = open.requests.send(Request::Shutdown);
         }
         // The task never sends, so this ends with an error.
         let _ = self.0.ended.clone().changed().await;
@@ -287,7 +293,7 @@ impl Open {
                 membership,
                 what,
             };
-            Ok(save_first(&folder, &self.crew.pace.share(), job)?)
+            Ok(save_first(&folder, &self.pools.pace.share(), job)?)
         });
         saved.map_err(|error| {
             folder.remove_snapshots();
@@ -314,30 +320,24 @@ impl Open {
         }
         let mut config = self.options.raft.clone();
         config.founders = founders;
-        let member = Member {
-            options: Arc::clone(&self.options),
+        let origin = Origin {
+            options: &self.options,
             config,
             opened: log.recover().map_err(StartError::Store)?,
             log,
             folder,
+            max_message_bytes: self.carried_bytes,
         };
-        let port = Port::new(Arc::clone(&self.switch), group);
-        let (handle, driver) = assemble(member, &self.crew, port, state)?;
-        let (raft, driver) = driver.into_hosted();
-        let has_started = self.door.request(Request::Start {
+        let parts = assemble(origin, &self.pools, state)?;
+        let start = Request::Start(Box::new(Start {
             group,
-            raft,
-            driver,
-        });
-        has_started
-            .then(|| Node::new(handle))
-            .ok_or(StartError::HostStopped)
-    }
-}
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        self.door.request(Request::EndWithLastGroup);
+            raft: parts.raft,
+            member: parts.member,
+            log: parts.log,
+        }));
+        let sent = self.requests.send(start);
+        sent.map_err(|_| StartError::HostStopped)?;
+        Ok(Node::new(parts.handle))
     }
 }
 

@@ -4,7 +4,6 @@
 //! heartbeats go first: a lost one costs many groups their leader.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use quorate_raft_core::Message;
 use quorate_raft_core::multi::{GroupId, Parcel};
 use quorate_transport::{Lane, Received, Refused, Transmit, Transport, Wire};
 
-use crate::work::lock;
+use crate::driver::Outlet;
 
 /// The bytes that a message needs for its group.
 pub(super) const GROUP_BYTES: usize = 8;
@@ -26,7 +25,6 @@ const MAX_WAITING_BYTES: usize = 32 << 20;
 
 /// A [`Transport`] as a trait object.
 trait Parcels: Send {
-    fn max_message_bytes(&self) -> usize;
     fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>>;
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Parcel>>;
     fn connect(&mut self, peer: NodeId, address: &str);
@@ -34,10 +32,6 @@ trait Parcels: Send {
 }
 
 impl<T: Transport<Message = Parcel> + Send> Parcels for T {
-    fn max_message_bytes(&self) -> usize {
-        Transport::max_message_bytes(self)
-    }
-
     fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>> {
         Transport::send(self, transmit)
     }
@@ -157,31 +151,24 @@ impl Switch {
     }
 }
 
-/// The transport of one group. It only sends: the host receives for all groups. It never disconnects a node, which others may need.
-pub(super) struct Port {
-    switch: Arc<Mutex<Switch>>,
+/// The outlet of one group, during its turn. It never disconnects a node, which other groups may need.
+pub(super) struct Port<'a> {
+    switch: &'a mut Switch,
     group: GroupId,
 }
 
-impl Port {
-    pub(super) const fn new(switch: Arc<Mutex<Switch>>, group: GroupId) -> Self {
+impl<'a> Port<'a> {
+    pub(super) const fn new(switch: &'a mut Switch, group: GroupId) -> Self {
         Self { switch, group }
     }
 }
 
-impl Transport for Port {
-    type Message = Message;
-
-    fn max_message_bytes(&self) -> usize {
-        let bytes = lock(&self.switch).transport.max_message_bytes();
-        bytes.saturating_sub(GROUP_BYTES)
-    }
-
+impl Outlet for Port<'_> {
     fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
         let Transmit { to, lane, message } = transmit;
         let group = self.group;
         let message = Parcel::Group { group, message };
-        let sent = lock(&self.switch).send(Transmit { to, lane, message });
+        let sent = self.switch.send(Transmit { to, lane, message });
         sent.map_err(|refused| match refused {
             Refused::Full(transmit) => Refused::Full(unpack(transmit)),
             Refused::TooLarge(transmit) => Refused::TooLarge(unpack(transmit)),
@@ -191,12 +178,8 @@ impl Transport for Port {
         })
     }
 
-    fn poll_recv(&mut self, _: &mut Context<'_>) -> Poll<Received<Message>> {
-        Poll::Pending
-    }
-
-    fn connect(&mut self, peer: NodeId, address: &str) {
-        lock(&self.switch).transport.connect(peer, address);
+    fn connect(&mut self, peer: NodeId, address: &str, _: Instant) {
+        self.switch.transport.connect(peer, address);
     }
 }
 

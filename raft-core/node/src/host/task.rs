@@ -4,22 +4,22 @@
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::hash::{BuildHasherDefault, DefaultHasher};
-use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, Waker};
-use std::{iter, mem};
+use std::mem;
+use std::task::{Context, Poll};
 
 use quorate_clocks::{Instant, TimerId, TimingWheel};
 use quorate_raft_core::multi::{GroupId, MultiRaft, Parcel};
-use quorate_raft_core::{Message, Role};
+use quorate_raft_core::recording::RecordedRaft;
+use quorate_raft_core::{Raft, Role};
 use quorate_transport::{Received, Refused, Transmit};
-use tracing::{Instrument, Span};
+use tokio::sync::mpsc::UnboundedReceiver;
+use tracing::Span;
 
-use super::door::{Door, Request};
 use super::spread::Spread;
-use super::switch::Switch;
-use crate::driver::{Hosted, Turn};
-use crate::env::{Env, Timer};
-use crate::work::{Pool, lock};
+use super::switch::{Port, Switch};
+use crate::disk::{OpenLog, Slot};
+use crate::driver::{AnyMember, Common, Input, Next};
+use crate::env::Timer;
 
 /// Maximum number of messages in one round, so that they do not delay other inputs.
 const MAX_MESSAGES: usize = 4_096;
@@ -27,88 +27,115 @@ const MAX_MESSAGES: usize = 4_096;
 /// Maximum number of groups that begin an election in one round. A busy host has long rounds, so it begins no more than it can finish.
 const MAX_TIMEOUTS: usize = 32;
 
-pub(super) struct Task {
-    cores: MultiRaft,
-    env: Arc<dyn Env>,
-    switch: Arc<Mutex<Switch>>,
-    door: Arc<Door>,
-    /// For the log and for the state machines.
-    pools: [Pool; 2],
-    /// With fixed keys, the groups end in the same order in each run of a simulation. Only the program chooses their ids.
-    groups: HashMap<GroupId, Running, BuildHasherDefault<DefaultHasher>>,
-    /// The groups that get a turn in this round. A group can be there several times.
-    ready: Vec<GroupId>,
-    /// The messages of this round.
-    received: Vec<(GroupId, Received<Message>)>,
-    /// When the drivers need a turn. The cores have their own timers.
-    deadlines: TimingWheel<GroupId>,
-    spread: Option<Spread>,
-    /// The number of groups that stop.
-    ending: usize,
-    ends_with_last_group: bool,
+pub(super) enum Request {
+    Start(Box<Start>),
+    Shutdown,
 }
 
-struct Running {
-    driver: Box<dyn Hosted>,
-    waker: Waker,
+pub(super) struct Start {
+    pub(super) group: GroupId,
+    pub(super) raft: Raft,
+    pub(super) member: Box<dyn AnyMember>,
+    pub(super) log: OpenLog,
+}
+
+pub(super) struct Task {
+    cores: MultiRaft,
+    switch: Switch,
+    common: Common,
+    /// `None` when no group can start any more.
+    requests: Option<UnboundedReceiver<Request>>,
+    /// By slot.
+    groups: Vec<Option<Group>>,
+    free: Vec<Slot>,
+    /// Without the groups that stop. Only the program chooses the ids.
+    slots: HashMap<GroupId, Slot, BuildHasherDefault<DefaultHasher>>,
+    work: Work,
+    /// When the drivers need a turn. The cores have their own timers.
+    deadlines: TimingWheel<Slot>,
+    spread: Option<Spread>,
+}
+
+struct Group {
+    id: GroupId,
+    member: Box<dyn AnyMember>,
+    /// The core of a group that stops. It is out of `cores`, so that it gets no heartbeats and no timeouts.
+    stopping: Option<RecordedRaft>,
     /// Adds the group to the driver's log lines.
     span: Span,
     deadline: Option<(TimerId, Instant)>,
     leads: bool,
 }
 
+/// The turns of one round. Its vectors are used again.
+#[derive(Default)]
+struct Work {
+    /// Each reason for a turn, with the place of its input. Sorting these is cheaper than sorting the inputs.
+    reasons: Vec<(Slot, u32)>,
+    inputs: Vec<Option<Input>>,
+}
+
+impl Work {
+    fn add(&mut self, slot: Slot, input: Option<Input>) {
+        let Some(input) = input else {
+            return self.reasons.push((slot, u32::MAX));
+        };
+        self.reasons.push((slot, self.inputs.len() as u32));
+        self.inputs.push(Some(input));
+    }
+}
+
 impl Task {
     pub(super) fn new(
         cores: MultiRaft,
-        env: Arc<dyn Env>,
-        switch: Arc<Mutex<Switch>>,
-        door: Arc<Door>,
-        pools: [Pool; 2],
+        switch: Switch,
+        common: Common,
+        requests: UnboundedReceiver<Request>,
         spreads_leaders: bool,
     ) -> Self {
         Self {
             spread: spreads_leaders.then(|| Spread::new(&cores.config().groups)),
             cores,
-            env,
             switch,
-            door,
-            pools,
-            groups: HashMap::default(),
-            ready: Vec::new(),
-            received: Vec::new(),
+            common,
+            requests: Some(requests),
+            groups: Vec::new(),
+            free: Vec::new(),
+            slots: HashMap::default(),
+            work: Work::default(),
             deadlines: TimingWheel::new(),
-            ending: 0,
-            ends_with_last_group: false,
         }
     }
 
     pub(super) async fn run(mut self) {
-        let mut timer = self.env.timer();
+        let mut timer = self.common.env().timer();
         poll_fn(|cx| self.round(cx, &mut timer)).await;
-        poll_fn(|cx| lock(&self.switch).poll_close(cx)).await;
+        poll_fn(|cx| self.switch.poll_close(cx)).await;
     }
 
     /// Does all work that waits, and then lets other tasks run. Ready when the host has ended.
     fn round(&mut self, cx: &mut Context<'_>, timer: &mut Box<dyn Timer>) -> Poll<()> {
-        for request in self.door.take(&mut self.ready, cx) {
-            self.take_request(request);
-        }
+        self.take_requests(cx);
+        let add = |slot, report: Option<_>| self.work.add(slot, report.map(Input::Disk));
+        self.common.mailbox().take(cx, add);
         let has_more = self.take_messages(cx);
-        let now = self.env.now();
+        let now = self.common.env().now();
         self.take_time(now);
-        lock(&self.switch).send_backlog();
+        self.switch.send_backlog();
         self.send_for_cores(now);
-        self.ready.extend(iter::from_fn(|| self.cores.poll_busy()));
-        // Groups that `poll_busy` names after their turn wait for their disk or their state machine. The report starts the next round.
+        // Groups that `poll_busy` names after their turn wait for their disk or their state machine, which start the next round.
+        while let Some(group) = self.cores.poll_busy() {
+            self.add_work(group, None);
+        }
         self.give_turns(now);
-        if self.ends_with_last_group && self.groups.is_empty() && self.ending == 0 {
+        if self.requests.is_none() && self.free.len() == self.groups.len() {
             return Poll::Ready(());
         }
         timer.set_earliest([
             self.cores.poll_timeout(),
             self.deadlines.next(),
             self.spread.as_ref().and_then(Spread::due),
-            lock(&self.switch).due(now),
+            self.switch.due(now),
         ]);
         if timer.is_due(cx) || has_more {
             cx.waker().wake_by_ref();
@@ -116,53 +143,70 @@ impl Task {
         Poll::Pending
     }
 
-    fn take_request(&mut self, request: Request) {
-        match request {
-            Request::Start {
-                group,
-                raft,
-                driver,
-            } => {
-                let inserted = self.cores.insert(group, *raft, self.env.now());
-                inserted.expect(
-                    "the log is open for one member of a group, and all have the host's settings",
-                );
-                let running = Running {
-                    driver,
-                    waker: self.door.waker(group),
-                    span: tracing::error_span!(parent: None, "group", id = group.0),
-                    deadline: None,
-                    leads: false,
-                };
-                self.groups.insert(group, running);
-                self.ready.push(group);
+    fn take_requests(&mut self, cx: &mut Context<'_>) {
+        let mut taken = Vec::new();
+        while let Some(requests) = &mut self.requests
+            && let Poll::Ready(count) = requests.poll_recv_many(cx, &mut taken, usize::MAX)
+        {
+            if count == 0 {
+                self.requests = None;
             }
-            Request::Shutdown => {
-                self.spread = None;
-                self.groups
-                    .values()
-                    .for_each(|running| running.driver.shut_down());
+        }
+        for request in taken {
+            match request {
+                Request::Start(start) => self.start(*start),
+                Request::Shutdown => {
+                    self.spread = None;
+                    let groups = self.groups.iter().flatten();
+                    groups.for_each(|group| group.member.shut_down());
+                }
             }
-            Request::GroupEnded => self.ending -= 1,
-            Request::EndWithLastGroup => self.ends_with_last_group = true,
+        }
+    }
+
+    fn start(&mut self, mut start: Start) {
+        let (id, now) = (start.group, self.common.env().now());
+        self.cores
+            .insert(id, start.raft, now)
+            .expect("the log is open for one member of a group, and all have the host's settings");
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.groups.push(None);
+            Slot(self.groups.len() as u32 - 1)
+        });
+        self.common.adopt(&mut *start.member, start.log, slot);
+        self.groups[slot.index()] = Some(Group {
+            id,
+            member: start.member,
+            stopping: None,
+            span: tracing::error_span!(parent: None, "group", id = id.0),
+            deadline: None,
+            leads: false,
+        });
+        self.slots.insert(id, slot);
+        self.work.add(slot, None);
+    }
+
+    /// Drops the input if the group does not run here. Senders repeat their messages, in case it starts later.
+    fn add_work(&mut self, group: GroupId, input: Option<Input>) {
+        if let Some(slot) = self.slots.get(&group) {
+            self.work.add(*slot, input);
         }
     }
 
     /// Returns whether more messages may wait.
     fn take_messages(&mut self, cx: &mut Context<'_>) -> bool {
-        let mut switch = lock(&self.switch);
         for _ in 0..MAX_MESSAGES {
-            let Poll::Ready(Received { from, message }) = switch.poll_recv(cx) else {
+            let Poll::Ready(Received { from, message }) = self.switch.poll_recv(cx) else {
                 return false;
             };
-            let Parcel::Group { group, message } = message else {
+            if let Parcel::Group { group, message } = message {
+                self.add_work(group, Some(Input::Message(Received { from, message })));
+            } else {
                 // The promise not to vote counts from this time. With one from before the heartbeat arrived, it would end before the
                 // leader's lease.
-                self.cores.handle_message(from, message, self.env.now());
-                continue;
-            };
-            self.received.push((group, Received { from, message }));
-            self.ready.push(group);
+                let now = self.common.env().now();
+                self.cores.handle_message(from, message, now);
+            }
         }
         true
     }
@@ -171,10 +215,10 @@ impl Task {
         if self.cores.poll_timeout().is_some_and(|due| due <= now) {
             self.cores.handle_some_timeouts(MAX_TIMEOUTS, now);
         }
-        while let Some((_, group)) = self.deadlines.pop(now) {
-            if let Some(running) = self.groups.get_mut(&group) {
-                running.deadline = None;
-                self.ready.push(group);
+        while let Some((_, slot)) = self.deadlines.pop(now) {
+            if let Some(group) = &mut self.groups[slot.index()] {
+                group.deadline = None;
+                self.work.add(slot, None);
             }
         }
         if let Some(spread) = &mut self.spread {
@@ -184,9 +228,10 @@ impl Task {
 
     /// Sends the heartbeats, and what timeouts and heartbeats have caused.
     fn send_for_cores(&mut self, now: Instant) {
-        let mut switch = lock(&self.switch);
         while let Some(transmit) = self.cores.poll_transmit() {
-            if let Err(Refused::Unreachable(Transmit { to, message, .. })) = switch.send(transmit) {
+            if let Err(Refused::Unreachable(Transmit { to, message, .. })) =
+                self.switch.send(transmit)
+            {
                 match message {
                     Parcel::Group { group, .. } => self.cores.handle_unsent(group, to, now),
                     _ => self.cores.handle_unreachable(to, now),
@@ -196,98 +241,85 @@ impl Task {
     }
 
     fn give_turns(&mut self, now: Instant) {
-        let (mut ready, mut received) = (mem::take(&mut self.ready), mem::take(&mut self.received));
-        ready.sort_unstable();
-        ready.dedup();
-        // Stable, so that the messages of a group stay in order.
-        received.sort_by_key(|(group, _)| *group);
-        let mut received = received.into_iter().peekable();
-        for groups in ready.chunks(self.env.limits().turns_at_once) {
-            let _held = self.pools.each_ref().map(Pool::hold);
-            for &group in groups {
-                let own = iter::from_fn(|| Some(received.next_if(|(of, _)| *of == group)?.1));
-                self.give_turn(group, own, now);
+        let mut work = mem::take(&mut self.work);
+        // The inputs of a group stay in their order.
+        work.reasons.sort_unstable();
+        let mut turns = work.reasons.chunk_by(|a, b| a.0 == b.0).peekable();
+        while turns.peek().is_some() {
+            let held = self.common.pools.apply.hold();
+            for reasons in turns.by_ref().take(self.common.limits.turns_at_once) {
+                let take = |&(_, at): &_| work.inputs.get_mut(at as usize)?.take();
+                self.give_turn(reasons[0].0, &mut reasons.iter().filter_map(take), now);
             }
+            self.common.send_disk_jobs();
+            drop(held);
             self.send_for_cores(now);
         }
+        work.reasons.clear();
+        work.inputs.clear();
+        self.work = work;
     }
 
-    fn give_turn(
-        &mut self,
-        group: GroupId,
-        mut received: impl Iterator<Item = Received<Message>>,
-        now: Instant,
-    ) {
-        let Some(running) = self.groups.get_mut(&group) else {
-            // The senders repeat their messages, in case the group starts later.
-            return received.for_each(drop);
+    fn give_turn(&mut self, slot: Slot, inputs: &mut dyn Iterator<Item = Input>, now: Instant) {
+        // The inbox of a group that has stopped may have asked for a turn.
+        let Some(group) = &mut self.groups[slot.index()] else {
+            return;
         };
-        let lent = self.cores.lend(group, now, |raft| {
-            let _entered = running.span.enter();
-            let cx = Context::from_waker(&running.waker);
-            let (raft, turn) = running.driver.turn(raft, &mut received, &cx);
-            let leads = raft.role() == Role::Leader;
-            (raft, (turn, leads))
-        });
-        let Ok((Turn::Next(due), leads)) = lent else {
-            return self.end(group, now);
+        let (id, entered) = (group.id, group.span.enter());
+        let mut port = Port::new(&mut self.switch, id);
+        let mut turn = |raft: &mut RecordedRaft| {
+            let next = group.member.turn(raft, &mut port, &mut self.common, inputs);
+            (next, raft.role() == Role::Leader)
         };
-        running.set_deadline(due, group, &mut self.deadlines);
-        if mem::replace(&mut running.leads, leads) != leads
+        let (next, leads) = match &mut group.stopping {
+            Some(raft) => turn(raft),
+            None => {
+                let lent = self.cores.lend(id, now, |raft| {
+                    let mut raft = RecordedRaft::from(raft);
+                    let turned = turn(&mut raft);
+                    (raft.into_box(), turned)
+                });
+                lent.expect(HAS_CORE)
+            }
+        };
+        drop(entered);
+        let (due, leads) = match next {
+            Next::Runs { due, .. } => (due, leads),
+            Next::Stops | Next::HasStopped => (None, false),
+        };
+        group.set_deadline(due, slot, &mut self.deadlines);
+        if mem::replace(&mut group.leads, leads) != leads
             && let Some(spread) = &mut self.spread
         {
-            spread.note(group, leads, now);
+            spread.note(id, leads, now);
         }
-    }
-
-    /// The driver gets the core for good, and stops in a task of its own.
-    fn end(&mut self, group: GroupId, now: Instant) {
-        if let Some(spread) = &mut self.spread {
-            spread.note(group, false, now);
-        }
-        if let Some(mut running) = self.groups.remove(&group)
-            && let Ok(raft) = self.cores.take(group, now)
-        {
-            running.set_deadline(None, group, &mut self.deadlines);
-            let end = running.driver.end(raft).instrument(running.span);
-            let ending = Ending(Arc::clone(&self.door));
-            self.ending += 1;
-            self.env.spawn(Box::pin(async move {
-                let _ending = ending;
-                end.await;
-            }));
+        match next {
+            Next::Stops if group.stopping.is_none() => {
+                let raft = self.cores.take(id, now).expect(HAS_CORE);
+                group.stopping = Some(Box::new(raft).into());
+                self.slots.remove(&id);
+            }
+            Next::Runs { .. } | Next::Stops => {}
+            Next::HasStopped => {
+                self.free.push(slot);
+                if let Some(Group { member, span, .. }) = self.groups[slot.index()].take() {
+                    span.in_scope(|| member.end());
+                }
+            }
         }
     }
 }
 
-/// Tells the task that a group has stopped, even after a panic.
-struct Ending(Arc<Door>);
+const HAS_CORE: &str = "a group has its core in `cores` until it stops";
 
-impl Drop for Ending {
-    fn drop(&mut self) {
-        self.0.request(Request::GroupEnded);
-    }
-}
-
-impl Running {
-    fn set_deadline(
-        &mut self,
-        due: Option<Instant>,
-        group: GroupId,
-        all: &mut TimingWheel<GroupId>,
-    ) {
+impl Group {
+    fn set_deadline(&mut self, due: Option<Instant>, slot: Slot, all: &mut TimingWheel<Slot>) {
         if self.deadline.map(|(_, at)| at) == due {
             return;
         }
         if let Some((timer, _)) = self.deadline {
             all.cancel(timer);
         }
-        self.deadline = due.map(|due| (all.insert(due, group), due));
-    }
-}
-
-impl Drop for Task {
-    fn drop(&mut self) {
-        self.door.close();
+        self.deadline = due.map(|due| (all.insert(due, slot), due));
     }
 }

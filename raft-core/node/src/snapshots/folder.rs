@@ -24,7 +24,7 @@ const INCOMING: &str = "incoming-";
 #[derive(Clone)]
 pub struct Folder {
     env: Arc<dyn Env>,
-    path: PathBuf,
+    path: Arc<Path>,
     /// The state and a transfer to a follower can need the same received snapshot at the same time.
     unpacking: Arc<Mutex<()>>,
     _lock: Option<Arc<dyn Send + Sync>>,
@@ -48,7 +48,7 @@ impl Folder {
     pub(crate) fn in_directory(env: Arc<dyn Env>, log: &Path) -> Self {
         Self {
             env,
-            path: log.join("snapshots"),
+            path: log.join("snapshots").into(),
             unpacking: Arc::default(),
             _lock: None,
         }

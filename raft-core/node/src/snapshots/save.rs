@@ -13,8 +13,7 @@ use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 
 use super::stored::{StateFile, Stored};
 use super::{Folder, Pace, Shelf};
-use crate::inbox::Reports;
-use crate::work::Work;
+use crate::work::{Reports, Work};
 use crate::{Fault, Frozen, Rest};
 
 const STATE: &str = "state";

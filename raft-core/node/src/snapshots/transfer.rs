@@ -14,8 +14,7 @@ use quorate_transport::{Receipt, Write};
 use super::incoming::{Incoming, check_room};
 use super::outgoing::Outgoing;
 use super::{Folder, Pace, Shelf};
-use crate::inbox::Reports;
-use crate::work::Work;
+use crate::work::{Reports, Work};
 
 #[derive(Debug)]
 pub(crate) enum TransferJob {

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use loom::thread::spawn;
 
-use super::{Ended, Pool, Work, Worker};
+use super::{Ended, Pool, Reported, Work, Worker};
 use crate::env::System;
-use crate::inbox::Reported;
 use crate::sync::{Condvar, Mutex, lock, model};
 
 enum Job {

@@ -1,4 +1,4 @@
-//! Where workers run: on threads, or as tasks.
+//! Where workers run: on threads, as tasks, or in their caller.
 
 use std::sync::Arc;
 
@@ -27,7 +27,12 @@ impl Pool {
         Self(Arc::new(Tasks(env)))
     }
 
-    /// Delays the workers that get jobs until the [`Hold`] is dropped. A thread then wakes once for all of them, and their logs share a sync.
+    /// Runs a worker inside the call that sends its job.
+    pub(crate) fn of_caller() -> Self {
+        Self(Arc::new(Caller))
+    }
+
+    /// Delays the workers that get jobs until the [`Hold`] is dropped. A thread then wakes once for all of them.
     #[must_use]
     pub(crate) fn hold(&self) -> Hold {
         self.0.hold();
@@ -48,17 +53,23 @@ impl Drop for Hold {
     }
 }
 
-/// Tasks have no queue to hold.
+struct Caller;
+
+impl Schedule for Caller {
+    fn schedule(&self, worker: Arc<dyn Run>) {
+        worker.work();
+        while worker.finish() {
+            worker.work();
+        }
+    }
+}
+
 struct Tasks(Arc<dyn Env>);
 
 impl Schedule for Tasks {
     fn schedule(&self, worker: Arc<dyn Run>) {
         self.0.spawn(Box::pin(Task(Some(worker)).run()));
     }
-
-    fn hold(&self) {}
-
-    fn release(&self) {}
 }
 
 /// A worker as a task. A runtime drops its tasks when it shuts down.

@@ -4,10 +4,11 @@ use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use super::Pool;
 use crate::Fault;
 use crate::env::Run;
-use crate::inbox::Reports;
 use crate::sync::{Mutex, lock};
 
 /// What a [`Worker`] does. After a `Break` or a panic, it is dropped with all further jobs.
@@ -24,6 +25,20 @@ pub(crate) trait Work: Send + 'static {
 
     /// Called after the jobs that waited together, for what they can share, such as a sync.
     fn finish(&mut self) {}
+}
+
+/// Where a worker sends its reports. They are dropped if the member has ended.
+pub(crate) type Reports<R> = Arc<dyn Reported<R>>;
+
+pub(crate) trait Reported<R>: Send + Sync {
+    fn report(&self, report: R);
+}
+
+#[cfg(test)]
+impl<R: Send> Reported<R> for std::sync::mpsc::Sender<R> {
+    fn report(&self, report: R) {
+        let _ = self.send(report);
+    }
 }
 
 /// The last report of a worker. Its [`Work`] has been dropped.
@@ -54,7 +69,8 @@ struct Shared<W: Work> {
 }
 
 struct Waiting<J> {
-    jobs: Vec<J>,
+    /// The worker of a group seldom has more than one, which needs no allocation.
+    jobs: SmallVec<[J; 1]>,
     /// `None` if no more jobs are accepted.
     pool: Option<Pool>,
     /// The pool has the worker, in its queue or on a thread.
@@ -70,7 +86,7 @@ impl<J: Send + 'static> Worker<J> {
     pub(crate) fn start<W: Work<Job = J>>(work: W, pool: &Pool, ended: Reports<Ended>) -> Self {
         let shared = Shared {
             waiting: Mutex::new(Waiting {
-                jobs: Vec::new(),
+                jobs: SmallVec::new(),
                 pool: Some(pool.clone()),
                 is_scheduled: false,
             }),

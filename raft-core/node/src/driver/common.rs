@@ -1,0 +1,68 @@
+//! What all members of one task use.
+
+use std::mem;
+use std::sync::Arc;
+
+use quorate_clocks::Instant;
+
+use super::AnyMember;
+use crate::disk::{Disk, DiskJob, OpenLog, Slot};
+use crate::env::{Env, Limits};
+use crate::mailbox::Mailbox;
+use crate::work::{Pools, Worker};
+use crate::{NodeOptions, Pace};
+
+/// For snapshots that travel in messages of Raft. A leader keeps each in memory until it has arrived, and a host that returns may need
+/// one of each group.
+const SENT_BYTES_PER_SECOND: u64 = 100_000_000;
+
+pub(crate) struct Common {
+    pub(crate) pools: Arc<Pools>,
+    pub(crate) limits: Limits,
+    pub(super) options: Arc<NodeOptions>,
+    mailbox: Arc<Mailbox>,
+    disk: Worker<Vec<(Slot, DiskJob)>>,
+    /// The jobs of the turns since the last [`send_disk_jobs`](Self::send_disk_jobs).
+    pub(super) disk_jobs: Vec<(Slot, DiskJob)>,
+    /// The time of the last warning about a message that the transport always refuses.
+    pub(super) warned_at: Option<Instant>,
+}
+
+impl Common {
+    pub(crate) fn new(pools: Arc<Pools>, options: Arc<NodeOptions>) -> Self {
+        let mailbox = Arc::<Mailbox>::default();
+        let sends = Pace::new_in(Arc::clone(&pools.env), SENT_BYTES_PER_SECOND);
+        let disk = Disk::new(Arc::clone(&pools.env), sends, Arc::clone(&mailbox) as _);
+        Self {
+            disk: Worker::start(disk, &pools.disk, Arc::clone(&mailbox) as _),
+            limits: *pools.env.limits(),
+            pools,
+            options,
+            mailbox,
+            disk_jobs: Vec::new(),
+            warned_at: None,
+        }
+    }
+
+    pub(crate) fn env(&self) -> &dyn Env {
+        &*self.pools.env
+    }
+
+    pub(crate) fn mailbox(&self) -> &Mailbox {
+        &self.mailbox
+    }
+
+    /// Gives a member a free slot. Its first turn must follow.
+    pub(crate) fn adopt(&mut self, member: &mut dyn AnyMember, log: OpenLog, slot: Slot) {
+        member.attach(&self.mailbox, slot);
+        self.disk_jobs.push((slot, DiskJob::Open(log)));
+    }
+
+    /// Hands the disk the jobs of all members at once, so that its thread wakes once, and their writes share a sync.
+    pub(crate) fn send_disk_jobs(&mut self) {
+        if !self.disk_jobs.is_empty() {
+            let next = Vec::with_capacity(self.disk_jobs.len());
+            self.disk.send(mem::replace(&mut self.disk_jobs, next));
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! What the workers of a member tell its driver. The disk, which the members of a host share, has [its own way](crate::mailbox).
+
+use std::time::Duration;
+
+use quorate_raft_core::{Index, Position};
+
+use crate::Fault;
+use crate::read::{Answer, ReadWork};
+use crate::snapshots::{SaveReport, SaveWhat, TransferReport};
+use crate::work::Ended;
+
+pub(crate) enum Report<V> {
+    Apply(ApplyReport<V>),
+    Save(SaveReport),
+    Transfer(TransferReport),
+    Ended(Ended),
+}
+
+/// An applied batch has no report: see [`Published::note_batch`](crate::published::Published::note_batch).
+pub(crate) enum ApplyReport<V> {
+    Restored {
+        position: Position,
+    },
+    Saved {
+        position: Position,
+        what: SaveWhat,
+        took: Duration,
+    },
+    Digest {
+        index: Index,
+        digest: u64,
+    },
+    /// The lease expired before the closure ran.
+    LeaseOver(Box<dyn ReadWork<V>>),
+    /// The lease expired while the closure ran.
+    LeaseOverAfter(Answer),
+    /// The last report.
+    Failed(Fault),
+}
