@@ -80,30 +80,29 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Answers the callers that have asked before this member knew that it is a witness, and keeps its log short.
     pub(super) fn serve_as_witness(&mut self) {
-        if !self.raft.is_witness() {
+        let member = &mut *self.member;
+        let applied = self.raft.applied();
+        let entries = applied.0.saturating_sub(member.snapshots.newest.0);
+        let bytes = entries.saturating_mul(ENTRY_HEADER_BYTES as u64);
+        let has_passed = |every, since| every > 0 && since >= every;
+        let options = &self.common.options;
+        let is_snapshot_due = member.snapshots.is_idle()
+            && (has_passed(options.snapshot_every, entries)
+                || has_passed(options.snapshot_every_bytes, bytes));
+        let has_callers = member.proposals.placed.len() + member.reads.ahead.len() > 0;
+        // The memberships come last, because among many groups they are not in the processor's cache.
+        if !(has_callers || is_snapshot_due) || !self.raft.is_witness() {
             return;
         }
         let leader = self.raft.leader();
-        for read in mem::take(&mut self.member.reads.ahead).into_values() {
+        for read in mem::take(&mut member.reads.ahead).into_values() {
             read.work.fail(ReadFailed::NotLeader { leader });
         }
-        for (_, reply) in self.member.proposals.placed.take_all() {
+        for (_, reply) in member.proposals.placed.take_all() {
             let _ = reply.send(Err(ProposeFailed::Unknown));
         }
-        self.save_empty_snapshot_when_due();
-    }
-
-    fn save_empty_snapshot_when_due(&mut self) {
-        let applied = self.raft.applied();
-        let entries = applied.0.saturating_sub(self.member.snapshots.newest.0);
-        let bytes = entries.saturating_mul(ENTRY_HEADER_BYTES as u64);
-        let is_due = |every, since| every > 0 && since >= every;
-        let options = &self.common.options;
-        if (is_due(options.snapshot_every, entries) || is_due(options.snapshot_every_bytes, bytes))
-            && self.member.snapshots.is_idle()
-            && let Some(position) = self.raft.position_at(applied)
-        {
-            self.member.snapshots.step = Step::Freezing;
+        if is_snapshot_due && let Some(position) = self.raft.position_at(applied) {
+            member.snapshots.step = Step::Freezing;
             self.save_state(position, SaveWhat::State(Bytes::new().into()));
         }
     }

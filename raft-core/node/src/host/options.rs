@@ -33,7 +33,8 @@ pub struct HostOptions {
     /// used with [`apply_on_runtime`](NodeOptions::apply_on_runtime). The default is 8.
     pub apply_threads: usize,
     /// Whether leaders move until each host leads about the same share of its groups. Each group prefers its members in an order that
-    /// depends on its id. A member that has led for ten election timeouts hands over to a preferred one that has caught up.
+    /// depends on its id. A member that has led for ten election timeouts hands over to a preferred one that has caught up. In a new
+    /// group, the preferred founder does not wait for an election timeout.
     ///
     /// Turn it off to place leaders yourself, with [`Node::transfer_leadership`](crate::Node::transfer_leadership) or
     /// [`Config::election_delay`]. The default is `true`.

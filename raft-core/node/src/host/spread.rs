@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_raft_core::multi::{GroupId, MultiRaft};
-use quorate_raft_core::{Config, Raft};
+use quorate_raft_core::{Config, Raft, Term};
 
 /// The groups that are checked in one heartbeat interval.
 const AT_ONCE: usize = 256;
@@ -71,6 +71,17 @@ impl Spread {
                 preferred(group, member).map(|to| member.transfer_leadership(to))
             });
         }
+    }
+}
+
+/// Lets the founder of the highest rank stand for the first election of a group as soon as it is admitted, and not after a timeout.
+pub(super) fn hasten_first_election(group: GroupId, raft: &mut Raft, now: Instant) {
+    let config = raft.config();
+    let founders = config.founders.members().iter();
+    let is_first = founders.max_by_key(|id| rank(group, **id)) == Some(&config.id);
+    if is_first && raft.term() == Term::ZERO && config.election_delay.is_zero() {
+        // If it cannot lead, the timeouts elect another one.
+        let _ = raft.campaign(now);
     }
 }
 

@@ -15,7 +15,7 @@ use quorate_transport::{Received, Refused, Transmit};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::Span;
 
-use super::spread::Spread;
+use super::spread::{Spread, hasten_first_election};
 use super::switch::{Port, Switch};
 use crate::disk::{OpenLog, Slot};
 use crate::driver::{AnyMember, Common, Input, Next};
@@ -166,6 +166,9 @@ impl Task {
 
     fn start(&mut self, mut start: Start) {
         let (id, now) = (start.group, self.common.env().now());
+        if self.spread.is_some() {
+            hasten_first_election(id, &mut start.raft, now);
+        }
         self.cores
             .insert(id, start.raft, now)
             .expect("the log is open for one member of a group, and all have the host's settings");
