@@ -101,7 +101,7 @@ pub(crate) fn assemble<S: Replicated>(
     if let Err(error) = folder.clean_at_start(newest) {
         tracing::warn!(id = id.0, %error, "cannot remove old snapshots");
     }
-    let published = Published::new(&raft, applied.index, newest.index);
+    let published = Published::new(&raft, state.applied().index, newest.index);
     let inbox = Inbox::new(env.limits().max_queued, published);
     let apply = Apply::<S>::new(
         state,

@@ -23,6 +23,8 @@ struct State {
     status: NodeStatus,
     /// Use it only without the lock: a subscriber may borrow the channel's status, and call the node meanwhile.
     subscribers: Option<watch::Sender<NodeStatus>>,
+    /// The last entry that the state contains. Unlike the status, it does not count the empty snapshots of a witness.
+    in_state: Index,
     /// The first entry that a caller waits for.
     wanted: Option<Index>,
     /// Applied batches of which the driver does not know yet.
@@ -33,10 +35,10 @@ struct State {
 }
 
 impl Published {
-    pub(crate) fn new(raft: &Raft, applied: Index, snapshot: Index) -> Self {
+    pub(crate) fn new(raft: &Raft, in_state: Index, snapshot: Index) -> Self {
         let status = NodeStatus {
             raft: raft.status(),
-            applied,
+            applied: in_state.max(snapshot),
             snapshot,
             open_proposals: 0,
             open_reads: 0,
@@ -51,6 +53,7 @@ impl Published {
             state: Mutex::new(State {
                 status,
                 subscribers: None,
+                in_state,
                 wanted: None,
                 batches: 0,
                 is_awaited: false,
@@ -93,7 +96,7 @@ impl Published {
             let reached = self.reached.notified();
             {
                 let mut state = lock(&self.state);
-                if state.status.applied >= index {
+                if state.in_state >= index {
                     return Ok(());
                 }
                 if state.end.is_some() {
@@ -135,7 +138,7 @@ impl Published {
     fn note_applied<T>(&self, last: Index, note: impl FnOnce(&mut State) -> T) -> T {
         let mut state = lock(&self.state);
         let noted = note(&mut state);
-        state.status.applied = last;
+        (state.status.applied, state.in_state) = (last, last);
         let reached = state.wanted.take_if(|wanted| *wanted <= last);
         drop(state);
         if reached.is_some() {

@@ -1,8 +1,11 @@
 //! A witness: a member that votes, but stores no commands.
 
+use std::pin::pin;
+use std::task::{Context, Waker};
+
 use quorate_clocks::NodeId;
 use quorate_raft_core::Membership;
-use quorate_raft_node::{NodeOptions, NodeStatus, ProposeFailed, ReadLevel};
+use quorate_raft_node::{Index, NodeOptions, NodeStatus, ProposeFailed, ReadLevel};
 use quorate_test_kit::soon;
 
 use crate::common::{Cluster, commands};
@@ -40,6 +43,11 @@ async fn a_witness_compacts_its_log_and_catches_up_after_a_restart() {
     cluster.wait_status(WITNESS, "all positions", up).await;
     cluster.stop_node(WITNESS).await;
     cluster.start_node(WITNESS);
+
+    // Its snapshot contains entries, but no state does.
+    let applied = pin!(cluster.node(WITNESS).wait_applied(Index(1)));
+    let mut cx = Context::from_waker(Waker::noop());
+    assert!(applied.poll(&mut cx).is_pending());
 
     // It has no state machine that could answer.
     let refused = cluster.node(WITNESS).propose_anywhere("x".into());

@@ -45,7 +45,7 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     /// Does what the inputs of this turn, or the time, have made due.
-    fn follow_up(&mut self) {
+    pub(super) fn follow_up(&mut self) {
         self.expire_handover();
         self.stop_when_ready();
         self.member.settle_standing(self.raft, false);

@@ -196,8 +196,12 @@ impl<S: Replicated> AnyMember for Member<S> {
             common,
         };
         driver.take_inputs(arrived, inputs);
-        if !driver.has_to_stop() {
-            driver.drain();
+        // Events can make further things due, and an idle group gets no next turn.
+        if !driver.has_to_stop() && driver.drain() {
+            driver.follow_up();
+            if !driver.has_to_stop() {
+                driver.drain();
+            }
         }
         let next = if driver.has_to_stop() {
             driver.go_on_stopping()

@@ -17,16 +17,17 @@ use crate::{Fault, ProposeFailed, Replicated};
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 impl<S: Replicated> Driver<'_, S> {
-    /// Takes all outputs for which there is room. Repeats, because each kind can cause others.
-    pub(super) fn drain(&mut self) {
+    /// Takes all outputs for which there is room. Repeats, because each kind can cause others. Returns whether there were events.
+    pub(super) fn drain(&mut self) -> bool {
+        let mut had_events = false;
         loop {
             let wrote = self.drain_writes();
             let sent = self.drain_transmits();
-            let handled = self.drain_events();
-            let transferred = self.drain_transfers();
-            if !(wrote || sent || handled || transferred) {
-                return;
+            let handled = self.drain_events() | self.drain_transfers();
+            if !(wrote || sent || handled) {
+                return had_events;
             }
+            had_events |= handled;
         }
     }
 

@@ -338,3 +338,27 @@ async fn a_member_stops_with_its_last_handle_and_can_start_again() {
         .group(GroupId(7), [], Ledger::default());
     assert_eq!(commands(&again.unwrap(), &last).await, ["first", "second"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn neither_the_first_election_nor_a_shutdown_waits_for_a_timeout() {
+    let cluster = Cluster::with_queues(LONG_QUEUES, |options| {
+        options.groups.raft.election_timeout = Duration::from_secs(3_600);
+        options.spread_leaders = true;
+    });
+    // The first attempt of a group can come before the other founders are admitted.
+    let groups = cluster.groups(20);
+    let is_led = |members: &&Vec<Node<Ledger>>| members[0].status().raft.leader.is_some();
+    until("a leader", || groups.iter().any(|members| is_led(&members))).await;
+    for members in groups.iter().filter(is_led) {
+        let first = propose(members, "first").await;
+        let leader = soon("a leader", members[0].leader()).await.unwrap();
+        let follower = members.iter().find(|node| node.id() != leader).unwrap();
+        commands(follower, &first).await;
+        // The shutdown finds an open proposal, whose commit is the last thing that happens in the group.
+        let (applied, stopped) = soon("the end", async {
+            tokio::join!(biased; follower.propose_anywhere("last".into()), follower.shutdown())
+        })
+        .await;
+        assert!(applied.is_ok() && stopped.is_ok(), "{applied:?}");
+    }
+}
