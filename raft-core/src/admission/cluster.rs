@@ -5,7 +5,7 @@ use quorate_clocks::NodeId;
 use super::peers::{Peer, Standing};
 use crate::membership::Lineage;
 use crate::message::Credentials;
-use crate::{Cause, ClusterId, Conflict, DiskId, DiskState, Introduction, Raft, Role};
+use crate::{Cause, ClusterId, Conflict, DiskId, DiskState, Index, Introduction, Raft, Role};
 
 /// How long a member does not vote after it has met the successor of its cluster, in election timeouts. It greets the successor several
 /// times meanwhile.
@@ -73,6 +73,20 @@ impl Raft {
         if matches!(state, Some(DiskState::Admitted { .. })) && rank(lineage) > rank(self.adopted())
         {
             self.adopt(lineage, None);
+        }
+    }
+
+    /// Adopts the first id of the cluster from a disk that this member knows, if the id was drawn without this member (rule 7).
+    ///
+    /// That happens when the entry that admitted this member is lost. No membership with the id records this disk then, so the
+    /// others would take it for a stranger, also after it is added again.
+    pub(super) fn adopt_missed(&mut self, peer: NodeId, disk: DiskId, theirs: &Credentials) {
+        let own_disk = self.acquaintance.as_ref().map(|own| own.record.disk);
+        let has_joined = self.admitted_since() > Index::ZERO;
+        let is_unrecorded = has_joined && self.lacks_id() && theirs.recorded != own_disk;
+        let first_id = theirs.claim().filter(|lineage| lineage.recoveries == 0);
+        if is_unrecorded && first_id.is_some() && self.known_disk(peer).0 == Some(disk) {
+            self.adopt(first_id, Some(peer));
         }
     }
 

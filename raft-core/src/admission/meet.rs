@@ -22,6 +22,9 @@ impl Raft {
         said: &Introduction,
         credentials: Option<&Credentials>,
     ) {
+        if let Some(credentials) = credentials {
+            self.adopt_missed(from, said.disk, credentials);
+        }
         let standing = self.judge(from, said, credentials);
         let is_stranger = self.is_stranger(said, credentials, &standing);
         let is_member = self.membership().contains(from);
@@ -234,6 +237,11 @@ impl Raft {
                 self.learn_founders(&said.founders);
                 if let Some(lineage) = credentials.and_then(|theirs| theirs.cluster) {
                     self.adopt(Some(lineage), Some(peer));
+                } else {
+                    // The entry that admits this disk may be lost. Then only the leader's disk identifies the cluster.
+                    self.note(|record| {
+                        record.others.entry(peer).or_insert(said.disk);
+                    });
                 }
                 // This id may have voted in this term on the disk that it had before.
                 self.note_vote(said.term, peer);

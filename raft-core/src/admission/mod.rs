@@ -28,7 +28,8 @@
 //!
 //! 6. A leader appends a membership with a new id, and with all disks and addresses, once all members are admitted and can read it. A
 //!    later leader keeps the id that its log contains.
-//! 7. A member adopts the id when it is committed. A new member gets it with its admission.
+//! 7. A member adopts the id when it is committed. A new member gets it with its admission. One that was admitted before there was
+//!    an id, by an entry that was lost, takes it from a disk that it knows, such as that of the leader that admitted it.
 //! 8. Nodes with different ids are strangers: they report a [`Conflict`], and save nothing about each other. A member may have missed the
 //!    newest id, so it is no stranger if the membership with that id records its disk. A new disk is no stranger either. Nodes that cannot
 //!    read the id are refused.
@@ -39,9 +40,9 @@
 //! 11. A [recovery](Raft::recover) draws a new id. A lost member that returns with the id before that one does not vote while it reaches a
 //!     member of the successor.
 //!
-//! Two clusters that both lack an id can still mix, and one without an id may not tell a member that it was removed. A copy of a whole
-//! disk looks like the original. Rule 9 does not hold for the groups of a [`MultiRaft`](crate::MultiRaft), which share their connections and
-//! heartbeats.
+//! Two clusters that both lack an id can still mix, and one without an id may not tell a member that it was removed. A member that has
+//! missed the id stays a stranger if all disks that it knows are gone: it needs an empty disk. A copy of a whole disk looks like the
+//! original. Rule 9 does not hold for the groups of a [`MultiRaft`](crate::MultiRaft), which share their connections and heartbeats.
 
 mod cluster;
 mod contacts;

@@ -361,3 +361,46 @@ fn a_command_that_waits_for_the_check_of_a_connection_is_refused() {
             .contains(&Event::ProposalRefused { ticket })
     );
 }
+
+/// A leader admits a voter before the cluster has an id. Its entry is lost, so the id is drawn without that voter.
+#[test]
+fn a_member_that_a_lost_entry_admitted_can_be_added_again() {
+    for gets_the_entry in [false, true] {
+        let mut cluster = founded(&[1, 2], 100);
+        let first = leader(&cluster);
+        cluster.boot(4, Disk::default());
+        cluster
+            .change(first, |change| change.voter(NodeId(4)).even_if_behind())
+            .unwrap();
+        let end = cluster.now + TIMEOUT * 2;
+        while cluster.now < end {
+            cluster.pass(HEARTBEAT);
+            cluster.tick(first);
+            while let Some(next) = cluster.network.pop_front() {
+                if gets_the_entry && next.1 == 4 || !matches!(next.2, Message::Append(_)) {
+                    cluster.deliver(next);
+                }
+            }
+        }
+        assert!(cluster.raft(4).is_admitted());
+        assert_eq!(
+            cluster.raft(4).membership().is_voter(NodeId(4)),
+            gets_the_entry
+        );
+
+        cluster.crash(4);
+        cluster.boot(3, Disk::default());
+        cluster.isolate(first);
+        cluster.run(TIMEOUT * 15);
+        cluster.heal();
+        cluster.run(TIMEOUT * 3);
+        let drawn = id(&mut cluster, first);
+        assert!(drawn.is_some() && !cluster.raft(first).membership().contains(NodeId(4)));
+
+        cluster.restart(4);
+        add(&mut cluster, 4);
+        cluster.run(TIMEOUT * 3);
+        assert_eq!(id(&mut cluster, 4), drawn);
+        assert_healthy(&mut cluster, &[1, 2, 3, 4]);
+    }
+}
