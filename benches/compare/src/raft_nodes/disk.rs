@@ -25,22 +25,26 @@ pub(super) fn start() -> Sender<Write> {
 }
 
 fn run(mut file: File, writes: &Receiver<Write>) {
+    let mut size = 0;
     while let Ok(first) = writes.recv() {
         // All waiting writes share one sync.
         let batch = [first].into_iter().chain(writes.try_iter());
         let (bytes, callbacks): (Vec<_>, Vec<_>) = batch.unzip();
-        let written = write(&mut file, &bytes.concat()).map_err(|error| error.kind());
+        let written = write(&mut file, &mut size, &bytes.concat()).map_err(|error| error.kind());
         for callback in callbacks {
             callback.io_completed(written.map_err(io::Error::from));
         }
     }
 }
 
-fn write(file: &mut File, bytes: &[u8]) -> io::Result<()> {
-    if file.stream_position()? > MAX_BYTES {
+/// Makes two system calls, as Quorate's log does.
+fn write(file: &mut File, size: &mut u64, bytes: &[u8]) -> io::Result<()> {
+    if *size > MAX_BYTES {
         file.set_len(0)?;
         file.seek(SeekFrom::Start(0))?;
+        *size = 0;
     }
+    *size += bytes.len() as u64;
     file.write_all(bytes)?;
     file.sync_data()
 }
