@@ -35,8 +35,6 @@ pub trait Env: Debug + Send + Sync {
     /// Starts a task. It can be dropped at each `await`, for example with its runtime.
     fn spawn(&self, task: Task);
     /// Starts threads with this name. They end when the result is dropped.
-    ///
-    /// A single thread lets all ready workers work before any of them finishes. So their logs need one sync.
     fn pool(&self, name: String, threads: usize) -> io::Result<Arc<dyn Schedule>>;
     /// Blocks a worker until this time, or until the stop.
     fn wait(&self, until: Instant, stop: &Stop);

@@ -31,11 +31,10 @@ struct State {
 impl Threads {
     pub(super) fn start(name: &str, threads: usize) -> io::Result<Self> {
         let started = Self(Arc::default());
-        let at_once = if threads == 1 { usize::MAX } else { 1 };
         for _ in 0..threads {
             let queue = Arc::clone(&started.0);
             let builder = Builder::new().name(name.to_owned());
-            builder.spawn(move || queue.run(at_once))?;
+            builder.spawn(move || queue.run())?;
         }
         Ok(started)
     }
@@ -79,21 +78,21 @@ impl Queue {
         }
     }
 
-    fn run(&self, at_once: usize) {
-        let mut workers = Vec::new();
-        while self.exchange(&mut workers, at_once) {
-            workers.iter().for_each(|worker| worker.work());
-            workers.retain(|worker| worker.finish());
+    fn run(&self) {
+        let mut unfinished = None;
+        while let Some(worker) = self.exchange(unfinished) {
+            worker.work();
+            unfinished = worker.finish().then_some(worker);
         }
     }
 
-    /// Puts `workers` at the end of the queue, and replaces them by the first ones. Returns false if the pool is closed.
-    fn exchange(&self, workers: &mut Vec<Arc<dyn Run>>, at_once: usize) -> bool {
+    /// Puts `unfinished` at the end of the queue, and waits for the first worker. Returns `None` if the pool is closed.
+    fn exchange(&self, unfinished: Option<Arc<dyn Run>>) -> Option<Arc<dyn Run>> {
         let mut state = lock(&self.state);
-        state.ready.extend(workers.drain(..));
+        state.ready.extend(unfinished);
         while state.ready.is_empty() {
             if state.is_closed {
-                return false;
+                return None;
             }
             state.idle_threads += 1;
             let waited = self.filled.wait(state);
@@ -101,9 +100,8 @@ impl Queue {
             state.idle_threads -= 1;
             state.is_waking = false;
         }
-        let count = state.ready.len().min(at_once);
-        workers.extend(state.ready.drain(..count));
+        let worker = state.ready.pop_front();
         self.wake_one(state);
-        true
+        worker
     }
 }

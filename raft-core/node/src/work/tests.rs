@@ -60,18 +60,6 @@ fn block(worker: &Worker<Job>, said: &Receiver<&'static str>) -> Sender<()> {
 }
 
 #[test]
-fn a_single_thread_lets_all_work_before_one_finishes() {
-    let ([slow, one, two], said, _) = speakers(&threads(1));
-    let gate = block(&slow, &said);
-    one.send(Job::Say("a"));
-    two.send(Job::Say("b"));
-    one.send(Job::Say("c"));
-    drop(gate);
-    let said: Vec<_> = said.iter().take(6).collect();
-    assert_eq!(said, ["finish", "a", "c", "b", "finish", "finish"]);
-}
-
-#[test]
 fn held_workers_begin_together_and_the_others_go_on() {
     let pool = threads(1);
     let ([running, one, two], said, _) = speakers(&pool);
@@ -85,7 +73,7 @@ fn held_workers_begin_together_and_the_others_go_on() {
     two.send(Job::Say("b"));
     drop(held);
     let after: Vec<_> = said.iter().take(4).collect();
-    assert_eq!(after, ["a", "b", "finish", "finish"]);
+    assert_eq!(after, ["a", "finish", "b", "finish"]);
 }
 
 #[test]

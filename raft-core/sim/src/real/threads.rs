@@ -30,14 +30,12 @@ struct Queue {
 impl Threads {
     pub(super) fn start(computer: &Computer, threads: usize) -> Self {
         let queue = Arc::<Mutex<Queue>>::default();
-        let at_once = if threads == 1 { usize::MAX } else { 1 };
         // Some pools are slow for a whole life, and the others are not.
         let stall_ppm = [0, 1_000, 1_000, 30_000][computer.below(4) as usize];
         for _ in 0..threads {
             let thread = Thread {
                 computer: computer.clone(),
                 queue: Arc::clone(&queue),
-                at_once,
                 stall_ppm,
             };
             computer
@@ -78,36 +76,35 @@ impl Drop for Threads {
 struct Thread {
     computer: Computer,
     queue: Arc<Mutex<Queue>>,
-    at_once: usize,
     stall_ppm: u32,
 }
 
 impl Thread {
     async fn run(self) {
-        while let Some(mut workers) = self.take().await {
+        while let Some(worker) = self.take().await {
             self.pass(self.computer.up_to(WAKE_UP)).await;
-            workers.iter().for_each(|worker| worker.work());
+            worker.work();
             let sync = self.computer.faults().sync_delay;
             // Most syncs are much faster than the slowest.
             let most = self.computer.up_to(sync.max.saturating_sub(sync.min));
             self.pass(sync.min + self.computer.up_to(most) + self.computer.take_wait())
                 .await;
-            workers.retain(|worker| worker.finish());
+            let unfinished = worker.finish().then_some(worker);
             let wait = self.computer.take_wait();
             if !wait.is_zero() {
                 self.computer.sleep(wait).await;
             }
-            lock(&self.queue).ready.extend(workers);
+            lock(&self.queue).ready.extend(unfinished);
         }
     }
 
     /// `None` if the pool is closed.
-    async fn take(&self) -> Option<Vec<Arc<dyn Run>>> {
+    async fn take(&self) -> Option<Arc<dyn Run>> {
         poll_fn(|cx| {
             let mut queue = lock(&self.queue);
-            let count = queue.ready.len().min(self.at_once);
-            if count > 0 || queue.is_closed {
-                return Poll::Ready((count > 0).then(|| queue.ready.drain(..count).collect()));
+            let worker = queue.ready.pop_front();
+            if worker.is_some() || queue.is_closed {
+                return Poll::Ready(worker);
             }
             queue.idle.push(cx.waker().clone());
             Poll::Pending
