@@ -106,7 +106,8 @@ pub(super) const SECTIONS: &[Section] = &[
         about: "The time to append an entry of 256 bytes to a log in the temporary folder. Each batch is synced, and every 8 MiB the old \
                 entries are dropped. raft-engine reuses its files and does not compress, which is fastest for random bytes. redb has one \
                 table, and one transaction for each batch.",
-        obstacle: "Quorate drops entries only after it has synced a snapshot.",
+        obstacle: "Quorate and raft-engine each make one write and one sync for a batch, and the sync takes most of the time. \
+                   Quorate also syncs a snapshot before it drops entries.",
         program: Program::LargeRivals,
         arguments: "logs --millis 300",
         ..USUAL
@@ -118,7 +119,8 @@ pub(super) const SECTIONS: &[Section] = &[
                 one thread. Each log has a thread, and its files are on a memory file system. openraft's log only appends to one file, \
                 without checksums. By default, each of Quorate's state machines has a thread, so that a slow one delays no heartbeats. \
                 With `apply_on_runtime` they run on the runtime, as openraft's do.",
-        obstacle: "By default, Quorate's node hands each batch to the thread of its state machine.",
+        obstacle: "By default, each of Quorate's state machines has a thread, and openraft's have none. An entry alone then wakes \
+                   six threads instead of three, and the wake-ups take most of its time.",
         program: Program::LargeRivals,
         arguments: "openraft --only files --millis 200",
         ..USUAL
@@ -235,6 +237,7 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Isolation checkers",
         about: "The processor time and the peak memory for each of 100,000 transactions, which 16 clients ran on lists. Quorate judges 30 \
                 promises. adya judges the one that it is asked for, here strict serializability.",
+        obstacle: "Half of Quorate's memory is the schedule of its search for an order. A quarter is the graph of dependencies.",
         arguments: "isolation --runs 3",
         quick: "--runs 1",
         builds: WITH_MEMORY,
