@@ -147,7 +147,7 @@ impl Shared {
         max_bytes: u64,
     ) -> Result<Option<u64>, StoreError> {
         let next = |front: &Front| {
-            let slot = front.groups.get(&group)?;
+            let slot = front.groups.get(group)?;
             slot.content.piece(through, max_bytes)
         };
         let Some(piece) = next(&self.front()) else {
@@ -157,7 +157,8 @@ impl Shared {
         let mut front = self.front();
         // The group may have replaced or purged these entries meanwhile.
         if next(&front).as_ref() == Some(&piece) {
-            front.push_copy(group, &copy);
+            let key = front.groups.find(group);
+            front.push_copy(group, key, &copy);
         }
         Ok(Some(piece.bytes()))
     }
@@ -230,7 +231,7 @@ fn groups_to_copy(front: &Front, back: &Back) -> Vec<GroupId> {
     }
     let middle = Index(back.log.start().index.0.midpoint(back.log.last().index.0));
     let groups = front.groups.iter();
-    let oldest = groups.filter_map(|(group, slot)| Some((slot.content.oldest()?, *group)));
+    let oldest = groups.filter_map(|(group, slot)| Some((slot.content.oldest()?, group)));
     let mut old: Vec<_> = oldest.filter(|(oldest, _)| *oldest <= middle).collect();
     old.sort_unstable();
     old.into_iter().rev().map(|(_, group)| group).collect()

@@ -13,6 +13,7 @@ use super::compaction::Compaction;
 use super::content::{Content, Place};
 use super::frame::Frame;
 use super::preloaded::Preloaded;
+use super::slots::Key;
 use super::{Back, Shared};
 use crate::identity::Identity;
 use crate::owner::Owner;
@@ -24,10 +25,13 @@ use crate::{LogStore, StoreError};
 pub struct GroupLog {
     shared: Arc<Shared>,
     group: GroupId,
+    /// Stays valid, because an open group cannot be removed.
+    key: Key,
     /// The last frame of this group.
     written: Place,
     preloaded: Preloaded,
-    compaction: Option<Compaction>,
+    /// In a box, because few groups have one.
+    compaction: Option<Box<Compaction>>,
 }
 
 impl GroupLog {
@@ -35,12 +39,14 @@ impl GroupLog {
     pub(super) const fn new(
         shared: Arc<Shared>,
         group: GroupId,
+        key: Key,
         written: Place,
         preloaded: Preloaded,
     ) -> Self {
         Self {
             shared,
             group,
+            key,
             written,
             preloaded,
             compaction: None,
@@ -71,16 +77,7 @@ impl GroupLog {
     }
 
     fn content<T>(&self, read: impl FnOnce(&Content) -> T) -> T {
-        let front = self.shared.front();
-        let slot = front.groups.get(&self.group);
-        debug_assert!(
-            slot.is_some_and(|slot| slot.is_open),
-            "an open group cannot be removed"
-        );
-        match slot {
-            Some(slot) => read(&slot.content),
-            None => read(&Content::default()),
-        }
+        read(&self.shared.front().groups[self.key].content)
     }
 
     /// Reads the frame that `find` selects. Unless it is preloaded, this locks the files, and leaves the lock in `back` for further frames.
@@ -105,18 +102,17 @@ impl GroupLog {
     }
 
     fn push(&mut self, frame: &Frame) {
-        self.written = self.shared.front().push(self.group, frame);
+        self.written = self.shared.front().push(self.group, Some(self.key), frame);
     }
 }
 
 impl Drop for GroupLog {
     fn drop(&mut self) {
         let mut front = self.shared.front();
-        if let Some(slot) = front.groups.get_mut(&self.group) {
-            slot.is_open = false;
-            if slot.content == Content::default() {
-                front.groups.remove(&self.group);
-            }
+        let slot = &mut front.groups[self.key];
+        slot.is_open = false;
+        if slot.content == Content::default() {
+            front.groups.remove(self.group);
         }
     }
 }
@@ -201,19 +197,17 @@ impl LogStore for GroupLog {
     fn purge(&mut self, through: Index) -> Result<(), StoreError> {
         // What replaces an entry must be durable before the entry is removed.
         self.sync()?;
-        if let Some(slot) = self.shared.front().groups.get_mut(&self.group) {
-            slot.content.purge(through);
-        }
+        self.shared.front().groups[self.key].content.purge(through);
         Ok(())
     }
 
     /// A purge alone removes no file, so make this call after it.
     fn free_space(&mut self) -> Result<bool, StoreError> {
         if let Some(compaction) = self.compaction.take() {
-            self.compaction = compaction.step()?;
+            self.compaction = compaction.step()?.map(Box::new);
         }
         if self.compaction.is_none() {
-            self.compaction = Compaction::begin_if_due(&self.shared);
+            self.compaction = Compaction::begin_if_due(&self.shared).map(Box::new);
         }
         Ok(self.compaction.is_some())
     }

@@ -8,8 +8,8 @@ mod group;
 #[cfg(all(test, loom))]
 mod loom_tests;
 mod preloaded;
+mod slots;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, PoisonError};
 
@@ -27,7 +27,7 @@ use compaction::Compaction;
 use content::{Content, Place};
 use error::{LoadError, Malformed};
 use frame::{Frame, put_bytes, take_bytes};
-use preloaded::Preloaded;
+use slots::{Key, Slots};
 
 pub use group::GroupLog;
 
@@ -82,7 +82,7 @@ struct Shared {
 /// What groups change while another thread syncs.
 #[derive(Debug)]
 struct Front {
-    groups: BTreeMap<GroupId, Slot>,
+    groups: Slots,
     /// Frames that are not in the log yet.
     pending: Vec<Entry>,
     /// The last frame, in the log or pending.
@@ -93,15 +93,6 @@ struct Front {
     changed_bytes: u64,
     /// A [`Compaction`] exists. Only that type changes this.
     is_compacting: bool,
-}
-
-#[derive(Debug, Default)]
-struct Slot {
-    content: Content,
-    /// The first [`GroupLog`] takes them.
-    preloaded: Preloaded,
-    /// A [`GroupLog`] exists.
-    is_open: bool,
 }
 
 #[derive(Debug)]
@@ -153,7 +144,7 @@ impl SharedLog {
         log.claim(OWNER, &Membership::default())?;
         let mut groups = match log.latest_snapshot()? {
             Some(heads) => decode_heads(heads.data)?,
-            None => BTreeMap::new(),
+            None => Slots::default(),
         };
         let last = log.last().index;
         let mut next = log.start().index.next();
@@ -167,13 +158,14 @@ impl SharedLog {
             for frame in frames {
                 let (place, encoded) = (frame.position.index, frame_of(frame)?);
                 let (group, frame) = Frame::decode(encoded.clone())?;
-                let slot: &mut Slot = groups.entry(group).or_default();
+                let key = groups.find_or_add(group);
+                let slot = &mut groups[key];
                 slot.content.add(&frame, place, encoded.len());
                 if frame.snapshot.is_some() || !frame.entries.is_empty() {
                     slot.preloaded.push(place, encoded, preloaded_bytes);
                 }
                 if frame.is_removed {
-                    groups.remove(&group);
+                    groups.remove(group);
                 }
                 next = place.next();
             }
@@ -202,7 +194,8 @@ impl SharedLog {
     /// If it is open already.
     pub fn group(&self, group: GroupId) -> Result<GroupLog, GroupInUse> {
         let mut front = self.0.front();
-        let slot = front.groups.entry(group).or_default();
+        let key = front.groups.find_or_add(group);
+        let slot = &mut front.groups[key];
         if std::mem::replace(&mut slot.is_open, true) {
             return Err(GroupInUse { group });
         }
@@ -210,6 +203,7 @@ impl SharedLog {
         Ok(GroupLog::new(
             Arc::clone(&self.0),
             group,
+            key,
             front.last,
             preloaded,
         ))
@@ -217,7 +211,8 @@ impl SharedLog {
 
     /// All groups, sorted by id.
     pub fn groups(&self) -> Vec<GroupId> {
-        self.0.front().groups.keys().copied().collect()
+        let front = self.0.front();
+        front.groups.iter().map(|(group, _)| group).collect()
     }
 
     /// Makes everything durable that any group has written.
@@ -234,7 +229,7 @@ impl SharedLog {
     #[doc(hidden)]
     pub fn metadata(&self, group: GroupId) -> Bytes {
         let front = self.0.front();
-        let slot = front.groups.get(&group);
+        let slot = front.groups.get(group);
         slot.map_or_else(Bytes::new, |slot| slot.content.metadata.clone())
     }
 
@@ -242,12 +237,12 @@ impl SharedLog {
     #[doc(hidden)]
     pub fn set_metadata(&self, group: GroupId, metadata: Bytes) {
         let mut front = self.0.front();
-        front.groups.entry(group).or_default();
+        let key = front.groups.find_or_add(group);
         let frame = Frame {
             metadata: Some(metadata),
             ..Frame::default()
         };
-        front.push(group, &frame);
+        front.push(group, Some(key), &frame);
     }
 
     /// Removes everything of a group, durably. The id can be used again for a member that joins the group later, as after the loss of a
@@ -259,16 +254,16 @@ impl SharedLog {
     pub fn remove(&self, group: GroupId) -> Result<(), RemoveError> {
         let place = {
             let mut front = self.0.front();
-            if front.groups.get(&group).is_some_and(|slot| slot.is_open) {
+            if front.groups.get(group).is_some_and(|slot| slot.is_open) {
                 return Err(GroupInUse { group }.into());
             }
-            if let Some(slot) = front.groups.remove(&group) {
+            if let Some(slot) = front.groups.remove(group) {
                 front.changed_bytes += slot.content.bytes();
                 let removed = Frame {
                     is_removed: true,
                     ..Frame::default()
                 };
-                front.push(group, &removed);
+                front.push(group, None, &removed);
             }
             // An earlier removal may not be durable.
             front.last
@@ -303,26 +298,26 @@ pub enum RemoveError {
 }
 
 impl Front {
-    /// Adds a frame for the next sync.
-    fn push(&mut self, group: GroupId, frame: &Frame) -> Place {
-        let bytes = self.push_copy(group, frame);
+    /// Adds a frame for the next sync. `key` is that of the group's slot.
+    fn push(&mut self, group: GroupId, key: Option<Key>, frame: &Frame) -> Place {
+        let bytes = self.push_copy(group, key, frame);
         self.written_bytes += bytes;
         self.changed_bytes += bytes;
         self.last
     }
 
     /// Like `push`, but does not count the frame as written by its group. Returns its size.
-    fn push_copy(&mut self, group: GroupId, frame: &Frame) -> u64 {
+    fn push_copy(&mut self, group: GroupId, key: Option<Key>, frame: &Frame) -> u64 {
         debug_assert!(
-            self.groups.contains_key(&group) != frame.is_removed,
+            key == self.groups.find(group) && key.is_some() != frame.is_removed,
             "only a removal may be written for a group without a slot"
         );
         let place = self.last.next();
         self.last = place;
         let encoded = frame.encode(group);
         let bytes = encoded.len();
-        if let Some(slot) = self.groups.get_mut(&group) {
-            slot.content.add(frame, place, bytes);
+        if let Some(key) = key {
+            self.groups[key].content.add(frame, place, bytes);
         }
         self.pending.push(Entry {
             position: position(place),
@@ -437,11 +432,11 @@ fn frame_of(entry: Entry) -> Result<Bytes, Malformed> {
 const HEADS_VERSION: u8 = 2;
 
 /// What the groups need besides their frames.
-fn encode_heads(groups: &BTreeMap<GroupId, Slot>) -> Bytes {
+fn encode_heads(groups: &Slots) -> Bytes {
     let mut out = BytesMut::new();
     let is_plain = groups.values().all(|slot| slot.content.metadata.is_empty());
     out.extend_from_slice(&[if is_plain { 1 } else { HEADS_VERSION }]);
-    for (group, slot) in groups {
+    for (group, slot) in groups.iter() {
         let mut head = BytesMut::new();
         slot.content.encode_head(&mut head);
         out.extend_from_slice(&group.0.to_le_bytes());
@@ -450,22 +445,17 @@ fn encode_heads(groups: &BTreeMap<GroupId, Slot>) -> Bytes {
     out.freeze()
 }
 
-fn decode_heads(mut bytes: Bytes) -> Result<BTreeMap<GroupId, Slot>, Malformed> {
+fn decode_heads(mut bytes: Bytes) -> Result<Slots, Malformed> {
     let version = bytes.try_get_u8()?;
     if !(1..=HEADS_VERSION).contains(&version) {
         return Err(Malformed::UnknownVersion(version));
     }
-    let mut groups = BTreeMap::new();
+    let mut groups = Slots::default();
     while !bytes.is_empty() {
         let group = GroupId(bytes.try_get_u64_le()?);
         let content = Content::decode_head(&mut take_bytes(&mut bytes)?)?;
-        groups.insert(
-            group,
-            Slot {
-                content,
-                ..Slot::default()
-            },
-        );
+        let key = groups.find_or_add(group);
+        groups[key].content = content;
     }
     Ok(groups)
 }
@@ -489,7 +479,7 @@ mod tests {
         };
         for (bytes, metadata) in [(heads(1, b""), ""), (heads(2, b"\x02\0\0\0md"), "md")] {
             let groups = decode_heads(bytes.clone()).unwrap();
-            assert_eq!(groups[&GroupId(7)].content.metadata, metadata);
+            assert_eq!(groups.get(GroupId(7)).unwrap().content.metadata, metadata);
             assert_eq!(encode_heads(&groups), bytes);
         }
         let newer = decode_heads(heads(3, b""));

@@ -11,8 +11,12 @@ use super::content::Place;
 
 pub(super) const MAX_BYTES: u64 = 256 << 10;
 
+/// In a box, because a group that has started has none.
 #[derive(Debug, Default)]
-pub(super) struct Preloaded {
+pub(super) struct Preloaded(Option<Box<Frames>>);
+
+#[derive(Debug, Default)]
+struct Frames {
     /// Ascending.
     frames: VecDeque<(Place, Bytes)>,
     bytes: u64,
@@ -21,19 +25,19 @@ pub(super) struct Preloaded {
 impl Preloaded {
     /// Adds the next frame, and drops the oldest ones above `max_bytes`.
     pub(super) fn push(&mut self, place: Place, frame: Bytes, max_bytes: u64) {
-        self.bytes += frame.len() as u64;
-        self.frames.push_back((place, frame));
-        while self.bytes > max_bytes
-            && let Some((_, oldest)) = self.frames.pop_front()
+        let Frames { frames, bytes } = &mut **self.0.get_or_insert_default();
+        *bytes += frame.len() as u64;
+        frames.push_back((place, frame));
+        while *bytes > max_bytes
+            && let Some((_, oldest)) = frames.pop_front()
         {
-            self.bytes -= oldest.len() as u64;
+            *bytes -= oldest.len() as u64;
         }
     }
 
     pub(super) fn get(&self, place: Place) -> Option<Bytes> {
-        let at = self
-            .frames
-            .binary_search_by_key(&place, |(place, _)| *place);
-        Some(self.frames[at.ok()?].1.clone())
+        let frames = &self.0.as_ref()?.frames;
+        let at = frames.binary_search_by_key(&place, |(place, _)| *place);
+        Some(frames[at.ok()?].1.clone())
     }
 }
