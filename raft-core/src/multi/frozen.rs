@@ -34,7 +34,7 @@ impl Frozen {
         Self(encode(raft, seed)[..].into())
     }
 
-    /// Rebuilds the member. `template` has its settings.
+    /// Rebuilds the member. `template` has its settings, and a plain majority or nobody as founders.
     pub(super) fn thaw(&self, template: &Config) -> Raft {
         decode(&self.0, template)
     }
@@ -272,14 +272,14 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
         index: before_last(take(from)),
     });
     let runs = runs.collect();
-    let founders = take_membership(from);
+    let founders = take_membership(from, &template.founders);
     let memberships = (0..take(from)).map(|_: u64| {
         let index: Index = take(from);
         let is_founders = take(from);
         if is_founders {
             (index, founders.clone())
         } else {
-            (index, take_membership(from))
+            (index, take_membership(from, &template.founders))
         }
     });
     let mut older: VecDeque<_> = memberships.collect();
@@ -355,10 +355,14 @@ fn put_membership(membership: &Membership, out: &mut Packed) {
     }
 }
 
-fn take_membership(from: &mut Reader<'_>) -> Membership {
+/// Shares `usual`, a plain majority, if the stored membership is the same. Building one takes several allocations.
+fn take_membership(from: &mut Reader<'_>, usual: &Membership) -> Membership {
     let is_plain = take(from);
     if is_plain {
         let voters: Vec<NodeId> = take(from);
+        if voters == usual.members() {
+            return usual.clone();
+        }
         Membership::of_voters(voters).unwrap_or_default()
     } else {
         take(from)

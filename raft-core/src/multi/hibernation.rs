@@ -293,7 +293,7 @@ impl MultiRaft {
 
     fn rebuild(&mut self, place: Place) {
         self.count_support(place);
-        let config = &self.config.groups;
+        let config = &self.template;
         let Some(slot) = self.groups.slot_mut(place) else {
             return;
         };
@@ -366,7 +366,7 @@ impl MultiRaft {
     /// Rebuilds a member that sleeps or dozes, without waking it. Returns nothing if it is awake.
     pub(super) fn thaw(&mut self, place: Place) -> Option<Raft> {
         self.count_support(place);
-        let config = &self.config.groups;
+        let config = &self.template;
         match self.groups.state(place)? {
             State::Asleep(frozen) => Some(frozen.thaw(config)),
             State::DozingLeader(leader) => Some(*leader.clone().thaw(config, self.now)),
@@ -393,7 +393,7 @@ impl MultiRaft {
     pub(super) fn wake_groups_shared_with(&mut self, id: NodeId, led_only: bool) {
         let me = self.config.groups.id;
         for place in self.groups.places() {
-            let config = &self.config.groups;
+            let config = &self.template;
             let is_shared = match self.groups.state(place) {
                 Some(State::Asleep(frozen)) => match frozen.leader() {
                     leader if leader == me => frozen.thaw(config).others.contains(&id),

@@ -73,23 +73,42 @@ impl MultiRaft {
         turn: impl FnOnce(Box<Raft>) -> (Box<Raft>, R),
     ) -> Result<R, UnknownGroup> {
         self.advance(now);
-        let unknown = UnknownGroup { group };
-        let place = self.groups.place(group).ok_or(unknown)?;
-        self.wake_with_leader(place, group);
-        let (mut awake, state) = self.groups.take_awake(place).ok_or(unknown)?;
+        let lent = self.place(group).and_then(|at| self.lend_at(at, now, turn));
+        lent.ok_or(UnknownGroup { group })
+    }
+
+    /// A small number that stands for a group until it is removed. Another group can get the number afterwards.
+    #[doc(hidden)]
+    #[inline]
+    pub fn place(&self, group: GroupId) -> Option<u32> {
+        self.groups.place(group)
+    }
+
+    /// Like [`lend`](Self::lend), for the group at a [`place`](Self::place).
+    #[doc(hidden)]
+    pub fn lend_at<R>(
+        &mut self,
+        place: u32,
+        now: Instant,
+        turn: impl FnOnce(Box<Raft>) -> (Box<Raft>, R),
+    ) -> Option<R> {
+        self.advance(now);
+        self.wake_with_leader(place);
+        let (mut awake, state) = self.groups.take_awake(place)?;
         let answer;
         (awake.raft, answer) = turn(awake.raft);
         awake.note_use(self.now);
         *state = State::Awake(awake);
         self.schedule(place);
-        Ok(answer)
+        Some(answer)
     }
 
-    fn wake_with_leader(&mut self, place: Place, group: GroupId) {
-        if let Some(State::Asleep(frozen)) = self.groups.state(place)
+    fn wake_with_leader(&mut self, place: Place) {
+        if let Some(slot) = self.groups.slot(place)
+            && let State::Asleep(frozen) = &slot.state
             && frozen.leader() != self.config.groups.id
         {
-            self.peers.add_wake(frozen.leader(), group, self.now);
+            self.peers.add_wake(frozen.leader(), slot.group, self.now);
         }
         self.wake(place);
     }

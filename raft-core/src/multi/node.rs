@@ -49,6 +49,8 @@ use crate::{Config, Membership, Message, Raft, Recovered, Role, StartError};
 #[derive(Clone, Debug)]
 pub struct MultiRaft {
     pub(super) config: MultiConfig,
+    /// The settings from which members are rebuilt. Its founders are those of the first group, and other groups share them if they can.
+    pub(super) template: Config,
     seed: u64,
     /// The latest instant of any call.
     pub(super) now: Instant,
@@ -112,6 +114,10 @@ impl MultiRaft {
         let life = random.next_u64();
         let peers = Peers::new(life, config.max_beats);
         Ok(Self {
+            template: Config {
+                founders: Membership::default(),
+                ..config.groups.clone()
+            },
             config,
             seed,
             now,
@@ -182,6 +188,10 @@ impl MultiRaft {
     }
 
     pub(super) fn add(&mut self, group: GroupId, raft: Raft) {
+        if self.template.founders.members().is_empty() {
+            let voters = raft.config.founders.members().iter().copied();
+            self.template.founders = Membership::of_voters(voters).unwrap_or_default();
+        }
         let state = State::Awake(Awake::new(Box::new(raft), self.now));
         let place = self.groups.insert(group, state);
         self.schedule(place);
@@ -274,12 +284,12 @@ impl MultiRaft {
                     self.deliver(place, from, message);
                 }
             }
-            Parcel::Beats(beats) => self.handle_beats(from, *beats),
+            Parcel::Beats(beats) => self.handle_beats(from, &beats),
         }
     }
 
-    fn handle_beats(&mut self, from: NodeId, beats: Beats) {
-        match self.peers.handle_life(from, &beats, self.now) {
+    fn handle_beats(&mut self, from: NodeId, beats: &Beats) {
+        match self.peers.handle_life(from, beats, self.now) {
             Liveness::Unchanged => {}
             Liveness::Returned => self.wake_groups_shared_with(from, true),
             Liveness::Restarted => {
@@ -293,12 +303,14 @@ impl MultiRaft {
         if let Some(round) = &beats.support_round {
             self.handle_support_round(from, round);
         }
-        self.handle_heartbeats(from, &beats.heartbeats);
+        if !beats.heartbeats.is_empty() {
+            self.handle_heartbeats(from, &beats.heartbeats);
+        }
         if let Some(reply) = &beats.support_reply {
             self.handle_support_reply(from, reply);
         }
         self.handle_replies(from, &beats.replies);
-        for group in beats.wakes {
+        for &group in &beats.wakes {
             if let Some(place) = self.find(group, from) {
                 self.wake(place);
                 if let Some(awake) = self.groups.awake(place) {
@@ -357,6 +369,7 @@ impl MultiRaft {
 
     fn handle_timers(&mut self, most: &mut usize) {
         while *most > 0
+            && !self.wheel.is_empty()
             && let Some((_, place)) = self.wheel.pop(self.now)
         {
             if self.wake_to_sleep(place) {

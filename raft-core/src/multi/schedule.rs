@@ -137,6 +137,7 @@ impl MultiRaft {
     }
 
     /// Takes everything that a group can send. Then lets it doze or sleep, if possible.
+    #[inline(never)]
     fn collect_messages(&mut self, place: Place) {
         let Some(slot) = self.groups.slot(place) else {
             return;

@@ -62,7 +62,7 @@ impl MultiRaft {
         if let Some(state) = self.groups.state_mut(place)
             && let State::DozingLeader(leader) = core::mem::replace(state, State::Empty)
         {
-            let mut raft = leader.thaw(&self.config.groups, now);
+            let mut raft = leader.thaw(&self.template, now);
             let leader = SupportedLeader::new(&mut raft, absent, used_at, sleep_timer);
             *state = State::SupportedLeader(leader.into());
         }
@@ -143,7 +143,7 @@ impl MultiRaft {
                         leader.support_since != 0 && leader.followers().any(|id| id == of)
                     }
                     Some(State::SupportedLeader(leader)) => {
-                        let raft = leader.thaw(&self.config.groups, &self.peers, self.now);
+                        let raft = leader.thaw(&self.template, &self.peers, self.now);
                         raft.others.contains(&of)
                     }
                     _ => false,

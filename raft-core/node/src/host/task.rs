@@ -1,9 +1,6 @@
 //! The task of a host. It keeps the time and the heartbeats for all groups, and gives a turn to each group that has work.
-#![allow(clippy::disallowed_types, reason = "the hasher has fixed keys")]
 
-use std::collections::HashMap;
 use std::future::poll_fn;
-use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::mem;
 use std::task::{Context, Poll};
 
@@ -48,8 +45,8 @@ pub(super) struct Task {
     /// By slot.
     groups: Vec<Option<Group>>,
     free: Vec<Slot>,
-    /// Without the groups that stop. Only the program chooses the ids.
-    slots: HashMap<GroupId, Slot, BuildHasherDefault<DefaultHasher>>,
+    /// By the place of a core in `cores`. A group that stops has no place, but keeps its slot.
+    slots: Vec<Slot>,
     work: Work,
     /// When the drivers need a turn. The cores have their own timers.
     deadlines: TimingWheel<Slot>,
@@ -58,6 +55,8 @@ pub(super) struct Task {
 
 struct Group {
     id: GroupId,
+    /// Of its core, until it stops.
+    place: u32,
     member: Box<dyn AnyMember>,
     /// The core of a group that stops. It is out of `cores`, so that it gets no heartbeats and no timeouts.
     stopping: Option<RecordedRaft>,
@@ -101,7 +100,7 @@ impl Task {
             requests: Some(requests),
             groups: Vec::new(),
             free: Vec::new(),
-            slots: HashMap::default(),
+            slots: Vec::new(),
             work: Work::default(),
             deadlines: TimingWheel::new(),
         }
@@ -177,22 +176,27 @@ impl Task {
             Slot(self.groups.len() as u32 - 1)
         });
         self.common.adopt(&mut *start.member, start.log, slot);
+        let place = self.cores.place(id).expect(HAS_CORE);
+        if self.slots.len() <= place as usize {
+            self.slots.resize(place as usize + 1, slot);
+        }
+        self.slots[place as usize] = slot;
         self.groups[slot.index()] = Some(Group {
             id,
+            place,
             member: start.member,
             stopping: None,
             span: tracing::error_span!(parent: None, "group", id = id.0),
             deadline: None,
             leads: false,
         });
-        self.slots.insert(id, slot);
         self.work.add(slot, None);
     }
 
     /// Drops the input if the group does not run here. Senders repeat their messages, in case it starts later.
     fn add_work(&mut self, group: GroupId, input: Option<Input>) {
-        if let Some(slot) = self.slots.get(&group) {
-            self.work.add(*slot, input);
+        if let Some(place) = self.cores.place(group) {
+            self.work.add(self.slots[place as usize], input);
         }
     }
 
@@ -277,7 +281,7 @@ impl Task {
         let (next, leads) = match &mut group.stopping {
             Some(raft) => turn(raft),
             None => {
-                let lent = self.cores.lend(id, now, |raft| {
+                let lent = self.cores.lend_at(group.place, now, |raft| {
                     let mut raft = RecordedRaft::from(raft);
                     let turned = turn(&mut raft);
                     (raft.into_box(), turned)
@@ -300,7 +304,6 @@ impl Task {
             Next::Stops if group.stopping.is_none() => {
                 let raft = self.cores.take(id, now).expect(HAS_CORE);
                 group.stopping = Some(Box::new(raft).into());
-                self.slots.remove(&id);
             }
             Next::Runs { .. } | Next::Stops => {}
             Next::HasStopped => {
