@@ -71,7 +71,7 @@ impl<T: Transport<Message = Message>> Alone<T> {
         self.member.end();
     }
 
-    /// Waits until the member needs a turn. One that stops has no `alarm`, and gets no messages.
+    /// Waits until the member needs a turn. One that stops has no `alarm`, and gets no messages and no time.
     async fn collect(&mut self, mut alarm: Option<&mut Alarm>, inputs: &mut Vec<Input>) {
         let (common, transport) = (&self.common, &mut self.contacts.transport);
         let mailbox = common.mailbox();
@@ -94,8 +94,10 @@ impl<T: Transport<Message = Message>> Alone<T> {
             if !is_due {
                 return Poll::Pending;
             }
-            // After the messages: a heartbeat that has waited prevents an election.
-            inputs.push(Input::Time);
+            if alarm.is_some() {
+                // After the messages: a heartbeat that has waited prevents an election.
+                inputs.push(Input::Time);
+            }
             Poll::Ready(())
         })
         .await;

@@ -15,7 +15,7 @@ use crate::snapshots::SaveWhat;
 use crate::{ReadLevel, Replicated};
 
 impl<S: Replicated> Driver<'_, S> {
-    /// Begins a turn. A member that stops gets only reports: its inbox takes no commands, and its task passes no messages.
+    /// Begins a turn. A member that stops gets only reports: its inbox takes no commands, and its task passes no messages and no time.
     pub(super) fn take_inputs(&mut self, arrived: Arrived<S>, inputs: impl Iterator<Item = Input>) {
         let stop = &mut self.member.stop;
         stop.is_due |= arrived.is_abandoned;
@@ -31,8 +31,7 @@ impl<S: Replicated> Driver<'_, S> {
             match input {
                 Input::Disk(report) => self.take_disk_report(report),
                 Input::Message(received) => self.take_message(received),
-                Input::Time if is_running => self.take_time(),
-                Input::Time => {}
+                Input::Time => self.take_time(),
             }
         }
         if is_running {
@@ -40,11 +39,10 @@ impl<S: Replicated> Driver<'_, S> {
             if arrived.wants_shutdown {
                 self.leave();
             }
-            self.follow_up();
         }
     }
 
-    /// Does what the inputs of this turn, or the time, have made due.
+    /// Does what the inputs and events of this turn, or the time, have made due.
     pub(super) fn follow_up(&mut self) {
         self.expire_handover();
         self.stop_when_ready();

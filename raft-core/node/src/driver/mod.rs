@@ -196,13 +196,7 @@ impl<S: Replicated> AnyMember for Member<S> {
             common,
         };
         driver.take_inputs(arrived, inputs);
-        // Events can make further things due, and an idle group gets no next turn.
-        if !driver.has_to_stop() && driver.drain() {
-            driver.follow_up();
-            if !driver.has_to_stop() {
-                driver.drain();
-            }
-        }
+        driver.drain_and_follow_up();
         let next = if driver.has_to_stop() {
             driver.go_on_stopping()
         } else {

@@ -1,5 +1,6 @@
 //! Outputs of the Raft core: writes, messages and events.
 
+use std::mem;
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
@@ -17,18 +18,28 @@ use crate::{Fault, ProposeFailed, Replicated};
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 impl<S: Replicated> Driver<'_, S> {
-    /// Takes all outputs for which there is room. Repeats, because each kind can cause others. Returns whether there were events.
-    pub(super) fn drain(&mut self) -> bool {
-        let mut had_events = false;
-        loop {
-            let wrote = self.drain_writes();
-            let sent = self.drain_transmits();
-            let handled = self.drain_events() | self.drain_transfers();
-            if !(wrote || sent || handled) {
-                return had_events;
+    /// Takes all outputs for which there is room. Repeats, because each kind can cause others.
+    pub(super) fn drain(&mut self) {
+        while self.drain_writes() | self.drain_transmits() | self.drain_all_events() {}
+    }
+
+    /// Like [`drain`](Self::drain), and does what the inputs and the events make due: an idle group gets no next turn for that.
+    pub(super) fn drain_and_follow_up(&mut self) {
+        let mut is_due = true;
+        while !self.has_to_stop() {
+            let moved = self.drain_writes() | self.drain_transmits();
+            is_due |= self.drain_all_events();
+            if mem::take(&mut is_due) {
+                self.follow_up();
+            } else if !moved {
+                return;
             }
-            had_events |= handled;
         }
+    }
+
+    /// Handles the events of the core and of the transfers.
+    fn drain_all_events(&mut self) -> bool {
+        self.drain_events() | self.drain_transfers()
     }
 
     fn drain_writes(&mut self) -> bool {
