@@ -76,16 +76,23 @@ impl Raft {
         }
     }
 
-    /// Adopts the first id of the cluster from a disk that this member knows, if the id was drawn without this member (rule 7).
+    /// Adopts the first id of the cluster from a disk that this member trusts, if the id was drawn without this member (rule 7).
     ///
     /// That happens when the entry that admitted this member is lost. No membership with the id records this disk then, so the
     /// others would take it for a stranger, also after it is added again.
     pub(super) fn adopt_missed(&mut self, peer: NodeId, disk: DiskId, theirs: &Credentials) {
-        let own_disk = self.acquaintance.as_ref().map(|own| own.record.disk);
         let has_joined = self.admitted_since() > Index::ZERO;
-        let is_unrecorded = has_joined && self.lacks_id() && theirs.recorded != own_disk;
+        let is_unrecorded = has_joined && self.lacks_id() && theirs.recorded.is_none();
         let first_id = theirs.claim().filter(|lineage| lineage.recoveries == 0);
-        if is_unrecorded && first_id.is_some() && self.known_disk(peer).0 == Some(disk) {
+        // A disk that this member has only heard of may belong to another cluster, which had no id then. The leader that admitted
+        // this member has its vote, and is the only node whose disk is remembered although no membership names it.
+        let has_admitted = self.hard_state.vote == Some(peer) || !self.membership().contains(peer);
+        let trusted = if has_admitted {
+            self.known_disk(peer).0
+        } else {
+            self.recorded_disk(peer)
+        };
+        if is_unrecorded && first_id.is_some() && trusted == Some(disk) {
             self.adopt(first_id, Some(peer));
         }
     }

@@ -123,12 +123,9 @@ impl Raft {
         if let Some(conflict) = self.other_cluster(peer, said, credentials) {
             return Standing::InConflict(conflict);
         }
-        // This member may be behind: the other one may have been removed and added again with a new disk.
         let (known, at) = self.known_disk(peer);
         match known {
-            Some(known)
-                if known != said.disk && said.admitted_since.is_none_or(|since| since <= at) =>
-            {
+            Some(known) if known != said.disk && !self.may_have_missed_admission(said, at) => {
                 Standing::InConflict(Conflict::OtherDisk {
                     peer,
                     known,
@@ -137,6 +134,20 @@ impl Raft {
             }
             _ => Standing::Met,
         }
+    }
+
+    /// Whether a node may have been added again on a new disk after the entry `at`, which names its old one.
+    ///
+    /// A higher index does not prove that, because the entry that admitted the node may be lost.
+    fn may_have_missed_admission(&self, said: &Introduction, at: Index) -> bool {
+        let Some(since) = said.admitted_since.filter(|since| *since > at) else {
+            return false;
+        };
+        // A leader has all committed entries of the terms before its own (Raft, §5.4).
+        let has_all = self.role == Role::Leader
+            && said.term <= self.hard_state.term
+            && self.membership_index() == at;
+        at == Index::ZERO || since > self.commit && !has_all
     }
 
     fn report_conflict(&mut self, peer: NodeId, conflict: Conflict) {

@@ -29,7 +29,7 @@
 //! 6. A leader appends a membership with a new id, and with all disks and addresses, once all members are admitted and can read it. A
 //!    later leader keeps the id that its log contains.
 //! 7. A member adopts the id when it is committed. A new member gets it with its admission. One that was admitted before there was
-//!    an id, by an entry that was lost, takes it from a disk that it knows, such as that of the leader that admitted it.
+//!    an id, by an entry that was lost, takes it from the leader that admitted it, or from a disk that its membership records.
 //! 8. Nodes with different ids are strangers: they report a [`Conflict`], and save nothing about each other. A member may have missed the
 //!    newest id, so it is no stranger if the membership with that id records its disk. A new disk is no stranger either. Nodes that cannot
 //!    read the id are refused.
@@ -41,7 +41,7 @@
 //!     member of the successor.
 //!
 //! Two clusters that both lack an id can still mix, and one without an id may not tell a member that it was removed. A member that has
-//! missed the id stays a stranger if all disks that it knows are gone: it needs an empty disk. A copy of a whole disk looks like the
+//! missed the id stays a stranger if all those disks are gone: it needs an empty disk. A copy of a whole disk looks like the
 //! original. Rule 9 does not hold for the groups of a [`MultiRaft`](crate::MultiRaft), which share their connections and heartbeats.
 
 mod cluster;

@@ -362,45 +362,110 @@ fn a_command_that_waits_for_the_check_of_a_connection_is_refused() {
     );
 }
 
+/// The leader admits the voter 4 with an entry that no other member gets.
+fn admit_unnoticed(cluster: &mut Cluster, leader: u64, gets_the_entry: bool) {
+    cluster.boot(4, Disk::default());
+    cluster
+        .change(leader, |change| change.voter(NodeId(4)).even_if_behind())
+        .unwrap();
+    let end = cluster.now + TIMEOUT * 2;
+    while cluster.now < end {
+        cluster.pass(HEARTBEAT);
+        cluster.tick(leader);
+        while let Some(next) = cluster.network.pop_front() {
+            if gets_the_entry && next.1 == 4 || !matches!(next.2, Message::Append(_)) {
+                cluster.deliver(next);
+            }
+        }
+    }
+    assert!(cluster.raft(4).is_admitted());
+    let is_voter = cluster.raft(4).membership().is_voter(NodeId(4));
+    assert_eq!(is_voter, gets_the_entry);
+}
+
+/// The others elect a leader, which replaces the entries that only `leader` has.
+fn depose(cluster: &mut Cluster, leader: u64) {
+    cluster.isolate(leader);
+    cluster.run(TIMEOUT * 15);
+    cluster.heal();
+    cluster.run(TIMEOUT * 3);
+    assert!(!cluster.raft(leader).membership().contains(NodeId(4)));
+}
+
 /// A leader admits a voter before the cluster has an id. Its entry is lost, so the id is drawn without that voter.
 #[test]
 fn a_member_that_a_lost_entry_admitted_can_be_added_again() {
     for gets_the_entry in [false, true] {
         let mut cluster = founded(&[1, 2], 100);
         let first = leader(&cluster);
-        cluster.boot(4, Disk::default());
-        cluster
-            .change(first, |change| change.voter(NodeId(4)).even_if_behind())
-            .unwrap();
-        let end = cluster.now + TIMEOUT * 2;
-        while cluster.now < end {
-            cluster.pass(HEARTBEAT);
-            cluster.tick(first);
-            while let Some(next) = cluster.network.pop_front() {
-                if gets_the_entry && next.1 == 4 || !matches!(next.2, Message::Append(_)) {
-                    cluster.deliver(next);
-                }
-            }
-        }
-        assert!(cluster.raft(4).is_admitted());
-        assert_eq!(
-            cluster.raft(4).membership().is_voter(NodeId(4)),
-            gets_the_entry
-        );
-
+        admit_unnoticed(&mut cluster, first, gets_the_entry);
         cluster.crash(4);
         cluster.boot(3, Disk::default());
-        cluster.isolate(first);
-        cluster.run(TIMEOUT * 15);
-        cluster.heal();
-        cluster.run(TIMEOUT * 3);
+        depose(&mut cluster, first);
         let drawn = id(&mut cluster, first);
-        assert!(drawn.is_some() && !cluster.raft(first).membership().contains(NodeId(4)));
+        assert!(drawn.is_some());
 
         cluster.restart(4);
         add(&mut cluster, 4);
         cluster.run(TIMEOUT * 3);
         assert_eq!(id(&mut cluster, 4), drawn);
         assert_healthy(&mut cluster, &[1, 2, 3, 4]);
+    }
+}
+
+#[test]
+fn a_member_without_an_id_does_not_adopt_that_of_a_disk_that_it_only_heard_of() {
+    let mut ours = founded(&[1, 2], 100);
+    ours.boot(4, Disk::default());
+    add(&mut ours, 4);
+    let mut theirs = founded(&[1, 2, 3], 200);
+    let stranger = theirs.raft(3).disk_record().unwrap().disk;
+    // That node has greeted this member before its own cluster had an id.
+    let record = ours.node(4).disk.record.as_mut().unwrap();
+    record.others.insert(NodeId(3), stranger);
+    ours.restart(4);
+
+    cross(&mut ours, 3);
+    cross(&mut theirs, 4);
+    run_both(&mut ours, &mut theirs, TIMEOUT * 5);
+    assert_eq!(id(&mut ours, 4), None);
+    let is_other = |conflict: &Conflict| matches!(conflict, Conflict::OtherCluster { .. });
+    assert!(conflicts(&mut ours, 4).iter().any(is_other));
+}
+
+/// The lost entry has a higher index than the one that admitted the second disk, so the first disk looks like the newer one.
+#[test]
+fn a_disk_that_a_lost_entry_admitted_does_not_replace_its_successor() {
+    for later_entries in [0, 40] {
+        let mut cluster = three();
+        let first = leader(&cluster);
+        for _ in 0..20 {
+            cluster.propose(first, "lost");
+        }
+        admit_unnoticed(&mut cluster, first, false);
+        cluster.crash(4);
+        let first_disk = cluster.node(4).disk.clone();
+        depose(&mut cluster, first);
+        cluster.boot(4, Disk::default());
+        add(&mut cluster, 4);
+        let second = leader(&cluster);
+        for _ in 0..later_entries {
+            cluster.propose(second, "later");
+        }
+        cluster.run(TIMEOUT);
+
+        cluster.crash(4);
+        cluster.boot(4, first_disk);
+        cluster.run(TIMEOUT * 3);
+        assert_eq!(cluster.log_terms(4), [0; 0], "it must acknowledge nothing");
+        let is_other = |conflict: &Conflict| matches!(conflict, Conflict::OtherDisk { .. });
+        assert!(conflicts(&mut cluster, second).iter().any(is_other));
+
+        // A follower can tell only once it has committed as far as the lost entry.
+        let follower = others(second)[0];
+        cluster.restart(follower);
+        cluster.run(TIMEOUT * 3);
+        let has_noticed = conflicts(&mut cluster, follower).iter().any(is_other);
+        assert_eq!(has_noticed, later_entries > 0);
     }
 }
