@@ -78,21 +78,28 @@ impl Raft {
 
     /// Adopts the first id of the cluster from a disk that this member trusts, if the id was drawn without this member (rule 7).
     ///
-    /// That happens when the entry that admitted this member is lost. No membership with the id records this disk then, so the
-    /// others would take it for a stranger, also after it is added again.
+    /// That happens when the entry that admitted this member is lost. This member then has no id, or one that was lost too. No
+    /// membership with the real id records this disk, so the others would take it for a stranger, also after it is added again.
     pub(super) fn adopt_missed(&mut self, peer: NodeId, disk: DiskId, theirs: &Credentials) {
-        let has_joined = self.admitted_since() > Index::ZERO;
-        let is_unrecorded = has_joined && self.lacks_id() && theirs.recorded.is_none();
+        let certain = self.log.members().at(self.commit);
+        let may_have_missed = self.admitted_since() > Index::ZERO
+            && certain.is_none_or(|members| members.cluster().is_none())
+            && rank(self.claim()) <= 1
+            && theirs.recorded.is_none();
         let first_id = theirs.claim().filter(|lineage| lineage.recoveries == 0);
+        if !may_have_missed || first_id.is_none() || first_id == self.adopted() {
+            return;
+        }
         // A disk that this member has only heard of may belong to another cluster, which had no id then. The leader that admitted
-        // this member has its vote, and is the only node whose disk is remembered although no membership names it.
-        let has_admitted = self.hard_state.vote == Some(peer) || !self.membership().contains(peer);
+        // this member has its vote, and is the only node whose disk is remembered before the log names any member.
+        let has_admitted =
+            self.hard_state.vote == Some(peer) || self.membership().members().is_empty();
         let trusted = if has_admitted {
             self.known_disk(peer).0
         } else {
             self.recorded_disk(peer)
         };
-        if is_unrecorded && first_id.is_some() && trusted == Some(disk) {
+        if trusted == Some(disk) {
             self.adopt(first_id, Some(peer));
         }
     }

@@ -248,8 +248,9 @@ impl Raft {
                 self.learn_founders(&said.founders);
                 if let Some(lineage) = credentials.and_then(|theirs| theirs.cluster) {
                     self.adopt(Some(lineage), Some(peer));
-                } else {
-                    // The entry that admits this disk may be lost. Then only the leader's disk identifies the cluster.
+                }
+                if credentials.and_then(Credentials::claim).is_none() {
+                    // No id is committed yet. If this leader's entries are lost, only its disk identifies the cluster.
                     self.note(|record| {
                         record.others.entry(peer).or_insert(said.disk);
                     });

@@ -28,8 +28,8 @@
 //!
 //! 6. A leader appends a membership with a new id, and with all disks and addresses, once all members are admitted and can read it. A
 //!    later leader keeps the id that its log contains.
-//! 7. A member adopts the id when it is committed. A new member gets it with its admission. One that was admitted before there was
-//!    an id, by an entry that was lost, takes it from the leader that admitted it, or from a disk that its membership records.
+//! 7. A member adopts the id when it is committed. A new member gets it with its admission. One that was admitted before an id was
+//!    committed, by an entry that was lost, takes it from the leader that admitted it, or from a disk that its membership records.
 //! 8. Nodes with different ids are strangers: they report a [`Conflict`], and save nothing about each other. A member may have missed the
 //!    newest id, so it is no stranger if the membership with that id records its disk. A new disk is no stranger either. Nodes that cannot
 //!    read the id are refused.

@@ -362,6 +362,17 @@ fn a_command_that_waits_for_the_check_of_a_connection_is_refused() {
     );
 }
 
+/// Runs for one heartbeat. Only the member `except` gets entries.
+fn run_without_appends(cluster: &mut Cluster, leader: u64, except: Option<u64>) {
+    cluster.pass(HEARTBEAT);
+    cluster.tick(leader);
+    while let Some(next) = cluster.network.pop_front() {
+        if Some(next.1) == except || !matches!(next.2, Message::Append(_)) {
+            cluster.deliver(next);
+        }
+    }
+}
+
 /// The leader admits the voter 4 with an entry that no other member gets.
 fn admit_unnoticed(cluster: &mut Cluster, leader: u64, gets_the_entry: bool) {
     cluster.boot(4, Disk::default());
@@ -370,13 +381,7 @@ fn admit_unnoticed(cluster: &mut Cluster, leader: u64, gets_the_entry: bool) {
         .unwrap();
     let end = cluster.now + TIMEOUT * 2;
     while cluster.now < end {
-        cluster.pass(HEARTBEAT);
-        cluster.tick(leader);
-        while let Some(next) = cluster.network.pop_front() {
-            if gets_the_entry && next.1 == 4 || !matches!(next.2, Message::Append(_)) {
-                cluster.deliver(next);
-            }
-        }
+        run_without_appends(cluster, leader, gets_the_entry.then_some(4));
     }
     assert!(cluster.raft(4).is_admitted());
     let is_voter = cluster.raft(4).membership().is_voter(NodeId(4));
@@ -467,5 +472,31 @@ fn a_disk_that_a_lost_entry_admitted_does_not_replace_its_successor() {
         cluster.run(TIMEOUT * 3);
         let has_noticed = conflicts(&mut cluster, follower).iter().any(is_other);
         assert_eq!(has_noticed, later_entries > 0);
+    }
+}
+
+#[test]
+fn a_member_that_was_admitted_with_a_lost_id_can_be_added_again() {
+    for gets_the_entry in [false, true] {
+        let mut cluster = founded(&[1, 2], 100);
+        let first = leader(&cluster);
+        // The last founder starts, so the leader appends an id. No other member gets that entry.
+        cluster.boot(3, Disk::default());
+        for _ in 0..100 {
+            run_without_appends(&mut cluster, first, None);
+            cluster.tick(3);
+        }
+        admit_unnoticed(&mut cluster, first, gets_the_entry);
+        let lost = id(&mut cluster, 4);
+        cluster.crash(4);
+        depose(&mut cluster, first);
+        let drawn = id(&mut cluster, first);
+        assert!(lost.is_some() && drawn.is_some() && drawn != lost);
+
+        cluster.restart(4);
+        add(&mut cluster, 4);
+        cluster.run(TIMEOUT * 3);
+        assert_eq!(id(&mut cluster, 4), drawn);
+        assert_healthy(&mut cluster, &[1, 2, 3, 4]);
     }
 }
