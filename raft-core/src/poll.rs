@@ -198,21 +198,22 @@ impl Raft {
         event.map(EventRef::from)
     }
 
-    #[inline(never)]
+    #[inline]
     fn lend_event(&mut self) -> bool {
         // Many reads may be confirmed at once. Updating the last one in place halves the time for each.
         if self.events.is_empty()
+            && let Some(last) = &mut self.lent.0.last
+            && let Some(Event::ReadReady { ticket, index }) = &mut last.event
             && let Some(next) = self.reads.poll_ready()
         {
-            match &mut self.lent.0.last_mut().event {
-                Some(Event::ReadReady { ticket, index }) => (*ticket, *index) = next,
-                event => {
-                    let (ticket, index) = next;
-                    *event = Some(Event::ReadReady { ticket, index });
-                }
-            }
+            (*ticket, *index) = next;
             return true;
         }
+        self.lend_next_event()
+    }
+
+    #[inline(never)]
+    fn lend_next_event(&mut self) -> bool {
         let event = self.next_event();
         let is_some = event.is_some();
         self.lent.0.last_mut().event = event;
@@ -345,7 +346,10 @@ impl Lent {
     fn clear(&mut self) {
         self.is_used = false;
         if let Some(last) = &mut self.last {
-            **last = LastLent::default();
+            last.write = Persist::default();
+            // A read holds no memory, and the next one is updated in place.
+            last.event
+                .take_if(|event| !matches!(event, Event::ReadReady { .. }));
         }
     }
 }
