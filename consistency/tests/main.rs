@@ -8,7 +8,7 @@ mod common {
 mod fuzz;
 mod isolation;
 mod models;
-mod rules;
+mod spec;
 
 // The fuzz targets import their shared code from a crate of this name.
 #[cfg(feature = "json")]

@@ -2,10 +2,10 @@
 
 mod common;
 mod fuzz;
-mod hall;
+mod known_bugs;
 mod multi;
-mod rules;
 mod scripts;
+mod spec;
 
 // The fuzz targets import their shared code from a crate of this name.
 extern crate self as quorate_raft_core_fuzz;

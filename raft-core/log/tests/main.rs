@@ -7,4 +7,4 @@
 
 mod contract;
 mod files;
-mod hall;
+mod known_bugs;

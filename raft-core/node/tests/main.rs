@@ -17,10 +17,10 @@ mod founders;
 mod founding;
 #[cfg(target_os = "linux")]
 mod full;
-mod hall;
 mod host;
 mod joining;
 mod kills;
+mod known_bugs;
 mod large;
 mod late_snapshot;
 mod many;

@@ -51,6 +51,8 @@ mod exhaustive;
 mod explain;
 mod gate;
 mod introduction;
+#[cfg(test)]
+mod known_bugs;
 mod members;
 mod message;
 mod paxos;
@@ -60,8 +62,6 @@ mod record;
 mod removal;
 mod slots;
 mod task;
-#[cfg(test)]
-mod traps;
 mod wire;
 
 pub use ballot::{Ballot, Version};

@@ -20,10 +20,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use quorate_clocks::NodeId;
 
-use super::laws::{History, Summary};
 use super::member::{Input, Member, Noticed};
 use super::names::{self, Names};
 use super::number::{Map, Numbered, Set, Visited, add, contains, iter};
+use super::properties::{History, Summary};
 use super::{Bounds, Explored};
 use crate::{Message, Role};
 

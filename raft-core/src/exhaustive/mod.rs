@@ -14,10 +14,10 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod explore;
-mod laws;
 mod member;
 mod names;
 mod number;
+mod properties;
 
 use std::println;
 

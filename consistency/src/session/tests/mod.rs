@@ -1,5 +1,5 @@
 mod cases;
-mod laws;
+mod properties;
 mod runs;
 mod simulation;
 mod sizes;

@@ -6,8 +6,8 @@ mod resets;
 #[allow(dead_code, reason = "the docs of the layer show this file")]
 #[path = "../../docs/tonic_method.rs"]
 mod tonic_method;
-#[path = "../../tests/traps/work.rs"]
+#[path = "../../tests/layer/work.rs"]
 mod work;
 #[allow(dead_code, reason = "the tests of the layer use the rest")]
-#[path = "../../tests/traps/world.rs"]
+#[path = "../../tests/layer/world.rs"]
 mod world;

@@ -11,8 +11,8 @@ use tracing::field::Field;
 use tracing::subscriber::NoSubscriber;
 use tracing::{Dispatch, Event, Metadata, Subscriber, span};
 
+use super::known_bugs::{TTL, process};
 use super::store::{BreakableCells, State};
-use super::traps::{TTL, process};
 use crate::Lease;
 
 /// Ann releases the lease, Bob loses it to a revocation, and Cid takes it over.

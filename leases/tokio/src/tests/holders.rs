@@ -6,8 +6,8 @@ use quorate_cells::MemoryCells;
 use quorate_leases::{AcquireError, EndReason, FencingToken};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::known_bugs::{TTL, process, stores};
 use super::store::{BreakableCells, State};
-use super::traps::{TTL, process, stores};
 use crate::{Holder, LeaseError};
 
 async fn holder(store: &BreakableCells) -> Holder {

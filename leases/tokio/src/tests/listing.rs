@@ -11,8 +11,8 @@ use quorate_clocks::Instant;
 use quorate_leases::{LeaseTable, Limits};
 use tokio::time::{sleep, timeout};
 
+use super::known_bugs::{TTL, process};
 use super::store::{BreakableCells, State};
-use super::traps::{TTL, process};
 use crate::{Holders, LeaseError, Leases};
 
 async fn next_name(held: &mut Holders<'_>) -> Option<String> {

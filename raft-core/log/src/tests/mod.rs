@@ -11,8 +11,8 @@ mod own_disk;
 mod owner;
 mod prepared;
 mod restart;
-mod rules;
 pub(crate) mod shared;
+mod spec;
 mod store;
 
 use quorate_clocks::NodeId;

@@ -2,6 +2,6 @@
 // The environment sets the number of seeds.
 #![allow(clippy::disallowed_methods)]
 
-mod rules;
 mod simulation;
+mod spec;
 mod wire;

@@ -3,9 +3,9 @@
 mod digest;
 mod fencing;
 mod golden;
-mod laws;
 mod once;
 mod operations;
+mod properties;
 mod queues;
 
 use bytes::Bytes;

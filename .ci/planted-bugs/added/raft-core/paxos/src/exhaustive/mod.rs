@@ -20,7 +20,7 @@ fn planted_bugs_are_noticed() {
     };
     let mut missed = Vec::new();
     for bug in planted::ALL.iter().filter(|bug| bug.list == "paxos") {
-        let tests = ["traps", "random_walks"];
+        let tests = ["known_bugs", "random_walks"];
         match tests
             .into_iter()
             .find_map(|tests| first_failure(bug.name, tests))

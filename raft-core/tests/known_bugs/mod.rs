@@ -18,8 +18,8 @@
 //! | [`membership`] | 61 62 68–71 73 | membership changes while leaders change, and nodes crash and return |
 //! | [`reads`] | 67 74–77 82–84 | answers that must not confirm a read |
 //! | [`leases`] | 78–81 | how long a lease lasts, and what ends it |
-//! | `tests/hall.rs` of quorate-raft-log | 48 | what a crash leaves of a write |
-//! | `tests/hall.rs` of quorate-raft-node | 60 | what a driver must not forget |
+//! | `tests/known_bugs.rs` of quorate-raft-log | 48 | what a crash leaves of a write |
+//! | `tests/known_bugs.rs` of quorate-raft-node | 60 | what a driver must not forget |
 //!
 //! [`register`] checks that each number has exactly one test.
 

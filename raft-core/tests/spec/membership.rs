@@ -1,4 +1,4 @@
-//! Membership changes. `tests/hall` has the bugs of other implementations.
+//! Membership changes. `tests/known_bugs` has the bugs of other implementations.
 
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
 use bytes::Bytes;

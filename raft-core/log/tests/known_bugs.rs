@@ -1,4 +1,4 @@
-//! A known bug of other implementations that concerns the disk. `raft-core/tests/hall` has the others.
+//! A known bug of other implementations that concerns the disk. `raft-core/tests/known_bugs` has the others.
 
 use std::fs;
 use std::path::{Path, PathBuf};

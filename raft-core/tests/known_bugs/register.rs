@@ -20,10 +20,13 @@ const ROOMS: [(&str, &str); 15] = [
     ("snapshots", include_str!("snapshots.rs")),
     ("transfer", include_str!("transfer.rs")),
     ("votes", include_str!("votes.rs")),
-    ("quorate-raft-log", include_str!("../../log/tests/hall.rs")),
+    (
+        "quorate-raft-log",
+        include_str!("../../log/tests/known_bugs.rs"),
+    ),
     (
         "quorate-raft-node",
-        include_str!("../../node/tests/hall.rs"),
+        include_str!("../../node/tests/known_bugs.rs"),
     ),
 ];
 

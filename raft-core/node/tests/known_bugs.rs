@@ -1,4 +1,4 @@
-//! A known bug of another implementation that concerns the driver. `raft-core/tests/hall` has the others.
+//! A known bug of another implementation that concerns the driver. `raft-core/tests/known_bugs` has the others.
 
 use quorate_test_kit::soon;
 use tokio::task::JoinSet;

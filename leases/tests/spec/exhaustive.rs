@@ -4,7 +4,7 @@
 //! In each step a second passes; or a holder sends a request, gives up or does nothing; or a message arrives, perhaps
 //! for the second time; or a holder that may act sends a write; or the lock service restarts. So there can be any pause
 //! between a check and its write. The table, the deadlines and the fence are the real ones. The loop of a real holder
-//! is explored in `traps/holder`.
+//! is explored in `known_bugs/holder`.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -1,6 +1,6 @@
 //! Slow disks: what is durable, and writes that were replaced.
 //!
-//! Writes that remove and append entries are atomic (B-48): `quorate-raft-log` tests that in its own `tests/hall.rs`.
+//! Writes that remove and append entries are atomic (B-48): `quorate-raft-log` tests that in its own `tests/known_bugs.rs`.
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{

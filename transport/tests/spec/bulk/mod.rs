@@ -2,6 +2,6 @@
 
 mod bytes;
 mod hostile;
-mod laws;
 mod pair;
+mod properties;
 mod transfer;

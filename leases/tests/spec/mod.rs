@@ -1,6 +1,6 @@
 //! Rules that always hold, one file for each subject.
 
 mod contract;
-mod crowd_laws;
+mod crowd_properties;
 mod exhaustive;
-mod table_laws;
+mod table_properties;
