@@ -15,8 +15,8 @@ fn stamps(criterion: &mut Criterion) {
         let mut clock = LamportClock::new(NodeId(1));
         bencher.iter(|| clock.tick());
     });
-    // A hybrid clock can give 65,536 stamps in a millisecond. The wall clock moves on by a microsecond for each stamp,
-    // so that they never run out.
+    // A hybrid clock can give 65,536 stamps in a millisecond. The wall clock moves on by a
+    // microsecond for each stamp, so that they never run out.
     group.bench_function("hybrid", |bencher| {
         let mut clock = HybridClock::new(DRIFT);
         let mut wall = wall;

@@ -1,6 +1,7 @@
 //! All kinds of hybrid clocks, on one thread and on two.
 //!
-//! The wall clock stands still and the clocks may run ahead of it without limit, so that only the clock is measured.
+//! The wall clock stands still and the clocks may run ahead of it without limit, so that only the
+//! clock is measured.
 #![allow(
     clippy::disallowed_methods,
     reason = "measures the time of two threads"
@@ -17,7 +18,8 @@ use quorate_clocks::{
 
 const WALL: WallTime = WallTime::from_millis(1_800_000_000_000);
 const UNBOUNDED: Duration = Duration::MAX;
-/// The bound that a durable clock has written to disk. No bench reaches it, so the clock never writes again.
+/// The bound that a durable clock has written to disk. No bench reaches it, so the clock never
+/// writes again.
 const STORED: HybridStamp = HybridStamp::MAX;
 
 fn one_thread(criterion: &mut Criterion) {

@@ -94,7 +94,8 @@ fn rounds(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// The faulty clocks of a simulation: reading one, and a second of five clocks with ten faults each.
+/// The faulty clocks of a simulation: reading one, and a second of five clocks with ten faults
+/// each.
 fn lies(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("clocks/lying");
     let mischief = ClockMischief::new()

@@ -1,4 +1,5 @@
-//! Checking a concurrent history for linearizability, and the operations of a session and its token.
+//! Checking a concurrent history for linearizability, and the operations of a session and its
+//! token.
 
 use std::hint::black_box;
 
@@ -10,7 +11,8 @@ use quorate_consistency::{
 
 type Registers = History<RegisterInput<u64>, RegisterOutput<u64>>;
 
-/// A linearizable history of `width` processes. Each operation takes effect halfway between its call and its return.
+/// A linearizable history of `width` processes. Each operation takes effect halfway between its
+/// call and its return.
 fn overlapping(operations: u64, width: u64) -> Registers {
     let mut history = History::new();
     let mut value = None;

@@ -11,7 +11,8 @@ use quorate_consistency::quick::{
 
 const CLIENTS: u64 = 8;
 
-/// A linearizable history. Each operation takes effect at a random moment between its call and its return.
+/// A linearizable history. Each operation takes effect at a random moment between its call and its
+/// return.
 fn history<A>(operations: u64, mut next: impl FnMut(&mut SplitMix64, u64) -> A) -> Vec<Timed<A>> {
     let mut random = SplitMix64::new(1);
     let mut last_return = vec![0; CLIENTS as usize];
@@ -35,7 +36,8 @@ fn history<A>(operations: u64, mut next: impl FnMut(&mut SplitMix64, u64) -> A) 
         .collect()
 }
 
-/// A history that puts unique values into a container and takes them out. `put` and `take` model the container.
+/// A history that puts unique values into a container and takes them out. `put` and `take` model
+/// the container.
 fn container(
     operations: u64,
     mut put: impl FnMut(u64),

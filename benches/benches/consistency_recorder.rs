@@ -1,4 +1,5 @@
-//! Recording a history on several threads, compared with a list of timestamped operations behind a lock.
+//! Recording a history on several threads, compared with a list of timestamped operations behind a
+//! lock.
 #![allow(clippy::disallowed_methods, reason = "measures the time of threads")]
 
 use std::hint::black_box;

@@ -1,4 +1,5 @@
-//! A key store with a million keys: claim and complete a new key, replay a known one, and expire old ones.
+//! A key store with a million keys: claim and complete a new key, replay a known one, and expire
+//! old ones.
 #![allow(
     clippy::disallowed_methods,
     reason = "times each batch itself, to leave out its preparation"
@@ -46,7 +47,8 @@ fn limits() -> Limits {
     }
 }
 
-/// A store with a million keys. One is claimed each millisecond, and its response expires a million milliseconds later.
+/// A store with a million keys. One is claimed each millisecond, and its response expires a million
+/// milliseconds later.
 fn full() -> KeyStore {
     let mut store = KeyStore::new(limits());
     let retain = Duration::from_millis(KEYS);
@@ -104,7 +106,8 @@ fn store(criterion: &mut Criterion) {
     });
     group.bench_function("replay", |bencher| {
         let mut store = store.clone();
-        // When a client retries, its key is no longer in the processor's caches. So visit all keys, far apart. The stride is prime.
+        // When a client retries, its key is no longer in the processor's caches. So visit all keys,
+        // far apart. The stride is prime.
         let numbers = (0..KEYS).map(|number| number * 7_919 % KEYS);
         let keys: Vec<Key> = numbers.map(key).collect();
         let mut next = 0;

@@ -50,7 +50,8 @@ fn sessions(criterion: &mut Criterion) {
                 let mut step = 0;
                 bencher.iter(|| {
                     step += 1;
-                    // The large odd stride leads to a session that is not in the processor's caches.
+                    // The large odd stride leads to a session that is not in the processor's
+                    // caches.
                     run(&mut sessions, 1 + step * 61_681 % count, step);
                 });
             },

@@ -1,5 +1,5 @@
-//! A key store that threads share, with a million keys, compared with a store behind one lock. Also a duplicate
-//! request that waits for the response of the first.
+//! A key store that threads share, with a million keys, compared with a store behind one lock. Also
+//! a duplicate request that waits for the response of the first.
 #![allow(
     clippy::disallowed_methods,
     reason = "times each batch itself, to leave out its preparation"
@@ -109,7 +109,8 @@ fn one_lock() -> Mutex<KeyStore> {
     Mutex::new(store)
 }
 
-/// Lets each thread claim and complete `iterations` keys. Returns the time from the first start to the last end.
+/// Lets each thread claim and complete `iterations` keys. Returns the time from the first start to
+/// the last end.
 fn run(store: &impl Store, next: &mut u64, threads: u64, iterations: u64) -> Duration {
     let mut spent = Duration::ZERO;
     let mut left = iterations;

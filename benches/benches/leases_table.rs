@@ -1,4 +1,5 @@
-//! A lease table with up to a million leases: single commands, many leases that expire at once, and a new leader.
+//! A lease table with up to a million leases: single commands, many leases that expire at once, and
+//! a new leader.
 //!
 //! Published figures of etcd's leases, for comparison:
 //!

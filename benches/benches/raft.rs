@@ -1,4 +1,5 @@
-//! Three Raft members in one thread: entries, heartbeats, reads and elections. Also the codec of an append message.
+//! Three Raft members in one thread: entries, heartbeats, reads and elections. Also the codec of an
+//! append message.
 
 use std::hint::black_box;
 

@@ -1,5 +1,5 @@
-//! Ten thousand idle Raft groups on three nodes in one thread. One iteration is a heartbeat interval of all groups, or
-//! a command for one idle group.
+//! Ten thousand idle Raft groups on three nodes in one thread. One iteration is a heartbeat
+//! interval of all groups, or a command for one idle group.
 #![allow(
     clippy::disallowed_methods,
     reason = "times each command itself, to leave out the time until its group is idle again"

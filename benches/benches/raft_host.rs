@@ -1,4 +1,5 @@
-//! Many Raft groups on three hosts in one process, with their logs on one disk: writes, idle groups, a slow group, and a restart.
+//! Many Raft groups on three hosts in one process, with their logs on one disk: writes, idle
+//! groups, a slow group, and a restart.
 // A measurement reads the clock and prints.
 #![allow(
     clippy::disallowed_methods,
@@ -111,7 +112,8 @@ impl Cluster {
         cluster
     }
 
-    /// Each caller writes to random groups among the first `groups`. Returns the sorted times of all writes.
+    /// Each caller writes to random groups among the first `groups`. Returns the sorted times of
+    /// all writes.
     async fn write(self: &Arc<Self>, groups: usize, callers: u64, time: Duration) -> Vec<Duration> {
         let end = Instant::now() + time;
         let mut running = JoinSet::new();
@@ -222,7 +224,8 @@ async fn run_many(directory: &Path, groups: usize, time: Duration) {
         .map(|group| group.members[0].status().applied.0)
         .sum();
     let cluster = restart(cluster, directory, &format!("with {entries} entries")).await;
-    // These groups take snapshots, so the entries of all others are written again to free the old files.
+    // These groups take snapshots, so the entries of all others are written again to free the old
+    // files.
     let times = cluster.write(2, 256, 5 * time).await;
     let longest = times.last().expect("a write");
     println!(

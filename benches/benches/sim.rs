@@ -1,8 +1,9 @@
-//! The speed of the simulator, with a Raft cluster of five members, clients, operators and faults. All invariants are
-//! checked after each step.
+//! The speed of the simulator, with a Raft cluster of five members, clients, operators and faults.
+//! All invariants are checked after each step.
 //!
-//! A step is one event of the simulated world: a message that arrives or is lost, a timer, a completed sync or a fault.
-//! Its time includes everything that the members and clients do in response, such as encoding the messages they send.
+//! A step is one event of the simulated world: a message that arrives or is lost, a timer, a
+//! completed sync or a fault. Its time includes everything that the members and clients do in
+//! response, such as encoding the messages they send.
 
 use core::time::Duration;
 use std::hint::black_box;

@@ -1,6 +1,7 @@
 //! The set of members that have work to do.
 
-/// Members that have work to do, at most 64. Iterating removes and returns the member with the lowest number.
+/// Members that have work to do, at most 64. Iterating removes and returns the member with the
+/// lowest number.
 ///
 /// ```
 /// use quorate_benches::Due;

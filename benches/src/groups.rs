@@ -10,7 +10,8 @@ use quorate_transport::Transmit;
 
 use crate::decoded;
 
-/// Three nodes in one thread that host many Raft groups together. Their network and disks take no time.
+/// Three nodes in one thread that host many Raft groups together. Their network and disks take no
+/// time.
 ///
 /// ```
 /// use quorate_benches::MultiCluster;
@@ -83,7 +84,8 @@ impl MultiCluster {
         cluster
     }
 
-    /// Lets one heartbeat interval pass, and delivers the heartbeats of all awake groups and their answers.
+    /// Lets one heartbeat interval pass, and delivers the heartbeats of all awake groups and their
+    /// answers.
     pub fn round(&mut self) {
         self.now = self.now + self.interval;
         for node in &mut self.nodes {

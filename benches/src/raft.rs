@@ -109,9 +109,11 @@ impl RaftCluster {
             .expect("a majority has answered a heartbeat")
     }
 
-    /// Disconnects the leader. The other members elect a new one, which commits the first entry of its term.
+    /// Disconnects the leader. The other members elect a new one, which commits the first entry of
+    /// its term.
     ///
-    /// Call this once for each cluster: the old leader keeps its state, but has missed the election.
+    /// Call this once for each cluster: the old leader keeps its state, but has missed the
+    /// election.
     ///
     /// # Panics
     ///

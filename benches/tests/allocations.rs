@@ -1,4 +1,5 @@
-//! Limits on allocations: how many an operation makes in the steady state, and how many bytes a lease takes.
+//! Limits on allocations: how many an operation makes in the steady state, and how many bytes a
+//! lease takes.
 
 use std::time::Duration;
 
@@ -24,8 +25,8 @@ fn a_batch_costs_the_same_however_many_entries_it_has() {
     for _ in 0..64 {
         cluster.commit(256, &[7; 256]);
     }
-    // Two allocations are made by the cores: the batch and its list of entries, which all members share. The other two
-    // are made by the workload: the read buffer and its reference count.
+    // Two allocations are made by the cores: the batch and its list of entries, which all members
+    // share. The other two are made by the workload: the read buffer and its reference count.
     for batch in [64, 256] {
         assert_eq!(allocations(&mut cluster, batch), 2 + 2);
     }
@@ -208,7 +209,8 @@ fn a_lease_of_a_session_takes_100_bytes_with_its_name() {
     );
 }
 
-/// 60 clients write and read concurrently, and a later read returns a stale value. Trying all orders takes very long.
+/// 60 clients write and read concurrently, and a later read returns a stale value. Trying all
+/// orders takes very long.
 #[test]
 fn a_search_allocates_nothing_for_each_node() {
     let mut history = History::new();

@@ -1,4 +1,5 @@
-//! Checks which package depends on which, and that the pure crates have few dependencies and none that does I/O.
+//! Checks which package depends on which, and that the pure crates have few dependencies and none
+//! that does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -299,8 +300,8 @@ const PURE: [(&str, &[&str]); 7] = [
     ),
 ];
 
-/// Most packages that a pure crate may link into a program with default features, itself included. Procedural macros
-/// do not count.
+/// Most packages that a pure crate may link into a program with default features, itself included.
+/// Procedural macros do not count.
 const MAX_PURE_TREE: usize = 9;
 
 fn packages() -> Vec<Package> {
@@ -343,8 +344,8 @@ fn packages_depend_only_on_what_is_allowed() {
             DependencyKind::Build,
         ] {
             for to in dependencies(package, kind) {
-                // Tests of any package may use the simulator, the checkers, TCP, the kit, private servers, and the package itself with
-                // more features.
+                // Tests of any package may use the simulator, the checkers, TCP, the kit, private
+                // servers, and the package itself with more features.
                 let test = kind == DependencyKind::Development
                     && [
                         "quorate-consistency",

@@ -1,4 +1,5 @@
-//! Checks that each published package contains its licences, README and metadata, and what cargo builds in the workspace.
+//! Checks that each published package contains its licences, README and metadata, and what cargo
+//! builds in the workspace.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -81,7 +82,8 @@ fn cargo_run_builds_quorate_with_the_same_features_as_cargo_build() {
     );
 }
 
-/// With `autotests = false`, cargo ignores a file that is neither a module of `tests/main.rs` nor listed in `Cargo.toml`.
+/// With `autotests = false`, cargo ignores a file that is neither a module of `tests/main.rs` nor
+/// listed in `Cargo.toml`.
 #[test]
 fn every_file_of_tests_is_compiled() {
     let metadata = MetadataCommand::new().no_deps().exec().unwrap();

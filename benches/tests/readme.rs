@@ -1,4 +1,5 @@
-//! Checks that the README copies its Rust code from an example, so that it compiles, and its figures from the comparison.
+//! Checks that the README copies its Rust code from an example, so that it compiles, and its
+//! figures from the comparison.
 
 use std::fs;
 use std::path::Path;

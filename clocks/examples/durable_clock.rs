@@ -1,4 +1,5 @@
-//! Stamps that keep growing after a crash, even if the wall clock is set back. The clock needs one small file.
+//! Stamps that keep growing after a crash, even if the wall clock is set back. The clock needs one
+//! small file.
 //!
 //! `cargo run -p quorate-clocks --example durable_clock`
 

@@ -1,4 +1,5 @@
-//! Two servers write to the same key, and the later write wins on both, although the clock of one server is 80 ms behind.
+//! Two servers write to the same key, and the later write wins on both, although the clock of one
+//! server is 80 ms behind.
 //!
 //! `cargo run -p quorate-clocks --example last_write_wins`
 
@@ -46,7 +47,8 @@ impl Server {
     }
 
     fn receive(&mut self, wall: WallTime, write: Write) -> Result<(), Box<dyn Error>> {
-        // Do this first: if the stamp is from the far future, it fails, and the write must not be stored.
+        // Do this first: if the stamp is from the far future, it fails, and the write must not be
+        // stored.
         self.clock
             .receive(write.stamp.node, write.stamp.stamp, wall)?;
         self.store(write);

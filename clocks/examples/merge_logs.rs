@@ -1,6 +1,8 @@
-//! Merges the logs of three services, so that each line comes after its causes, although the clocks of the services disagree.
+//! Merges the logs of three services, so that each line comes after its causes, although the clocks
+//! of the services disagree.
 //!
-//! Each line begins with a stamp instead of a time, and each request carries the stamp of the line that it follows.
+//! Each line begins with a stamp instead of a time, and each request carries the stamp of the line
+//! that it follows.
 //!
 //! `cargo run -p quorate-clocks --example merge_logs`
 
@@ -31,7 +33,8 @@ impl Service {
         Ok(stamp)
     }
 
-    /// Call this for every request and answer that arrives. An error says that the clock of one service is wrong.
+    /// Call this for every request and answer that arrives. An error says that the clock of one
+    /// service is wrong.
     fn receive(
         &mut self,
         wall: WallTime,

@@ -14,12 +14,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     at_berlin.put(&at_berlin.context(), berlin, "apples".to_owned())?;
     let mut at_tokyo = at_berlin.clone();
 
-    // The network fails, and the customer's two devices reach different servers. Each sends the context that it has read.
+    // The network fails, and the customer's two devices reach different servers. Each sends the
+    // context that it has read.
     let read = at_berlin.context();
     at_berlin.put(&read, berlin, "apples, bread".to_owned())?;
     at_tokyo.put(&read, tokyo, "apples, milk".to_owned())?;
 
-    // The servers reach each other again. Both values replaced "apples", but neither replaced the other.
+    // The servers reach each other again. Both values replaced "apples", but neither replaced the
+    // other.
     at_berlin.sync(&at_tokyo)?;
     at_tokyo.sync(&at_berlin)?;
     assert_eq!(at_berlin, at_tokyo);

@@ -1,14 +1,15 @@
 //! Reads and writes the fields of Quorate's binary formats.
 //!
-//! Only Quorate's own crates use this module. It is public because they depend on this crate, and hidden because it may
-//! change in any version.
+//! Only Quorate's own crates use this module. It is public because they depend on this crate, and
+//! hidden because it may change in any version.
 //!
-//! Fixed-width numbers are little-endian. Varints are LEB128 in their shortest form: seven bits in each byte, the low ones
-//! first, and the top bit set in every byte but the last.
+//! Fixed-width numbers are little-endian. Varints are LEB128 in their shortest form: seven bits in
+//! each byte, the low ones first, and the top bit set in every byte but the last.
 
 /// Takes fields off the front of a byte slice.
 ///
-/// To take [`bytes`](Self::bytes) out of a `Bytes` without a copy, pass the result to `Bytes::slice_ref`.
+/// To take [`bytes`](Self::bytes) out of a `Bytes` without a copy, pass the result to
+/// `Bytes::slice_ref`.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
@@ -37,7 +38,8 @@ impl<'a> Reader<'a> {
         self.rest
     }
 
-    /// Fails if fewer than `needed` bytes are left. Check this before you allocate for a length that was read.
+    /// Fails if fewer than `needed` bytes are left. Check this before you allocate for a length
+    /// that was read.
     #[inline]
     pub const fn need(&self, needed: u64) -> Result<(), Truncated> {
         if needed > self.rest.len() as u64 {
@@ -183,7 +185,8 @@ pub const fn varint_len(value: u64) -> usize {
     (u64::BITS - (value | 1).leading_zeros()).div_ceil(7) as usize
 }
 
-/// The difference between two numbers, so that a small one in either direction is a short varint (zigzag).
+/// The difference between two numbers, so that a small one in either direction is a short varint
+/// (zigzag).
 ///
 /// It wraps: each number has exactly one difference to each other number.
 #[inline]

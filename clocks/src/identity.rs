@@ -4,7 +4,8 @@ use core::fmt;
 
 /// The identity of one member of a cluster.
 ///
-/// Every node of a cluster needs its own number. A node keeps it when it restarts, and gets a new [`Incarnation`].
+/// Every node of a cluster needs its own number. A node keeps it when it restarts, and gets a new
+/// [`Incarnation`].
 ///
 /// ```
 /// use quorate_clocks::NodeId;
@@ -52,9 +53,10 @@ impl fmt::Display for Incarnation {
 
 /// One life of one node, as the owner of a counter.
 ///
-/// A replica that lost its disk and counts from one again would give old numbers to new events. Other replicas would take
-/// them for events that they know, and its writes would vanish. With the incarnation in the identity, each life has its own
-/// counter. Start a new life whenever a node is not sure of its last count.
+/// A replica that lost its disk and counts from one again would give old numbers to new events.
+/// Other replicas would take them for events that they know, and its writes would vanish. With the
+/// incarnation in the identity, each life has its own counter. Start a new life whenever a node is
+/// not sure of its last count.
 ///
 /// ```
 /// use quorate_clocks::{Actor, Incarnation, NodeId};

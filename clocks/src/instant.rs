@@ -5,8 +5,9 @@ use core::time::Duration;
 
 /// A point on a monotonic clock: nanoseconds since an origin that the caller picks.
 ///
-/// Use it for timeouts, deadlines and time spans. Only compare instants of the same clock. The origin is usually the start
-/// of the process, or zero in a simulation. It cannot be converted to a date: use [`WallTime`](crate::WallTime) for that.
+/// Use it for timeouts, deadlines and time spans. Only compare instants of the same clock. The
+/// origin is usually the start of the process, or zero in a simulation. It cannot be converted to a
+/// date: use [`WallTime`](crate::WallTime) for that.
 ///
 /// The range is 584 years. All operations saturate and never panic.
 ///

@@ -6,8 +6,9 @@ use crate::{Causality, NodeId, Relation};
 
 /// The time of an event on a [`LamportClock`]: a count, and the node that counted.
 ///
-/// Stamps are ordered by `time` and then by `node`, so all nodes agree which of two stamps is smaller. If one event can have
-/// influenced another, its stamp is smaller. The reverse is not true: the event with the smaller stamp may be unrelated.
+/// Stamps are ordered by `time` and then by `node`, so all nodes agree which of two stamps is
+/// smaller. If one event can have influenced another, its stamp is smaller. The reverse is not
+/// true: the event with the smaller stamp may be unrelated.
 ///
 /// ```
 /// use quorate_clocks::{LamportStamp, NodeId};
@@ -47,8 +48,9 @@ impl LamportStamp {
     }
 }
 
-/// Known for stamps of one node, which are in the order of their events, and for stamps of different nodes with equal times,
-/// which are concurrent. Otherwise `None`: the smaller stamp may belong to a cause or to an unrelated event.
+/// Known for stamps of one node, which are in the order of their events, and for stamps of
+/// different nodes with equal times, which are concurrent. Otherwise `None`: the smaller stamp may
+/// belong to a cause or to an unrelated event.
 impl Causality for LamportStamp {
     fn relate(&self, other: &Self) -> Option<Relation> {
         let (mine, theirs) = (self.time, other.time);
@@ -67,11 +69,12 @@ impl fmt::Display for LamportStamp {
 
 /// A logical clock: it counts events, and moves past every stamp that it receives.
 ///
-/// L. Lamport, "Time, Clocks, and the Ordering of Events in a Distributed System", Communications of the ACM 21(7), 1978:
-/// rules IR1 and IR2, and the total order of the section "Ordering the Events Totally".
+/// L. Lamport, "Time, Clocks, and the Ordering of Events in a Distributed System", Communications
+/// of the ACM 21(7), 1978: rules IR1 and IR2, and the total order of the section "Ordering the
+/// Events Totally".
 ///
-/// Peers must be trusted: one stamp near `u64::MAX` uses up the clocks of all nodes that hear of it. A
-/// [`HybridClock`](crate::HybridClock) refuses stamps from the far future.
+/// Peers must be trusted: one stamp near `u64::MAX` uses up the clocks of all nodes that hear of
+/// it. A [`HybridClock`](crate::HybridClock) refuses stamps from the far future.
 ///
 /// ```
 /// use quorate_clocks::{LamportClock, NodeId};
@@ -95,8 +98,8 @@ impl LamportClock {
         Self { node, time: 0 }
     }
 
-    /// Continues after a restart: every new stamp is larger than `last`. The node must have stored `last` before sending
-    /// any larger stamp.
+    /// Continues after a restart: every new stamp is larger than `last`. The node must have stored
+    /// `last` before sending any larger stamp.
     pub const fn resume(node: NodeId, last: LamportStamp) -> Self {
         Self {
             node,
@@ -122,7 +125,8 @@ impl LamportClock {
         self.move_past(self.time.max(stamp.time))
     }
 
-    /// The latest stamp, to store for [`resume`](Self::resume). Its time is zero before the first event.
+    /// The latest stamp, to store for [`resume`](Self::resume). Its time is zero before the first
+    /// event.
     pub const fn last(&self) -> LamportStamp {
         LamportStamp {
             time: self.time,
@@ -141,7 +145,8 @@ impl LamportClock {
 
 /// A Lamport clock cannot count past `u64::MAX`, or received a stamp with that count.
 ///
-/// At one event per nanosecond, counting that far takes 584 years. So a peer must have sent an invalid stamp.
+/// At one event per nanosecond, counting that far takes 584 years. So a peer must have sent an
+/// invalid stamp.
 ///
 /// ```
 /// use quorate_clocks::{LamportClock, LamportStamp, NodeId};

@@ -1,8 +1,9 @@
 //! Clocks that put the events of many machines in order, although their wall clocks disagree.
 //!
-//! Two servers write to the same record, and the later write must win. Wall clocks cannot decide that: they differ between
-//! machines, jump back, and repeat, so a new write can lose against an old one. The stamps of these clocks travel with the
-//! messages, so the effect of an event always has a larger stamp than the event.
+//! Two servers write to the same record, and the later write must win. Wall clocks cannot decide
+//! that: they differ between machines, jump back, and repeat, so a new write can lose against an
+//! old one. The stamps of these clocks travel with the messages, so the effect of an event always
+//! has a larger stamp than the event.
 //!
 //! ```
 //! use core::time::Duration;
@@ -44,23 +45,27 @@
 //! | store stamps in JSON or SQL | [`PackedStamp`](PackedStamp#in-json) | |
 //! | test code that reads clocks | [`ManualClock`], [`LyingClocks`] | |
 //!
-//! [`SystemClock`] reads the machine's clocks. All others are told the time, so tests and simulations run the same code as
-//! production.
+//! [`SystemClock`] reads the machine's clocks. All others are told the time, so tests and
+//! simulations run the same code as production.
 //!
 //! # Limits
 //!
-//! - If one event can have influenced another, its hybrid or Lamport stamp is smaller. The reverse is not true: a smaller
-//!   stamp may belong to an unrelated event. [`Causality`] says what two stamps reveal.
-//! - Hybrid clocks refuse stamps that are too far ahead of the wall clock. All other clocks trust the stamps that they
-//!   receive. Their documentation says what a false stamp can do.
+//! - If one event can have influenced another, its hybrid or Lamport stamp is smaller. The reverse
+//!   is not true: a smaller stamp may belong to an unrelated event. [`Causality`] says what two
+//!   stamps reveal.
+//! - Hybrid clocks refuse stamps that are too far ahead of the wall clock. All other clocks trust
+//!   the stamps that they receive. Their documentation says what a false stamp can do.
 //! - Each stamp has one documented encoding. Decoders refuse all other bytes with [`DecodeError`].
 //!
 //! # Features
 //!
-//! - `std` (default): conversions between [`WallTime`] and [`std::time::SystemTime`]. Without it, the crate is `no_std`.
-//! - `alloc` (enabled by `std`): everything that needs a heap. Without it, there are hybrid, Lamport, Bloom and interval clocks.
+//! - `std` (default): conversions between [`WallTime`] and [`std::time::SystemTime`]. Without it,
+//!   the crate is `no_std`.
+//! - `alloc` (enabled by `std`): everything that needs a heap. Without it, there are hybrid,
+//!   Lamport, Bloom and interval clocks.
 //! - `system-clock`: [`SystemClock`].
-//! - `serde`: `Serialize` and `Deserialize` for stamps and identities. For JSON that a browser reads, use the module `text`.
+//! - `serde`: `Serialize` and `Deserialize` for stamps and identities. For JSON that a browser
+//!   reads, use the module `text`.
 //!
 #![cfg_attr(feature = "system-clock", doc = "[`SystemClock`]: SystemClock")]
 #![cfg_attr(not(feature = "system-clock"), doc = "[`SystemClock`]: #features")]

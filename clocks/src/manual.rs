@@ -6,8 +6,9 @@ use crate::{Instant, WallTime};
 
 /// A clock for tests and simulations: it stands still until its owner moves it.
 ///
-/// Like a machine, it has a monotonic clock and a wall clock. [`advance`](Self::advance) moves both, as passing time does.
-/// [`set_wall`](Self::set_wall) moves only the wall clock, as an operator or NTP does.
+/// Like a machine, it has a monotonic clock and a wall clock. [`advance`](Self::advance) moves
+/// both, as passing time does. [`set_wall`](Self::set_wall) moves only the wall clock, as an
+/// operator or NTP does.
 ///
 /// ```
 /// use core::time::Duration;

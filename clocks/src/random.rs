@@ -1,10 +1,10 @@
 //! Random numbers from a seed.
 
-/// A random number generator whose numbers depend only on its seed: SplitMix64 (Steele, Lea, Flood, "Fast Splittable
-/// Pseudorandom Number Generators", OOPSLA 2014, figure 17).
+/// A random number generator whose numbers depend only on its seed: SplitMix64 (Steele, Lea, Flood,
+/// "Fast Splittable Pseudorandom Number Generators", OOPSLA 2014, figure 17).
 ///
-/// State machines use it because they do no I/O and their runs must be repeatable. It is good for spreading timeouts and
-/// for tests. It is **not** for secrets: one number reveals all the others.
+/// State machines use it because they do no I/O and their runs must be repeatable. It is good for
+/// spreading timeouts and for tests. It is **not** for secrets: one number reveals all the others.
 ///
 /// ```
 /// use quorate_clocks::SplitMix64;
@@ -22,7 +22,8 @@ impl SplitMix64 {
         Self(seed)
     }
 
-    /// The current state: a generator created with this seed returns the same numbers as this one will.
+    /// The current state: a generator created with this seed returns the same numbers as this one
+    /// will.
     ///
     /// ```
     /// use quorate_clocks::SplitMix64;
@@ -46,8 +47,8 @@ impl SplitMix64 {
 
     /// A random number below `bound`, or zero if `bound` is zero.
     ///
-    /// Takes the upper half of the product (Lemire, "Fast Random Integer Generation in an Interval", 2019, §3). The bias is
-    /// at most `bound` / 2^64.
+    /// Takes the upper half of the product (Lemire, "Fast Random Integer Generation in an
+    /// Interval", 2019, §3). The bias is at most `bound` / 2^64.
     pub const fn below(&mut self, bound: u64) -> u64 {
         ((self.next_u64() as u128 * bound as u128) >> 64) as u64
     }

@@ -5,8 +5,9 @@ use core::fmt;
 
 /// The relation of two events in the order of cause and effect.
 ///
-/// Happens-before (Lamport 1978) is a partial order: either one event can have influenced the other, or neither can.
-/// Rust's `PartialOrd` expresses the second case as `None`, which is easy to overlook and makes `<` and `sort` wrong.
+/// Happens-before (Lamport 1978) is a partial order: either one event can have influenced the
+/// other, or neither can. Rust's `PartialOrd` expresses the second case as `None`, which is easy to
+/// overlook and makes `<` and `sort` wrong.
 ///
 /// ```
 /// use quorate_clocks::Relation;
@@ -83,12 +84,13 @@ impl fmt::Display for Relation {
 
 /// Compares stamps by cause and effect.
 ///
-/// Clocks differ in how much their stamps reveal. Version vectors and interval trees always know the relation. Lamport and
-/// hybrid stamps know it only for two stamps of one node, and for equal stamps of different nodes. Time intervals know it
-/// if they do not overlap.
+/// Clocks differ in how much their stamps reveal. Version vectors and interval trees always know
+/// the relation. Lamport and hybrid stamps know it only for two stamps of one node, and for equal
+/// stamps of different nodes. Time intervals know it if they do not overlap.
 ///
-/// The module [`laws`](crate::laws) checks the laws that every implementation keeps: `a.relate(&a)` is `Equal` or `None`,
-/// `a.relate(&b)` is the reverse of `b.relate(&a)`, and `Before` and `Equal` are transitive where they are known.
+/// The module [`laws`](crate::laws) checks the laws that every implementation keeps: `a.relate(&a)`
+/// is `Equal` or `None`, `a.relate(&b)` is the reverse of `b.relate(&a)`, and `Before` and `Equal`
+/// are transitive where they are known.
 ///
 /// ```
 /// use quorate_clocks::{Causality, LamportStamp, NodeId, Relation};

@@ -13,12 +13,14 @@ use crate::{Instant, WallTime};
 
 /// The operating system's clocks: a monotonic clock that counts suspended time, and the wall clock.
 ///
-/// On Linux, [`now`](Self::now) reads `CLOCK_BOOTTIME`. The usual monotonic clock stops while a laptop sleeps or a virtual
-/// machine is suspended, so after an hour of sleep a node would still believe that it holds a lease of ten seconds. Other
-/// Unix systems use `CLOCK_MONOTONIC`, which may or may not count sleep. Windows uses [`std::time::Instant`], and WebAssembly in a browser
+/// On Linux, [`now`](Self::now) reads `CLOCK_BOOTTIME`. The usual monotonic clock stops while a
+/// laptop sleeps or a virtual machine is suspended, so after an hour of sleep a node would still
+/// believe that it holds a lease of ten seconds. Other Unix systems use `CLOCK_MONOTONIC`, which
+/// may or may not count sleep. Windows uses [`std::time::Instant`], and WebAssembly in a browser
 /// `performance.now()`.
 ///
-/// The origin is the moment of creation. Create one clock per process and copy it: only instants of copies can be compared.
+/// The origin is the moment of creation. Create one clock per process and copy it: only instants of
+/// copies can be compared.
 ///
 /// ```
 /// use quorate_clocks::{Instant, SystemClock};

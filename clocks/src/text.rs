@@ -1,7 +1,8 @@
 //! Text forms of stamps and actors, for JSON.
 //!
-//! By default, a stamp is a JSON number above 2⁵³. JavaScript rounds such numbers, so most stamps come back from a browser as
-//! another, often earlier stamp. A text comes back unchanged. It can also be the key of a map, and texts sort like the stamps.
+//! By default, a stamp is a JSON number above 2⁵³. JavaScript rounds such numbers, so most stamps
+//! come back from a browser as another, often earlier stamp. A text comes back unchanged. It can
+//! also be the key of a map, and texts sort like the stamps.
 //!
 //! | type | text |
 //! |---|---|
@@ -9,8 +10,9 @@
 //! | [`NodeStamp`] | `001700000000000+00007@n00000000000000000003` |
 //! | [`Actor`] | `n3.1`, in no special order |
 //!
-//! Use this module with `#[serde(with = …)]` for a field, and [`AsText`] for the keys of a map, in an `Option` or in a list.
-//! Both also read the default form, so old data stays readable. In binary formats they write it, too.
+//! Use this module with `#[serde(with = …)]` for a field, and [`AsText`] for the keys of a map, in
+//! an `Option` or in a list. Both also read the default form, so old data stays readable. In binary
+//! formats they write it, too.
 //!
 //! ```
 //! use std::collections::BTreeMap;
@@ -78,7 +80,8 @@ pub fn deserialize<'de, T: Text, D: Deserializer<'de>>(deserializer: D) -> Resul
     }
 }
 
-/// A value that serde writes as text. For the keys of maps, and for values in an `Option` or a list.
+/// A value that serde writes as text. For the keys of maps, and for values in an `Option` or a
+/// list.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct AsText<T>(pub T);
 

@@ -7,9 +7,10 @@ use crate::instant::nanos;
 
 /// The date that a machine's wall clock shows: nanoseconds since 1970-01-01T00:00:00Z.
 ///
-/// A wall clock may jump forward or back at any moment, and two machines never agree on the time. Use it for dates that
-/// people read, and as the input of a [`HybridClock`](crate::HybridClock). Do not use it for timeouts, or to decide which of
-/// two writes came last. [`Instant`](crate::Instant) is for timeouts, and the two types do not mix:
+/// A wall clock may jump forward or back at any moment, and two machines never agree on the time.
+/// Use it for dates that people read, and as the input of a [`HybridClock`](crate::HybridClock). Do
+/// not use it for timeouts, or to decide which of two writes came last. [`Instant`](crate::Instant)
+/// is for timeouts, and the two types do not mix:
 ///
 /// ```compile_fail
 /// use quorate_clocks::{Instant, WallTime};
@@ -18,7 +19,8 @@ use crate::instant::nanos;
 /// let _ = started.since(WallTime::from_millis(1)); // the types differ
 /// ```
 ///
-/// The range ends in the year 2554, and dates before 1970 become 1970. All operations saturate and never panic.
+/// The range ends in the year 2554, and dates before 1970 become 1970. All operations saturate and
+/// never panic.
 ///
 /// ```
 /// use core::time::Duration;

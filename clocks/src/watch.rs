@@ -7,16 +7,17 @@ use crate::{Instant, NodeId, NodeStamp, PackedStamp, WallTime};
 
 /// Watches a node's clocks for problems that an operator should know about.
 ///
-/// A hybrid clock hides the errors of the wall clock, so a clock that is a day off can stay unnoticed. The watch reads no
-/// clocks: pass it what the node sees anyway. Each call returns at most one event, and the caller decides what to do.
+/// A hybrid clock hides the errors of the wall clock, so a clock that is a day off can stay
+/// unnoticed. The watch reads no clocks: pass it what the node sees anyway. Each call returns at
+/// most one event, and the caller decides what to do.
 ///
-/// - [`handle_time`](Self::handle_time), about once a second, detects jumps of the wall clock by comparing it with the
-///   monotonic clock. That clock must count suspended time, as [`SystemClock`](crate#features) does on Linux; otherwise a
-///   suspend looks like a jump.
-/// - [`handle_stamp`](Self::handle_stamp), about as often, detects stamps that are too far ahead of the wall clock. It
-///   reports the beginning and the end.
-/// - [`handle_remote`](Self::handle_remote), for each message *before* the clock receives it, detects another node with
-///   this node's id.
+/// - [`handle_time`](Self::handle_time), about once a second, detects jumps of the wall clock by
+///   comparing it with the monotonic clock. That clock must count suspended time, as
+///   [`SystemClock`](crate#features) does on Linux; otherwise a suspend looks like a jump.
+/// - [`handle_stamp`](Self::handle_stamp), about as often, detects stamps that are too far ahead of
+///   the wall clock. It reports the beginning and the end.
+/// - [`handle_remote`](Self::handle_remote), for each message *before* the clock receives it,
+///   detects another node with this node's id.
 ///
 /// ```
 /// use core::time::Duration;
@@ -49,7 +50,8 @@ pub struct ClockWatch<const COUNTER_BITS: u32 = 16> {
 impl ClockWatch {
     /// Watches the clocks of `node`, and reports jumps and leads of more than `threshold`.
     ///
-    /// Half of the clock's `max_drift` is a good threshold, because other nodes refuse stamps beyond `max_drift`.
+    /// Half of the clock's `max_drift` is a good threshold, because other nodes refuse stamps
+    /// beyond `max_drift`.
     pub const fn new(node: NodeId, threshold: Duration) -> Self {
         Self::packed(node, threshold)
     }
@@ -68,8 +70,8 @@ impl<const COUNTER_BITS: u32> ClockWatch<COUNTER_BITS> {
 
     /// Compares the node's monotonic and wall clock. Read both right after each other.
     ///
-    /// Between two calls they may diverge by the threshold, plus one millisecond per second: NTP adjusts a clock's speed by
-    /// at most half of that, and crystals are much more exact.
+    /// Between two calls they may diverge by the threshold, plus one millisecond per second: NTP
+    /// adjusts a clock's speed by at most half of that, and crystals are much more exact.
     pub fn handle_time(
         &mut self,
         now: Instant,
@@ -95,7 +97,8 @@ impl<const COUNTER_BITS: u32> ClockWatch<COUNTER_BITS> {
 
     /// Compares the latest stamp of the node's hybrid clock with the wall clock.
     ///
-    /// A lead begins above the threshold and ends at half of it, so a lead near the threshold does not cause many events.
+    /// A lead begins above the threshold and ends at half of it, so a lead near the threshold does
+    /// not cause many events.
     pub fn handle_stamp(
         &mut self,
         last: PackedStamp<COUNTER_BITS>,
@@ -114,11 +117,12 @@ impl<const COUNTER_BITS: u32> ClockWatch<COUNTER_BITS> {
         None
     }
 
-    /// Checks the stamp of a message for this node's id. `last` is the latest stamp of this node's clock, read after the
-    /// message arrived and **before** the clock receives its stamp.
+    /// Checks the stamp of a message for this node's id. `last` is the latest stamp of this node's
+    /// clock, read after the message arrived and **before** the clock receives its stamp.
     ///
-    /// If a stamp has this node's id but is above `last`, either another node uses the id, or this node lost its state. Then
-    /// two events can have the same stamp. A duplicate that is behind this node goes unnoticed until it gets ahead.
+    /// If a stamp has this node's id but is above `last`, either another node uses the id, or this
+    /// node lost its state. Then two events can have the same stamp. A duplicate that is behind
+    /// this node goes unnoticed until it gets ahead.
     pub fn handle_remote(
         &self,
         stamped: NodeStamp<COUNTER_BITS>,
@@ -150,7 +154,8 @@ impl<const COUNTER_BITS: u32> ClockWatch<COUNTER_BITS> {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub enum ClockEvent<const COUNTER_BITS: u32 = 16> {
-    /// The wall clock advanced by more than the monotonic clock. New stamps may be from the future, and cannot be revoked.
+    /// The wall clock advanced by more than the monotonic clock. New stamps may be from the future,
+    /// and cannot be revoked.
     WallWentForward {
         /// How much more.
         by: Duration,
@@ -168,8 +173,9 @@ pub enum ClockEvent<const COUNTER_BITS: u32 = 16> {
         /// The date that it should show, according to the monotonic clock.
         expected: WallTime,
     },
-    /// Stamps are ahead of the wall clock by more than the threshold. Either the wall clock was set back, or it is behind
-    /// those of other nodes, or more stamps are issued than the counter has values.
+    /// Stamps are ahead of the wall clock by more than the threshold. Either the wall clock was set
+    /// back, or it is behind those of other nodes, or more stamps are issued than the counter has
+    /// values.
     LeadBegan {
         /// The latest stamp.
         last: PackedStamp<COUNTER_BITS>,

@@ -12,15 +12,16 @@ const NONE: u32 = u32::MAX;
 
 /// A set of deadlines in which inserting, moving and cancelling take constant time.
 ///
-/// Most leases, retention times and election timeouts are moved or cancelled before they expire. In a heap or tree, each
-/// change takes logarithmic time and several cache misses. A hierarchical timing wheel (Varghese and Lauck, "Hashed and
-/// Hierarchical Timing Wheels", SOSP 1987, scheme 7) sorts deadlines coarsely at first, and more finely as they come near.
-/// It has eleven levels of 64 slots, so it distinguishes every nanosecond of a `u64`, and moves each deadline to a lower
-/// level at most ten times.
+/// Most leases, retention times and election timeouts are moved or cancelled before they expire. In
+/// a heap or tree, each change takes logarithmic time and several cache misses. A hierarchical
+/// timing wheel (Varghese and Lauck, "Hashed and Hierarchical Timing Wheels", SOSP 1987, scheme 7)
+/// sorts deadlines coarsely at first, and more finely as they come near. It has eleven levels of 64
+/// slots, so it distinguishes every nanosecond of a `u64`, and moves each deadline to a lower level
+/// at most ten times.
 ///
-/// Deadlines expire in order. The order of equal deadlines depends only on the calls that were made. [`pop`](Self::pop)
-/// does all the work that is needed; [`step`](Self::step) does a constant amount, for callers that must limit how long they
-/// are busy.
+/// Deadlines expire in order. The order of equal deadlines depends only on the calls that were
+/// made. [`pop`](Self::pop) does all the work that is needed; [`step`](Self::step) does a constant
+/// amount, for callers that must limit how long they are busy.
 ///
 /// ```
 /// use quorate_clocks::{Instant, TimingWheel};
@@ -40,14 +41,15 @@ const NONE: u32 = u32::MAX;
 /// ```
 #[derive(Clone, Debug)]
 pub struct TimingWheel<T> {
-    /// Deadlines up to this time have expired. All others are sorted by the highest digit in which they differ from it.
+    /// Deadlines up to this time have expired. All others are sorted by the highest digit in which
+    /// they differ from it.
     elapsed: u64,
     /// One bit for each slot of each level: whether it contains deadlines.
     occupied: [u64; LEVELS],
     /// The first and the last node of each slot, level by level.
     lists: Vec<(u32, u32)>,
-    /// The slot whose deadlines are being moved to lower levels. It gets no new ones: `elapsed` is where the slot begins, so
-    /// they differ from `elapsed` only in lower digits.
+    /// The slot whose deadlines are being moved to lower levels. It gets no new ones: `elapsed` is
+    /// where the slot begins, so they differ from `elapsed` only in lower digits.
     begun: usize,
     nodes: Vec<Node<T>>,
     /// The first free node.
@@ -183,7 +185,8 @@ impl<T> TimingWheel<T> {
         }
     }
 
-    /// Like [`pop`](Self::pop), but does only a constant amount of work, so it may have to be called again.
+    /// Like [`pop`](Self::pop), but does only a constant amount of work, so it may have to be
+    /// called again.
     pub fn step(&mut self, now: Instant) -> WheelStep<T> {
         if let Some(index) = self.moving() {
             self.unlink(index);
@@ -221,8 +224,8 @@ impl<T> TimingWheel<T> {
         }
     }
 
-    /// An instant before which no deadline expires: the earliest deadline or a little before it. `None` if there are no
-    /// deadlines.
+    /// An instant before which no deadline expires: the earliest deadline or a little before it.
+    /// `None` if there are no deadlines.
     pub fn next(&self) -> Option<Instant> {
         if self.moving().is_some() {
             return Some(Instant::from_nanos(self.elapsed));
@@ -237,7 +240,8 @@ impl<T> TimingWheel<T> {
         let level = self.occupied.iter().position(|slots| *slots != 0)?;
         let slot = self.occupied.get(level)?.trailing_zeros();
         let shift = BITS * level as u32;
-        // The slot begins where the higher digits equal those of `elapsed` and the lower ones are zero.
+        // The slot begins where the higher digits equal those of `elapsed` and the lower ones are
+        // zero.
         let above = u64::MAX.checked_shl(shift + BITS).unwrap_or(0);
         let start = (self.elapsed & above) | u64::from(slot) << shift;
         Some((level * SLOTS + slot as usize, start))
@@ -442,7 +446,8 @@ mod tests {
                         }
                         while let Some((at, item)) = wheel.pop(Instant::from_nanos(now)) {
                             prop_assert_eq!(model.remove(&item), Some(at.as_nanos()));
-                            // Deadlines that were in the past when they were set expire with the next call.
+                            // Deadlines that were in the past when they were set expire with the
+                            // next call.
                             let at = at.as_nanos().max(before);
                             prop_assert!(at >= last && at <= now);
                             last = at;

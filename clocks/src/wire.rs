@@ -7,8 +7,8 @@ use crate::{Actor, Incarnation, NodeId};
 
 /// Bytes cannot be decoded.
 ///
-/// Each value has exactly one encoding, so equal values have equal bytes, which can be hashed and signed. Decoders refuse
-/// all other encodings.
+/// Each value has exactly one encoding, so equal values have equal bytes, which can be hashed and
+/// signed. Decoders refuse all other encodings.
 ///
 /// ```
 /// use quorate_clocks::DecodeError;
@@ -62,7 +62,8 @@ pub(crate) fn read_actor(reader: &mut Reader<'_>) -> Result<Actor, DecodeError> 
     Ok(Actor::new(node, Incarnation(reader.varint()?)))
 }
 
-/// Reads the number of items that follow, each of which takes at least `min_size` bytes (one or more).
+/// Reads the number of items that follow, each of which takes at least `min_size` bytes (one or
+/// more).
 ///
 /// Refuses a number that does not fit the remaining bytes, so the caller can allocate for it.
 pub(crate) fn read_count(reader: &mut Reader<'_>, min_size: u64) -> Result<usize, DecodeError> {

@@ -2,8 +2,8 @@
 //!
 //! `cargo run -p quorate-consistency --example check_a_store [page.html]`
 //!
-//! The store has a common bug: its replica gets each write only together with the next one. Replace it with your own
-//! store, and run this while links break and machines crash.
+//! The store has a common bug: its replica gets each write only together with the next one. Replace
+//! it with your own store, and run this while links break and machines crash.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // This example uses threads.
 
 use std::error::Error;
@@ -35,8 +35,8 @@ impl Store {
 
 fn run_client(store: &Store, mut lane: Lane<RegisterInput<u64>, RegisterOutput<u64>>, first: u64) {
     for value in first..first + 20 {
-        // Call the lane before you send the request, and end the operation after the answer has arrived. If a request
-        // times out, end it with `unknown()`, never with `failed()`.
+        // Call the lane before you send the request, and end the operation after the answer has
+        // arrived. If a request times out, end it with `unknown()`, never with `failed()`.
         let write = lane.call(RegisterInput::Write(value));
         store.write(value);
         write.ok(RegisterOutput::Written);

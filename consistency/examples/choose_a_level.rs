@@ -1,4 +1,5 @@
-//! Three operations of a shop, and what a replica does with each of them, with and without a partition.
+//! Three operations of a shop, and what a replica does with each of them, with and without a
+//! partition.
 //!
 //! `cargo run -p quorate-consistency --example choose_a_level`
 

@@ -6,7 +6,8 @@ use std::error::Error;
 
 use quorate_consistency::session::{Admit, Op, Session, Token};
 
-/// A replica of a store with a single log. The state is the last entry that the replica has applied.
+/// A replica of a store with a single log. The state is the last entry that the replica has
+/// applied.
 struct Replica {
     name: &'static str,
     log: Vec<&'static str>,
@@ -17,8 +18,8 @@ impl Replica {
         self.log.len() as u64
     }
 
-    /// Answers a read with the value and a new token, or with `None` if the replica misses something that the user has
-    /// seen.
+    /// Answers a read with the value and a new token, or with `None` if the replica misses
+    /// something that the user has seen.
     fn read(&self, token: &str) -> Result<Option<(&'static str, String)>, Box<dyn Error>> {
         // In production, read the token from a header of the request.
         let mut session = Session::default().with_token(token.parse::<Token>()?);

@@ -2,8 +2,9 @@
 //!
 //! `cargo run -p quorate-consistency --example watch_a_store`
 //!
-//! The store has a common bug: a client reads the balance and writes a new one, and others can do the same in between. Replace it
-//! with your own store. The memory of the monitor does not grow, so the clients can run for days.
+//! The store has a common bug: a client reads the balance and writes a new one, and others can do
+//! the same in between. Replace it with your own store. The memory of the monitor does not grow, so
+//! the clients can run for days.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // This example uses threads.
 
 use std::sync::Mutex;
@@ -14,7 +15,8 @@ use quorate_consistency::{Action, Outcome, Seen};
 
 fn run_client(process: u64, balance: &Mutex<Option<Bytes>>, monitor: &Mutex<Monitor>) {
     for number in 0.. {
-        // Tell the monitor before you send the first request, and again after the last answer has arrived.
+        // Tell the monitor before you send the first request, and again after the last answer has
+        // arrived.
         let transaction = monitor.lock().unwrap().begin(process);
         let old = balance.lock().unwrap().clone();
         std::thread::yield_now();

@@ -1,9 +1,10 @@
 //! Records transactions of two stores, and finds out which isolation each one keeps.
 //!
-//! The first store runs one transaction after the other. The second one gives each transaction a snapshot, and lets it commit unless
-//! another one changed the same keys in the meantime.
+//! The first store runs one transaction after the other. The second one gives each transaction a
+//! snapshot, and lets it commit unless another one changed the same keys in the meantime.
 //!
-//! `cargo run --release --example which_isolation 1000000` judges a million transactions of each store.
+//! `cargo run --release --example which_isolation 1000000` judges a million transactions of each
+//! store.
 // An example may read the clock and its arguments.
 #![allow(clippy::disallowed_methods)]
 

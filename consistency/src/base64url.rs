@@ -41,8 +41,8 @@ pub(crate) fn decode(text: &str) -> Result<Vec<u8>, usize> {
             bits = bits << 6 | six;
         }
         let [_, first, second, third] = bits.to_be_bytes();
-        // One character has less than a byte. Unused bits of the last character must be 0, so that each byte
-        // string has only one text.
+        // One character has less than a byte. Unused bits of the last character must be 0, so that
+        // each byte string has only one text.
         let (bytes, unused): (&[u8], u32) = match group.len() {
             4 => (&[first, second, third], 0),
             3 => (&[first, second], bits & 0xFF),

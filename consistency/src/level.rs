@@ -9,11 +9,12 @@ use thiserror::Error;
 
 use crate::choose::{ConsistencyModel, Models};
 
-/// How fresh a read must be. The client requests a level with each read, and the answer tells which level it got.
+/// How fresh a read must be. The client requests a level with each read, and the answer tells which
+/// level it got.
 ///
-/// Each level in this list is cheaper than the previous one, and works in more failures. During a partition, a store
-/// must either refuse reads or answer with less (CAP). Without a partition, it still trades latency for consistency
-/// (PACELC). The level makes both choices for each read.
+/// Each level in this list is cheaper than the previous one, and works in more failures. During a
+/// partition, a store must either refuse reads or answer with less (CAP). Without a partition, it
+/// still trades latency for consistency (PACELC). The level makes both choices for each read.
 ///
 /// | Level | A read shows | Cost without failures | Without a majority |
 /// |---|---|---|---|
@@ -23,8 +24,8 @@ use crate::choose::{ConsistencyModel, Models};
 /// | `bounded-<ms>` | every write that was acknowledged longer ago than the bound | frequent messages from the leader | serves until the bound has passed since the last contact, then refuses |
 /// | `eventual` | some earlier state of the store | none | serves (PA/EL) |
 ///
-/// `session` and `bounded` do not imply each other: a session read can miss other clients' writes for any time, and a
-/// bounded read can show an older state than the client's previous read.
+/// `session` and `bounded` do not imply each other: a session read can miss other clients' writes
+/// for any time, and a bounded read can show an older state than the client's previous read.
 ///
 /// ```
 /// use core::time::Duration;
@@ -40,18 +41,18 @@ use crate::choose::{ConsistencyModel, Models};
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum Level {
-    /// The read takes effect at one moment between its call and its answer (Herlihy and Wing, 1990). This is the
-    /// default.
+    /// The read takes effect at one moment between its call and its answer (Herlihy and Wing,
+    /// 1990). This is the default.
     #[default]
     Linearizable,
-    /// Linearizable as long as the clocks of leader and followers drift apart by less than the configured bound. If a
-    /// clock exceeds the bound, reads can be stale, and nobody notices.
+    /// Linearizable as long as the clocks of leader and followers drift apart by less than the
+    /// configured bound. If a clock exceeds the bound, reads can be stale, and nobody notices.
     Lease,
     /// Read your writes and monotonic reads (Terry et al., 1994), for clients that send a
     /// [`Token`](crate::session::Token).
     Session,
-    /// The read misses at most the writes of this last period. The text form has whole milliseconds: fractions are cut,
-    /// so that it never allows more.
+    /// The read misses at most the writes of this last period. The text form has whole
+    /// milliseconds: fractions are cut, so that it never allows more.
     Bounded(Duration),
     /// The current state of whichever replica answers. Successive reads can go back in time.
     Eventual,
@@ -60,8 +61,8 @@ pub enum Level {
 impl Level {
     /// Whether a read that was served at this level satisfies a request for `asked`.
     ///
-    /// `Lease` does not satisfy `Linearizable`, because it depends on clocks. It satisfies all other levels. This is a
-    /// partial order.
+    /// `Lease` does not satisfy `Linearizable`, because it depends on clocks. It satisfies all
+    /// other levels. This is a partial order.
     pub fn satisfies(self, asked: Self) -> bool {
         match (self, asked) {
             (Self::Linearizable, _) | (_, Self::Eventual) => true,
@@ -73,7 +74,8 @@ impl Level {
         }
     }
 
-    /// Whether a linearizability check should include reads at this level: `Linearizable` and `Lease`.
+    /// Whether a linearizability check should include reads at this level: `Linearizable` and
+    /// `Lease`.
     pub const fn is_linearizable(self) -> bool {
         matches!(self, Self::Linearizable | Self::Lease)
     }

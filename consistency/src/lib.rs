@@ -1,8 +1,10 @@
-//! Keeps users from seeing stale data on replicated stores, and finds consistency violations in recorded histories.
+//! Keeps users from seeing stale data on replicated stores, and finds consistency violations in
+//! recorded histories.
 //!
-//! A replicated store can answer a read from any replica. Replicas lag, so users miss their own writes, or see a value
-//! change and change back. Whether that is allowed must be decided for each operation, enforced when a replica answers,
-//! and tested while clocks jump, links break and machines crash.
+//! A replicated store can answer a read from any replica. Replicas lag, so users miss their own
+//! writes, or see a value change and change back. Whether that is allowed must be decided for each
+//! operation, enforced when a replica answers, and tested while clocks jump, links break and
+//! machines crash.
 //!
 //! ```
 //! use quorate_consistency::{
@@ -46,22 +48,23 @@
 //! | a lock, a lease with fencing tokens | [`Mutex`], [`FencedLease`] |
 //! | something else | your own [`Model`], or a [`Nondeterministic`] one |
 //!
-//! The folder `examples` has complete programs: `read_your_writes`, `choose_a_level`, `check_a_store`, `which_isolation` and
-//! `watch_a_store`.
+//! The folder `examples` has complete programs: `read_your_writes`, `choose_a_level`,
+//! `check_a_store`, `which_isolation` and `watch_a_store`.
 //!
 //! # Limits
 //!
-//! - A check only sees what was recorded. Record a timeout as [`Outcome::Unknown`], never as [`Outcome::Failed`]: the
-//!   request may still take effect.
-//! - Checking linearizability takes exponential time in the worst case. When the [`Budget`] is used up, the verdict is
-//!   [`Verdict::Unknown`]. If every written value is different, registers, sets, queues, stacks and priority queues
-//!   take `O(n log n)`, see [`quick`].
-//! - A session protects only what its own user saw. Use a [`Level`] or a [`choose::Policy`] to limit how old other data
-//!   may be.
+//! - A check only sees what was recorded. Record a timeout as [`Outcome::Unknown`], never
+//!   as [`Outcome::Failed`]: the request may still take effect.
+//! - Checking linearizability takes exponential time in the worst case. When the [`Budget`] is used
+//!   up, the verdict is [`Verdict::Unknown`]. If every written value is different, registers, sets,
+//!   queues, stacks and priority queues take `O(n log n)`, see [`quick`].
+//! - A session protects only what its own user saw. Use a [`Level`] or a [`choose::Policy`] to
+//!   limit how old other data may be.
 //!
 //! # Features
 //!
-//! - `std` (default): [`formats`] and [`SharedRecorder`]. Without it, the crate is `no_std` with `alloc`.
+//! - `std` (default): [`formats`] and [`SharedRecorder`]. Without it, the crate is `no_std` with
+//!   `alloc`.
 //! - `json`: the JSON file format for histories.
 //! - `serde`: `Serialize` and `Deserialize` for levels, models, tokens and histories.
 #![cfg_attr(docsrs, feature(doc_cfg))]

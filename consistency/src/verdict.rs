@@ -1,7 +1,8 @@
 //! The result of a check.
 
 use thiserror::Error;
-/// The result of a check, with its evidence: a witness `W` that the history is correct, or a violation `V`.
+/// The result of a check, with its evidence: a witness `W` that the history is correct, or a
+/// violation `V`.
 ///
 /// `Unknown` means neither yes nor no.
 ///
@@ -82,7 +83,8 @@ pub enum Inconclusive {
         /// The number of operations.
         operations: usize,
     },
-    /// The order of some writes is not known, and the history has no times that would help to find it.
+    /// The order of some writes is not known, and the history has no times that would help to find
+    /// it.
     #[error(
         "no answer within {limit} steps, as nobody saw the order of some writes. Record when each transaction was called and \
          returned, or list the transactions in the order in which they ran"

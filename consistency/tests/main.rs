@@ -1,4 +1,5 @@
-//! The tests of `quorate-consistency`. They are one program, because each program takes time to compile and to link.
+//! The tests of `quorate-consistency`. They are one program, because each program takes time to
+//! compile and to link.
 
 mod common {
     pub(crate) mod made;

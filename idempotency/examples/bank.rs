@@ -1,6 +1,8 @@
-//! A payment that is charged by a bank. The server crashes after the charge, and the retry does not charge again.
+//! A payment that is charged by a bank. The server crashes after the charge, and the retry does not
+//! charge again.
 //!
-//! The bank takes idempotency keys too. Every attempt at the payment sends it the same key, [`Key::downstream`].
+//! The bank takes idempotency keys too. Every attempt at the payment sends it the same key,
+//! [`Key::downstream`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! An HTTP handler for payments. A payment request that is retried runs once and gets the same answer.
+//! An HTTP handler for payments. A payment request that is retried runs once and gets the same
+//! answer.
 
 use bytes::Bytes;
 use quorate_clocks::SystemClock;
@@ -24,7 +25,8 @@ impl Server {
         }
     }
 
-    /// Answers `POST /payments` with a status and a body. `tenant` comes from the authentication, never from a header.
+    /// Answers `POST /payments` with a status and a body. `tenant` comes from the authentication,
+    /// never from a header.
     fn post_payment(&mut self, tenant: &str, idempotency_key: &[u8], body: &[u8]) -> (u16, Bytes) {
         let key = match Key::parse_header(tenant, idempotency_key) {
             Ok(key) => key,
@@ -33,7 +35,8 @@ impl Server {
         let request = Request::new(&key, Fingerprint::of([("body", body)])).aged();
         let attempt = match self.store.claim(self.now(), request) {
             Ok(Claim::Run(attempt)) => attempt,
-            // The first attempt may have charged the customer before it crashed. `examples/bank.rs` shows what to do.
+            // The first attempt may have charged the customer before it crashed. `examples/bank.rs`
+            // shows what to do.
             Ok(Claim::TakeOver(_)) => return (500, "ask support whether you were charged".into()),
             Ok(Claim::Replay(response)) => return (201, response),
             Ok(Claim::AlreadyApplied) => return (204, Bytes::new()),

@@ -1,6 +1,8 @@
-//! A replicated counter. Clients number their requests, and "add 3" is applied once however often it is sent.
+//! A replicated counter. Clients number their requests, and "add 3" is applied once however often
+//! it is sent.
 //!
-//! Every replica applies the same commands from a log. The time of each command stands in the log too.
+//! Every replica applies the same commands from a log. The time of each command stands in the log
+//! too.
 
 use bytes::Bytes;
 use quorate_clocks::Instant;
@@ -14,8 +16,8 @@ struct Counter {
 }
 
 impl Counter {
-    /// Applies "add `n`". One entry of the log begins the request, changes the counter and completes the request, so a
-    /// replica that has the change also knows the request.
+    /// Applies "add `n`". One entry of the log begins the request, changes the counter and
+    /// completes the request, so a replica that has the change also knows the request.
     fn add(
         &mut self,
         now: Instant,
@@ -52,7 +54,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     assert_eq!(counter.add(now, &first, 3)?, three);
     assert_eq!(counter.add(now, &first, 3)?, three); // a retry
 
-    // The next request says that the client has received the answer to the first one, which is forgotten.
+    // The next request says that the client has received the answer to the first one, which is
+    // forgotten.
     let second = SessionRequest {
         sequence: 1,
         first_unacknowledged: 1,

@@ -1,4 +1,5 @@
-//! Four threads get the same request at once. One of them runs it, and the others wait for its answer.
+//! Four threads get the same request at once. One of them runs it, and the others wait for its
+//! answer.
 // This example starts threads.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -13,8 +14,8 @@ use quorate_idempotency::{
     Class, Fingerprint, Joined, Key, Limits, Policy, Request, SharedClaim, SharedStore, Waiting,
 };
 
-/// Waits until the first request is answered, or until its lease has expired. An async program awaits with a timeout
-/// instead.
+/// Waits until the first request is answered, or until its lease has expired. An async program
+/// awaits with a timeout instead.
 fn wait(waiting: Waiting) -> Option<Joined> {
     struct Unpark(Thread);
     impl Wake for Unpark {

@@ -5,16 +5,16 @@ use core::time::Duration;
 use quorate_clocks::{Instant, WallTime};
 use thiserror::Error;
 
-/// The clock for a [`KeyStore`](crate::KeyStore). Its times count from 1970, like the creation times in keys, and it
-/// never jumps.
+/// The clock for a [`KeyStore`](crate::KeyStore). Its times count from 1970, like the creation
+/// times in keys, and it never jumps.
 ///
-/// It reads the wall clock once, when it is created, and then follows the monotonic clock. So a correction of the wall
-/// clock moves no deadline.
+/// It reads the wall clock once, when it is created, and then follows the monotonic clock. So a
+/// correction of the wall clock moves no deadline.
 ///
 /// - For a store that lives in one process, create the clock with [`new`](Self::new).
-/// - For a store that was restored from a snapshot or a log, and on each new leader of a replicated store, use
-///   [`continue_from`](Self::continue_from). The leader puts the time into each entry of the log, and all replicas use
-///   that time.
+/// - For a store that was restored from a snapshot or a log, and on each new leader of a replicated
+///   store, use [`continue_from`](Self::continue_from). The leader puts the time into each entry of
+///   the log, and all replicas use that time.
 ///
 /// ```
 /// use quorate_clocks::SystemClock;
@@ -53,15 +53,17 @@ impl KeyClock {
         }
     }
 
-    /// Like [`new`](Self::new), for a store that had a time before: `last` is its [`now`](crate::KeyStore::now).
+    /// Like [`new`](Self::new), for a store that had a time before: `last` is its
+    /// [`now`](crate::KeyStore::now).
     ///
-    /// The clock starts at `last` if the wall clock is behind it. `away` is the longest time for which the store can
-    /// have had no calls. It protects the store from a wall clock that is far ahead, which would expire all keys.
+    /// The clock starts at `last` if the wall clock is behind it. `away` is the longest time for
+    /// which the store can have had no calls. It protects the store from a wall clock that is far
+    /// ahead, which would expire all keys.
     ///
     /// # Errors
     ///
-    /// Fails if the wall clock is more than `away` after `last`. Correct the wall clock. If so much time has really
-    /// passed, use [`new`](Self::new).
+    /// Fails if the wall clock is more than `away` after `last`. Correct the wall clock. If so much
+    /// time has really passed, use [`new`](Self::new).
     ///
     /// ```
     /// use core::time::Duration;

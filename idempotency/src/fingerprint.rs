@@ -2,10 +2,12 @@
 
 use core::fmt;
 
-/// A hash of what a request asks for. It tells a retry from another request that got the same key by mistake.
+/// A hash of what a request asks for. It tells a retry from another request that got the same key
+/// by mistake.
 ///
-/// Hash the fields that decide what the request does, such as its method and its body. Leave out what differs between a
-/// request and its retry, such as a trace id or the time of sending. The order of the fields counts.
+/// Hash the fields that decide what the request does, such as its method and its body. Leave out
+/// what differs between a request and its retry, such as a trace id or the time of sending. The
+/// order of the fields counts.
 ///
 /// ```
 /// use quorate_idempotency::Fingerprint;
@@ -23,18 +25,18 @@ use core::fmt;
 ///
 /// # Format
 ///
-/// The first 16 bytes, little-endian, of BLAKE3 in key derivation mode with the context `quorate-idempotency 2026
-/// request fingerprint v1`. The input is, for each field, the length of the name as a little-endian `u64`, the name,
-/// the length of the value as a little-endian `u64`, and the value. Snapshots contain fingerprints, so this format does
-/// not change.
+/// The first 16 bytes, little-endian, of BLAKE3 in key derivation mode with the context
+/// `quorate-idempotency 2026 request fingerprint v1`. The input is, for each field, the length of
+/// the name as a little-endian `u64`, the name, the length of the value as a little-endian `u64`,
+/// and the value. Snapshots contain fingerprints, so this format does not change.
 ///
 /// # Security
 ///
-/// Finding a request with a given fingerprint takes about 2^128 trials. Finding two requests that share one takes about
-/// 2^64, and harms only the scope of the client that uses them.
+/// Finding a request with a given fingerprint takes about 2^128 trials. Finding two requests that
+/// share one takes about 2^64, and harms only the scope of the client that uses them.
 ///
-/// The hash has no secret. Whoever can guess all fields of a request can check the guess against its fingerprint, so do
-/// not publish fingerprints of secret fields.
+/// The hash has no secret. Whoever can guess all fields of a request can check the guess against
+/// its fingerprint, so do not publish fingerprints of secret fields.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Fingerprint(pub u128);
 

@@ -4,15 +4,16 @@ use alloc::vec::Vec;
 
 /// Maps a 32-bit hash to a place in an array of the caller. An entry takes 8 bytes.
 ///
-/// With a million keys, cache misses take most of the time. Searching for a new key and inserting it touches one cache
-/// line of this table; a table that stores its tags separately touches two. It uses open addressing with linear probing
-/// and Robin Hood hashing (Celis, 1986), so that a search for an absent key ends early.
+/// With a million keys, cache misses take most of the time. Searching for a new key and inserting
+/// it touches one cache line of this table; a table that stores its tags separately touches two. It
+/// uses open addressing with linear probing and Robin Hood hashing (Celis, 1986), so that a search
+/// for an absent key ends early.
 ///
 /// If attackers can choose what is hashed, the hash must use a secret.
 #[derive(Clone, Default)]
 pub(crate) struct Index {
-    /// Each is 0, or the hash in the upper half and the place plus one in the lower half. The length is 0 or a power of
-    /// two.
+    /// Each is 0, or the hash in the upper half and the place plus one in the lower half. The
+    /// length is 0 or a power of two.
     slots: Vec<u64>,
     len: usize,
 }

@@ -12,10 +12,12 @@ use crate::fingerprint::first_half;
 
 /// The name of a request: a scope that the server sets, and a name that the client chose.
 ///
-/// The scope says who may use the name, such as a tenant. Take it from the authentication of the request, never from a
-/// header, or one client could read the responses of another. Equal names in two scopes are different keys.
+/// The scope says who may use the name, such as a tenant. Take it from the authentication of the
+/// request, never from a header, or one client could read the responses of another. Equal names in
+/// two scopes are different keys.
 ///
-/// The name has 1 to 255 bytes of printable ASCII, ` ` to `~`, and the scope has 0 to 255. Clones share their text.
+/// The name has 1 to 255 bytes of printable ASCII, ` ` to `~`, and the scope has 0 to 255. Clones
+/// share their text.
 ///
 /// ```
 /// use quorate_idempotency::Key;
@@ -59,15 +61,17 @@ impl Key {
 
     /// Reads the value of an `Idempotency-Key` header.
     ///
-    /// The value is a string in double quotes, in which `\"` and `\\` are the only escapes (RFC 8941, section 3.3.3, as
-    /// draft-ietf-httpapi-idempotency-key-header requires), or the name without quotes. Spaces and tabs around it are
-    /// ignored, and so are parameters after the string, such as `;a=1`.
+    /// The value is a string in double quotes, in which `\"` and `\\` are the only escapes (RFC
+    /// 8941, section 3.3.3, as draft-ietf-httpapi-idempotency-key-header requires), or the name
+    /// without quotes. Spaces and tabs around it are ignored, and so are parameters after the
+    /// string, such as `;a=1`.
     ///
     /// Use [`parse_headers`](Self::parse_headers) to refuse a request with two such headers.
     ///
     /// # Errors
     ///
-    /// Fails if the value is not such a string, if something follows it, or if [`Key::new`] would fail.
+    /// Fails if the value is not such a string, if something follows it, or if [`Key::new`] would
+    /// fail.
     pub fn parse_header(scope: &str, value: &[u8]) -> Result<Self, KeyError> {
         let value = value.trim_ascii();
         let Some(quoted) = value.strip_prefix(b"\"") else {
@@ -120,7 +124,8 @@ impl Key {
         }
     }
 
-    /// Reads the key from the values of all `Idempotency-Key` headers of a request. Returns `None` if there is none.
+    /// Reads the key from the values of all `Idempotency-Key` headers of a request. Returns `None`
+    /// if there is none.
     ///
     /// ```
     /// use quorate_idempotency::{Key, KeyError};
@@ -162,8 +167,8 @@ impl Key {
 
     /// Derives the idempotency key for a call to another service.
     ///
-    /// All attempts at this request get the same key for the same `step`, so the other service recognises a second
-    /// call.
+    /// All attempts at this request get the same key for the same `step`, so the other service
+    /// recognises a second call.
     ///
     /// ```
     /// use quorate_idempotency::Key;
@@ -187,9 +192,10 @@ impl Key {
     /// The time at which the client created the key, by its own clock, if the name contains it.
     /// [`Request::aged`](crate::Request::aged) passes it to the store.
     ///
-    /// Two formats contain a time: a UUID of version 7 with its hyphens (RFC 9562, section 5.7), and a ULID (26
-    /// characters of Crockford's base 32). Agree with your clients on one of them before you use this. Another name
-    /// could look like one by accident, and would be refused as too old.
+    /// Two formats contain a time: a UUID of version 7 with its hyphens (RFC 9562, section 5.7),
+    /// and a ULID (26 characters of Crockford's base 32). Agree with your clients on one of them
+    /// before you use this. Another name could look like one by accident, and would be refused as
+    /// too old.
     ///
     /// ```
     /// use quorate_idempotency::{Key, WallTime};
@@ -257,7 +263,8 @@ impl fmt::Display for Key {
     }
 }
 
-/// The idempotency key of a call to another service, from [`Key::downstream`]. Displayed as 32 hexadecimal digits.
+/// The idempotency key of a call to another service, from [`Key::downstream`]. Displayed as 32
+/// hexadecimal digits.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct DownstreamKey(pub u128);
 

@@ -1,8 +1,8 @@
 //! Runs a retried request once, and gives every retry the same answer.
 //!
-//! A client that gets no answer cannot know whether its request ran. If it sends the request again, the customer may be
-//! charged twice. So the client gives each request a key and repeats the key in every retry, and the server looks it up
-//! here before it does the work.
+//! A client that gets no answer cannot know whether its request ran. If it sends the request again,
+//! the customer may be charged twice. So the client gives each request a key and repeats the key in
+//! every retry, and the server looks it up here before it does the work.
 //!
 //! ```
 //! use bytes::Bytes;
@@ -50,18 +50,19 @@
 //! | keep each key in a row of a database | [`KeyStore::snapshot_without_settings`] |
 //! | know when such a row may be deleted | [`KeyStore::keep_until`] |
 //!
-//! The module [`store`] explains what happens after a crash, how long keys are kept, and how to choose the settings.
+//! The module [`store`] explains what happens after a crash, how long keys are kept, and how to
+//! choose the settings.
 //!
 //! # Limits
 //!
-//! * The crate does no I/O. A store that lives in one process forgets everything when the process ends, and a retry
-//!   then runs again. To survive that, apply the calls from a replicated log, or write [snapshots](KeyStore::snapshot)
-//!   in the same transaction as the work.
-//! * If an attempt crashes after its work and before [`complete`](KeyStore::complete), nobody can know whether the work
-//!   is done. The next request gets [`Claim::TakeOver`].
-//! * The store forgets a key after the time in [`Policy::success`], 24 hours by default. Clients must stop retrying
-//!   before that. Keys that carry their creation time, such as UUIDs of version 7, do not have this limit: see
-//!   [`Request::aged`].
+//! * The crate does no I/O. A store that lives in one process forgets everything when the process
+//!   ends, and a retry then runs again. To survive that, apply the calls from a replicated log, or
+//!   write [snapshots](KeyStore::snapshot) in the same transaction as the work.
+//! * If an attempt crashes after its work and before [`complete`](KeyStore::complete), nobody can
+//!   know whether the work is done. The next request gets [`Claim::TakeOver`].
+//! * The store forgets a key after the time in [`Policy::success`], 24 hours by default. Clients
+//!   must stop retrying before that. Keys that carry their creation time, such as UUIDs of version
+//!   7, do not have this limit: see [`Request::aged`].
 //!
 //! Without the default feature `std` the crate is `no_std`.
 //!

@@ -6,8 +6,8 @@ use core::iter;
 
 /// Values in numbered places.
 ///
-/// Clones share their pages until one of them changes a page. So a clone takes time for one pointer in every [`PAGE`] places, and the
-/// first change of each page after that copies it.
+/// Clones share their pages until one of them changes a page. So a clone takes time for one pointer
+/// in every [`PAGE`] places, and the first change of each page after that copies it.
 #[derive(Clone)]
 pub(crate) struct Pages<T> {
     pages: Vec<Arc<[Option<T>]>>,

@@ -1,4 +1,5 @@
-//! Atomics and locks: the standard ones and `parking_lot`'s, or loom's when loom explores the interleavings of threads.
+//! Atomics and locks: the standard ones and `parking_lot`'s, or loom's when loom explores the
+//! interleavings of threads.
 
 #[cfg(not(all(test, loom)))]
 pub(crate) use alloc::sync::Arc;

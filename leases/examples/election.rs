@@ -9,8 +9,8 @@ use quorate_leases::{
     Ask, Candidate, CandidateConfig, ElectionEvent, Incarnation, Instant, LeaseTable, Limits,
 };
 
-/// Sends the requests of a candidate to the lock service, and passes the answers back. In a real system they cross a
-/// network.
+/// Sends the requests of a candidate to the lock service, and passes the answers back. In a real
+/// system they cross a network.
 fn exchange(node: &mut Candidate, table: &mut LeaseTable, now: Instant) {
     while let Some(request) = node.poll_transmit(now) {
         let ticket = request.ticket;

@@ -27,8 +27,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut storage = Storage::default();
     let (at, ttl) = (Instant::from_millis, Duration::from_secs(10));
 
-    // Ann gets the lease. Her clock shows something else than that of the lock service, so her deadline counts from
-    // when she sent the request.
+    // Ann gets the lease. Her clock shows something else than that of the lock service, so her
+    // deadline counts from when she sent the request.
     let ann = table.acquire(at(0), "accounts", "ann", ttl)?;
     let safe = SafeUntil::new(at(70_000), ann.remaining, Drift::SLEWED, ttl / 20);
     assert!(safe.is_safe(at(70_500)));

@@ -1,12 +1,15 @@
-//! Locks that expire when their holder dies, and fences that stop a holder that comes back too late.
+//! Locks that expire when their holder dies, and fences that stop a holder that comes back too
+//! late.
 //!
-//! A worker takes a lock, checks that it still holds it, and is about to write. Then it is paused: by a garbage
-//! collection, a page fault, or a suspended virtual machine. The lock service cannot tell a paused worker from a dead
-//! one, so it gives the lock to another. When the first worker wakes up, it overwrites the work of its successor. No
-//! timeout and no check in the worker can prevent that, because the pause may come after the check.
+//! A worker takes a lock, checks that it still holds it, and is about to write. Then it is paused:
+//! by a garbage collection, a page fault, or a suspended virtual machine. The lock service cannot
+//! tell a paused worker from a dead one, so it gives the lock to another. When the first worker
+//! wakes up, it overwrites the work of its successor. No timeout and no check in the worker can
+//! prevent that, because the pause may come after the check.
 //!
-//! A **fence** at the storage prevents it. Every lease has a [`FencingToken`], which is larger than all tokens before.
-//! Each write carries its token, and the fence refuses tokens that are older than one it has seen:
+//! A **fence** at the storage prevents it. Every lease has a [`FencingToken`], which is larger than
+//! all tokens before. Each write carries its token, and the fence refuses tokens that are older
+//! than one it has seen:
 //!
 //! ```
 //! use core::time::Duration;
@@ -42,18 +45,19 @@
 //!
 //! # Limits
 //!
-//! - A lease alone does not keep two holders apart, only a fence does. What cannot be checked where it happens, such as
-//!   sending a mail, cannot be fenced.
-//! - Fences need no clock. Leases need clocks whose speed is wrong by at most a known bound: [`Drift`] says how to
-//!   choose it. The clocks need not show the same time.
-//! - Every call takes the time as an [`Instant`]. Use a clock that never jumps and that counts the time in which the
-//!   machine sleeps, such as [`SystemClock`] of `quorate-clocks`.
-//! - The crate does no I/O, reads no clock, starts no thread, and is `no_std`. Atomic types need 64-bit atomics.
+//! - A lease alone does not keep two holders apart, only a fence does. What cannot be checked where
+//!   it happens, such as sending a mail, cannot be fenced.
+//! - Fences need no clock. Leases need clocks whose speed is wrong by at most a known bound:
+//!   [`Drift`] says how to choose it. The clocks need not show the same time.
+//! - Every call takes the time as an [`Instant`]. Use a clock that never jumps and that counts the
+//!   time in which the machine sleeps, such as [`SystemClock`] of `quorate-clocks`.
+//! - The crate does no I/O, reads no clock, starts no thread, and is `no_std`. Atomic types need
+//!   64-bit atomics.
 //!
 //! # Features
 //!
-//! - `std` (default): names are hashed with a secret from the operating system. Without it, set a secret with
-//!   [`LeaseTable::with_hash_secret`].
+//! - `std` (default): names are hashed with a secret from the operating system. Without it, set a
+//!   secret with [`LeaseTable::with_hash_secret`].
 //! - `serde`: `Serialize` and `Deserialize` for [`FencingToken`].
 //!
 //! [`SystemClock`]: https://docs.rs/quorate-clocks/latest/quorate_clocks/struct.SystemClock.html

@@ -1,6 +1,7 @@
 //! Three members that elect a leader and replicate a command.
 //!
-//! Run it with `cargo run -p quorate-raft-core --example cluster`. Time and messages are simulated, so it ends at once.
+//! Run it with `cargo run -p quorate-raft-core --example cluster`. Time and messages are simulated,
+//! so it ends at once.
 
 use std::collections::VecDeque;
 use std::error::Error;

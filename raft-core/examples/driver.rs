@@ -1,7 +1,9 @@
-//! A driver with a slow disk and a slow network: the leader crashes and restarts, and a fourth member joins.
+//! A driver with a slow disk and a slow network: the leader crashes and restarts, and a fourth
+//! member joins.
 //!
-//! Run it with `cargo run -p quorate-raft-core --example driver`. Time, disks and messages are simulated, so it ends at
-//! once. In production each member is a process, and [`Member::step`] is the body of its loop.
+//! Run it with `cargo run -p quorate-raft-core --example driver`. Time, disks and messages are
+//! simulated, so it ends at once. In production each member is a process, and [`Member::step`] is
+//! the body of its loop.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error;
@@ -40,7 +42,8 @@ struct Member {
     disk: Disk,
     /// Writes that are not durable yet, and when each will be. A crash loses them.
     writing: VecDeque<(Instant, Write<Persist>)>,
-    /// The state of the application. It is not saved, so after a restart the core passes all committed entries again.
+    /// The state of the application. It is not saved, so after a restart the core passes all
+    /// committed entries again.
     applied: Vec<String>,
 }
 

@@ -1,6 +1,7 @@
 //! Linearizable reads: with a heartbeat round, on a lease, and on a follower.
 //!
-//! Run it with `cargo run -p quorate-raft-core --example reads`. Time and messages are simulated, so it ends at once.
+//! Run it with `cargo run -p quorate-raft-core --example reads`. Time and messages are simulated,
+//! so it ends at once.
 
 use std::error::Error;
 

@@ -153,7 +153,8 @@ impl fmt::Display for ReadLoss {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub enum TransferLoss {
-    /// The successor did not catch up, was unreachable, or was not elected within an election timeout.
+    /// The successor did not catch up, was unreachable, or was not elected within an election
+    /// timeout.
     TimedOut,
     /// The successor was removed, or became a learner or a witness.
     CanNotLead,

@@ -10,7 +10,8 @@ use crate::{Index, Raft, Role};
 impl Raft {
     /// On the leader, commits the entries that a quorum holds durably.
     ///
-    /// An entry of an earlier term is committed only together with one of the current term (§5.4.2).
+    /// An entry of an earlier term is committed only together with one of the current term
+    /// (§5.4.2).
     #[inline(always)]
     pub(crate) fn advance_commit(&mut self) {
         let own = self.gate.durable_index();
@@ -22,8 +23,8 @@ impl Raft {
             let is_first_of_term = self.commit < self.term_start;
             self.commit_to(index);
             if is_first_of_term && self.role == Role::Leader {
-                // Reads have waited until the leader knows what is committed. Also, an earlier leader may have left a
-                // joint membership behind.
+                // Reads have waited until the leader knows what is committed. Also, an earlier
+                // leader may have left a joint membership behind.
                 self.advance_reads();
                 self.membership_committed(self.commit);
                 self.record_news();
@@ -79,8 +80,8 @@ impl Raft {
 
     /// Replaces [`Config::zones`](crate::Config::zones), which only the leader uses.
     ///
-    /// If all zones but one are lost, call it on the leader with no zones. Otherwise nothing is committed until another
-    /// zone is back.
+    /// If all zones but one are lost, call it on the leader with no zones. Otherwise nothing is
+    /// committed until another zone is back.
     ///
     /// ```
     /// use quorate_clocks::{Instant, NodeId};
@@ -105,7 +106,8 @@ impl Raft {
         }
     }
 
-    /// The last entry, up to `by_quorum`, that voters in two zones hold. Without zones, it is `by_quorum`.
+    /// The last entry, up to `by_quorum`, that voters in two zones hold. Without zones, it is
+    /// `by_quorum`.
     pub(crate) fn held_in_two_zones(&self, by_quorum: Index) -> Index {
         if self.config.zones.is_empty() {
             return by_quorum;

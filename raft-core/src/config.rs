@@ -15,49 +15,55 @@ use crate::{Membership, StartError, message};
 pub struct Config {
     /// This member.
     pub id: NodeId,
-    /// The first members of the cluster, including this one. Empty for a member that [joins later](Self::joining).
+    /// The first members of the cluster, including this one. Empty for a member that [joins
+    /// later](Self::joining).
     ///
     /// **Never change this list**, even when members come and go: use
-    /// [`Raft::change_membership`](crate::Raft::change_membership) for that. The list is used until the log or a
-    /// snapshot names the members. If some members of a cluster of three started with five founders, they could elect a
-    /// second leader. `quorate-raft-log` saves the founders at the first start and refuses others. With
-    /// [`Raft::identify`](crate::Raft::identify), the founders also compare their lists.
+    /// [`Raft::change_membership`](crate::Raft::change_membership) for that. The list is used until
+    /// the log or a snapshot names the members. If some members of a cluster of three started with
+    /// five founders, they could elect a second leader. `quorate-raft-log` saves the founders at
+    /// the first start and refuses others. With [`Raft::identify`](crate::Raft::identify), the
+    /// founders also compare their lists.
     pub founders: Membership,
-    /// A follower stands for election when it has not heard from a leader for one to two of these. Default: 500 ms.
-    /// Minimum: twice `heartbeat_interval`.
+    /// A follower stands for election when it has not heard from a leader for one to two of these.
+    /// Default: 500 ms. Minimum: twice `heartbeat_interval`.
     pub election_timeout: Duration,
     /// The time between heartbeats of an idle leader. Default: 100 ms.
     pub heartbeat_interval: Duration,
-    /// Whether this member, at its first start as a founder, waits until a majority of the *other* founders know its
-    /// disk. Default: false.
+    /// Whether this member, at its first start as a founder, waits until a majority of the *other*
+    /// founders know its disk. Default: false.
     ///
-    /// By default as many founders as an election needs are enough. Then one rare case remains: two of three founders
-    /// acknowledge commands while the third has never run, one of the two loses its disk, and the other is down when the
-    /// third starts. The lost disk and the third then found a second cluster. With this setting, three of three founders
-    /// or four of five must be up at the first start.
+    /// By default as many founders as an election needs are enough. Then one rare case remains: two
+    /// of three founders acknowledge commands while the third has never run, one of the two loses
+    /// its disk, and the other is down when the third starts. The lost disk and the third then
+    /// found a second cluster. With this setting, three of three founders or four of five must be
+    /// up at the first start.
     pub strict_founding: bool,
     /// Additional time that this member waits before it stands for election. Default: zero.
     ///
     /// Set it to a few election timeouts for a member that should lead only if no other can.
     pub election_delay: Duration,
-    /// Whether leaders get leases, which [`Raft::lease_read`](crate::Raft::lease_read) needs. Default: true.
+    /// Whether leaders get leases, which [`Raft::lease_read`](crate::Raft::lease_read) needs.
+    /// Default: true.
     ///
-    /// A member then refuses to vote for an election timeout after it has heard from a leader, even after a restart.
+    /// A member then refuses to vote for an election timeout after it has heard from a leader, even
+    /// after a restart.
     ///
-    /// To change `election_timeout` in a running cluster, first restart every member with `leases` off, and keep each
-    /// one stopped for an election timeout. Turn `leases` on again once all members have the new timeout. Otherwise a
-    /// leader with the longer timeout could serve old data after the others have elected a new one.
+    /// To change `election_timeout` in a running cluster, first restart every member with `leases`
+    /// off, and keep each one stopped for an election timeout. Turn `leases` on again once all
+    /// members have the new timeout. Otherwise a leader with the longer timeout could serve old
+    /// data after the others have elected a new one.
     pub leases: bool,
-    /// The maximum error of a member's clock rate, in parts per million. Default: 10,000, which is 1 %. Leases are
-    /// shortened by it. Only lease reads depend on it.
+    /// The maximum error of a member's clock rate, in parts per million. Default: 10,000, which is
+    /// 1 %. Leases are shortened by it. Only lease reads depend on it.
     pub clock_drift_ppm: u32,
     /// The zone of each member, such as its data centre. Default: empty, which disables this rule.
     ///
-    /// If the members are in two or more zones, an entry is committed only when voters in two of them hold it, in
-    /// addition to a quorum. So the loss of one zone loses no committed entry, but a zone alone commits nothing.
-    /// Elections ignore zones. Only the leader's setting counts, and [`Raft::set_zones`](crate::Raft::set_zones)
-    /// changes it while it runs. To give zones a part in every decision, use
-    /// [`QuorumSet::majority_of`](crate::QuorumSet::majority_of).
+    /// If the members are in two or more zones, an entry is committed only when voters in two of
+    /// them hold it, in addition to a quorum. So the loss of one zone loses no committed entry, but
+    /// a zone alone commits nothing. Elections ignore zones. Only the leader's setting counts, and
+    /// [`Raft::set_zones`](crate::Raft::set_zones) changes it while it runs. To give zones a part
+    /// in every decision, use [`QuorumSet::majority_of`](crate::QuorumSet::majority_of).
     pub zones: BTreeMap<NodeId, u32>,
     /// What this member does if its disk has lost entries that it had acknowledged. Default:
     /// [`LogRegression::Resynchronise`].
@@ -65,36 +71,39 @@ pub struct Config {
     /// Maximum size of a command, in bytes. Default: 1 MiB. The transport must accept
     /// [`max_message_bytes`](Self::max_message_bytes), which grows with it.
     pub max_command_bytes: usize,
-    /// Maximum encoded size of the entries in one append, in bytes. Default: 256 KiB. One entry always fits.
+    /// Maximum encoded size of the entries in one append, in bytes. Default: 256 KiB. One entry
+    /// always fits.
     pub max_append_bytes: usize,
     /// Maximum number of unanswered appends to one follower. Default: 64.
     pub max_appends_in_flight: usize,
-    /// Maximum encoded size of the entries in unanswered appends to one follower, in bytes. Default: 16 MiB. The last
-    /// append may exceed it by up to `max_append_bytes`.
+    /// Maximum encoded size of the entries in unanswered appends to one follower, in bytes.
+    /// Default: 16 MiB. The last append may exceed it by up to `max_append_bytes`.
     pub max_bytes_in_flight: usize,
-    /// Maximum size of the entries that wait for a commit or for this member's disk, in bytes. Default: 64 MiB. Beyond
-    /// it a leader refuses proposals and a follower ignores appends.
+    /// Maximum size of the entries that wait for a commit or for this member's disk, in bytes.
+    /// Default: 64 MiB. Beyond it a leader refuses proposals and a follower ignores appends.
     pub max_uncommitted_bytes: usize,
-    /// Size of the newest entries to keep in memory, in bytes. Default: 16 MiB. Older ones are loaded with
-    /// [`Event::Load`](crate::Event::Load).
+    /// Size of the newest entries to keep in memory, in bytes. Default: 16 MiB. Older ones are
+    /// loaded with [`Event::Load`](crate::Event::Load).
     pub window_bytes: usize,
-    /// Maximum encoded size of the entries in one [`Event::Committed`](crate::Event::Committed), in bytes. Default: 1
-    /// MiB. One entry always fits.
+    /// Maximum encoded size of the entries in one [`Event::Committed`](crate::Event::Committed), in
+    /// bytes. Default: 1 MiB. One entry always fits.
     pub max_committed_bytes: usize,
     /// Maximum number of reads that wait. Default: 65,536.
     pub max_reads: usize,
-    /// Maximum number of messages that wait to be sent; at least the number of members. Default: 16,384. Beyond it the
-    /// oldest are dropped, which Raft tolerates like any lost message.
+    /// Maximum number of messages that wait to be sent; at least the number of members.
+    /// Default: 16,384. Beyond it the oldest are dropped, which Raft tolerates like any lost
+    /// message.
     pub max_outbox: usize,
-    /// Maximum number of entries that a learner may lack when it becomes a voter. Default: 1,000. A learner that has
-    /// not acknowledged any entry cannot become a voter.
+    /// Maximum number of entries that a learner may lack when it becomes a voter. Default: 1,000. A
+    /// learner that has not acknowledged any entry cannot become a voter.
     pub max_promotion_lag: u64,
-    /// Maximum size of a snapshot that this member accepts in messages of Raft, in bytes. Default: 1 GiB. A member that
-    /// needs a larger one cannot catch up, unless the driver transfers it by other means and calls
+    /// Maximum size of a snapshot that this member accepts in messages of Raft, in bytes.
+    /// Default: 1 GiB. A member that needs a larger one cannot catch up, unless the driver
+    /// transfers it by other means and calls
     /// [`Raft::install_snapshot`](crate::Raft::install_snapshot).
     ///
-    /// `quorate-raft-node` does so for every state above 1 MiB. There, the limit only matters while a member of an
-    /// older version needs a snapshot.
+    /// `quorate-raft-node` does so for every state above 1 MiB. There, the limit only matters while
+    /// a member of an older version needs a snapshot.
     pub max_snapshot_bytes: usize,
     /// Size of one piece of a snapshot, in bytes. Default: 256 KiB.
     pub snapshot_chunk_bytes: usize,
@@ -106,12 +115,12 @@ crate::saved::saved!(struct Config {
 
 /// What a member does if its disk has lost entries that it had acknowledged.
 ///
-/// The leader detects the loss of *committed* entries that the member acknowledged to this leader. Other losses go
-/// unnoticed.
+/// The leader detects the loss of *committed* entries that the member acknowledged to this leader.
+/// Other losses go unnoticed.
 ///
-/// In every case the member emits [`Event::LogRegressed`](crate::Event::LogRegressed). Until it has the lost entries
-/// again, it does not stand for election and votes only for candidates that have them. A restart makes it forget the
-/// loss.
+/// In every case the member emits [`Event::LogRegressed`](crate::Event::LogRegressed). Until it has
+/// the lost entries again, it does not stand for election and votes only for candidates that have
+/// them. A restart makes it forget the loss.
 ///
 /// ```
 /// use quorate_clocks::NodeId;
@@ -124,10 +133,11 @@ crate::saved::saved!(struct Config {
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum LogRegression {
     /// The member ignores all messages until it is restarted or
-    /// [`force_membership`](crate::Raft::force_membership) is called, so that an operator can check the disk first.
+    /// [`force_membership`](crate::Raft::force_membership) is called, so that an operator can check
+    /// the disk first.
     Halt,
-    /// The leader makes the member a learner and sends it the entries. [`MembershipChange::voter`] makes it a voter
-    /// again.
+    /// The leader makes the member a learner and sends it the entries. [`MembershipChange::voter`]
+    /// makes it a voter again.
     ///
     /// [`MembershipChange::voter`]: crate::MembershipChange::voter
     RejoinAsLearner,
@@ -142,11 +152,13 @@ crate::saved::saved!(enum LogRegression {
     2 => Resynchronise,
 });
 
-/// Space for the membership in a snapshot chunk, in bytes: enough for 150 members in a joint membership.
+/// Space for the membership in a snapshot chunk, in bytes: enough for 150 members in a joint
+/// membership.
 const MEMBERSHIP_BYTES: usize = 4 << 10;
 
 impl Config {
-    /// Settings for a founder of a cluster in which a majority of `voters` decides. The defaults suit a local network.
+    /// Settings for a founder of a cluster in which a majority of `voters` decides. The defaults
+    /// suit a local network.
     ///
     /// ```
     /// use quorate_clocks::NodeId;
@@ -162,8 +174,8 @@ impl Config {
         Self::founding(id, founders)
     }
 
-    /// Settings for a member that joins a running cluster. It does not stand for election until the log that it
-    /// receives names it as a voter.
+    /// Settings for a member that joins a running cluster. It does not stand for election until the
+    /// log that it receives names it as a voter.
     ///
     /// ```
     /// use quorate_clocks::{Instant, NodeId};
@@ -178,7 +190,8 @@ impl Config {
         Self::founding(id, Membership::default())
     }
 
-    /// Settings for a founder of a cluster with any membership: with weights, learners or witnesses.
+    /// Settings for a founder of a cluster with any membership: with weights, learners or
+    /// witnesses.
     pub const fn founding(id: NodeId, founders: Membership) -> Self {
         Self {
             id,
@@ -208,8 +221,8 @@ impl Config {
 
     /// Maximum size of the body of a message, in bytes.
     ///
-    /// Configure the transport to accept it. If the transport refuses an append for its size, nothing is ever committed
-    /// after that entry.
+    /// Configure the transport to accept it. If the transport refuses an append for its size,
+    /// nothing is ever committed after that entry.
     ///
     /// ```
     /// use quorate_clocks::NodeId;

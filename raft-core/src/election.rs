@@ -15,8 +15,9 @@ impl Raft {
     /// Stands for election now instead of at the election timeout.
     ///
     /// This node first asks whether it could win, so it does not disturb a working leader. With
-    /// [leases](crate::Config::leases) it may not vote, not even for itself, for an election timeout after it has heard
-    /// from a leader. It then stands as soon as that time has passed, unless it hears from a leader again.
+    /// [leases](crate::Config::leases) it may not vote, not even for itself, for an election
+    /// timeout after it has heard from a leader. It then stands as soon as that time has passed,
+    /// unless it hears from a leader again.
     ///
     /// # Errors
     ///
@@ -46,11 +47,11 @@ impl Raft {
         Ok(())
     }
 
-    /// Forgets a leader that is known to have stopped, so that this node votes at once instead of after an election
-    /// timeout.
+    /// Forgets a leader that is known to have stopped, so that this node votes at once instead of
+    /// after an election timeout.
     ///
-    /// Returns false and does nothing if this node leads, or if [leases](crate::Config::leases) are enabled: the leader
-    /// may still rely on its lease.
+    /// Returns false and does nothing if this node leads, or if [leases](crate::Config::leases) are
+    /// enabled: the leader may still rely on its lease.
     pub fn forget_leader(&mut self, now: Instant) -> bool {
         self.advance(now);
         if self.role == Role::Leader || self.config.leases {
@@ -66,8 +67,8 @@ impl Raft {
 
 // Standing for election: follower, pre-candidate, candidate, leader.
 impl Raft {
-    /// Sets the election timeout to a random time between one and two timeouts, so that members do not keep splitting
-    /// the vote (Raft §5.2).
+    /// Sets the election timeout to a random time between one and two timeouts, so that members do
+    /// not keep splitting the vote (Raft §5.2).
     pub(crate) fn reset_election_timer(&mut self) {
         let timeout = self.config.election_timeout;
         let spread = u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX);
@@ -79,7 +80,8 @@ impl Raft {
     pub(crate) fn stand_for_election(&mut self, cause: Cause) {
         self.reset_election_timer();
         let term = self.hard_state.term.next();
-        // The greatest term has no next one. A snapshot that is being installed is not yet a log to win with.
+        // The greatest term has no next one. A snapshot that is being installed is not yet a log to
+        // win with.
         if term == self.hard_state.term || self.restoring.is_some() || !self.may_stand() {
             if self.leader.take().is_some() {
                 self.change_standing(cause);
@@ -104,9 +106,9 @@ impl Raft {
 
     /// Whether this node may stand for election: it must be a voter that holds commands.
     ///
-    /// A node may also stand if the newest membership removes it, unless it knows that the removal is committed: if the
-    /// other members lack the entry that removed the node, nobody else can win (thesis §4.2.2). The node still needs
-    /// the votes of the newest voters.
+    /// A node may also stand if the newest membership removes it, unless it knows that the removal
+    /// is committed: if the other members lack the entry that removed the node, nobody else can win
+    /// (thesis §4.2.2). The node still needs the votes of the newest voters.
     ///
     /// A node whose disk has lost acknowledged entries may not stand until it has them again.
     pub(crate) fn may_stand(&self) -> bool {
@@ -221,8 +223,8 @@ impl Raft {
         self.reset_election_timer();
     }
 
-    /// Steps down if no quorum has answered for an election timeout, so that clients look for another leader (thesis
-    /// §6.2).
+    /// Steps down if no quorum has answered for an election timeout, so that clients look for
+    /// another leader (thesis §6.2).
     pub(crate) fn check_quorum(&mut self) {
         if self.reached_by_quorum(true, |peer| self.is_active(peer)) == Some(true) {
             self.quorum_check_at = self.now + self.config.election_timeout;
@@ -232,7 +234,8 @@ impl Raft {
         }
     }
 
-    /// Counts as a voter of the leader of this term, so that this member cannot help to elect another one.
+    /// Counts as a voter of the leader of this term, so that this member cannot help to elect
+    /// another one.
     pub(crate) fn note_vote(&mut self, term: Term, leader: NodeId) {
         if term > self.hard_state.term {
             self.become_follower(term, None, Cause::HigherTerm { from: leader });
@@ -273,8 +276,9 @@ impl Raft {
 
     #[inline(never)]
     pub(crate) fn handle_vote(&mut self, from: NodeId, request: VoteRequest) {
-        // A candidate must not depose a leader that this node still hears, so its term is ignored. The exception is the
-        // successor in a leadership transfer: the leader has ended its lease before.
+        // A candidate must not depose a leader that this node still hears, so its term is ignored.
+        // The exception is the successor in a leadership transfer: the leader has ended its lease
+        // before.
         let may_transfer = self.role != Role::Leader || self.transferring() == Some(from);
         let is_bound = self.is_bound_to_a_leader() && !(request.is_transfer && may_transfer);
         if request.term > self.hard_state.term && !is_bound {
@@ -313,7 +317,8 @@ impl Raft {
         last >= self.last_to_vote_by()
     }
 
-    /// Whether this node must not vote, because a leader may still be alive or hold a lease (thesis §6.4.1).
+    /// Whether this node must not vote, because a leader may still be alive or hold a lease (thesis
+    /// §6.4.1).
     pub(crate) fn is_bound_to_a_leader(&self) -> bool {
         let heard = self
             .leader_heard

@@ -34,7 +34,8 @@ pub(crate) use batch::{Batch, BatchIter, ENTRY_OVERHEAD, Payloads};
 /// ```
 #[derive(Clone, Default)]
 pub struct Entries {
-    /// `None` only if there are no entries. Usually the only batch, which then needs no allocation for the list.
+    /// `None` only if there are no entries. Usually the only batch, which then needs no allocation
+    /// for the list.
     first: Option<Batch>,
     /// The other batches, behind a single pointer so that messages are cheap to move.
     rest: Option<Box<Rest>>,
@@ -82,8 +83,8 @@ impl Entries {
         }
     }
 
-    /// The first and the last position of each stretch of consecutive entries of one term. Much faster than iterating
-    /// over all entries. A term may have more than one stretch.
+    /// The first and the last position of each stretch of consecutive entries of one term. Much
+    /// faster than iterating over all entries. A term may have more than one stretch.
     ///
     /// ```
     /// use quorate_raft_core::{Entries, Entry, Index, Payload, Position, Term};
@@ -98,7 +99,8 @@ impl Entries {
         self.batches().map(|batch| (batch.first(), batch.last()))
     }
 
-    /// The entries that set the members, with their indexes. Much faster than iterating over all entries.
+    /// The entries that set the members, with their indexes. Much faster than iterating over all
+    /// entries.
     pub fn memberships(&self) -> impl Iterator<Item = (Index, &Membership)> {
         self.batches().flat_map(Batch::memberships)
     }
@@ -140,8 +142,8 @@ impl Entries {
         self.first.into_iter().chain(rest.0)
     }
 
-    /// Passes the batches to `take`, until it returns false. Faster than [`into_batches`](Self::into_batches) for one
-    /// batch.
+    /// Passes the batches to `take`, until it returns false. Faster than
+    /// [`into_batches`](Self::into_batches) for one batch.
     #[inline]
     pub(crate) fn give_batches(self, mut take: impl FnMut(Batch) -> bool) {
         if let Some(first) = self.first
@@ -257,8 +259,8 @@ impl From<Entries> for Vec<Entry> {
     }
 }
 
-/// Each entry is cloned, which increments the reference count of its payload. Iterate over `&Entries` where that is
-/// enough.
+/// Each entry is cloned, which increments the reference count of its payload. Iterate over
+/// `&Entries` where that is enough.
 impl IntoIterator for Entries {
     type Item = Entry;
     type IntoIter = vec::IntoIter<Entry>;
@@ -333,8 +335,8 @@ impl Collector {
 
     /// Appends an empty entry and `more` that follow it.
     ///
-    /// Returns false and does nothing if they exceed the greatest index, or belong to the run before. So equal entries
-    /// have only one valid encoding.
+    /// Returns false and does nothing if they exceed the greatest index, or belong to the run
+    /// before. So equal entries have only one valid encoding.
     pub(crate) fn push_whole_run(&mut self, first: Position, more: u32) -> bool {
         let before = self.done.last_batch().filter(|_| self.open.is_empty());
         let is_part = before.is_some_and(|before| before.can_grow_by(first));

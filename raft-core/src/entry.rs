@@ -76,8 +76,8 @@ impl fmt::Display for Index {
     }
 }
 
-/// The index and the term of an entry. Together they identify it: a leader writes each index of its term only once
-/// (Raft §5.3).
+/// The index and the term of an entry. Together they identify it: a leader writes each index of its
+/// term only once (Raft §5.3).
 ///
 /// Positions are ordered by term, then by index, as §5.4.1 compares logs.
 ///
@@ -172,12 +172,13 @@ impl<'a> From<&'a Entry> for EntryRef<'a> {
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub enum Payload {
-    /// The first entry of a new leader. It lets the leader commit the entries of earlier terms (Raft §8).
+    /// The first entry of a new leader. It lets the leader commit the entries of earlier terms
+    /// (Raft §8).
     Empty,
     /// A command of the application.
     Command(Bytes),
-    /// The members of the cluster. Each member uses them as soon as its log contains this entry, even before the entry
-    /// is committed (thesis §4.1).
+    /// The members of the cluster. Each member uses them as soon as its log contains this entry,
+    /// even before the entry is committed (thesis §4.1).
     Membership(Membership),
 }
 

@@ -108,13 +108,14 @@ pub enum StartError {
         "{id} is not among the founders; to join a running cluster, start it with `Config::joining`"
     )]
     NotAMember { id: NodeId },
-    /// [`Recovered::memberships`](crate::Recovered::memberships) names an entry outside the log, or is out of order.
+    /// [`Recovered::memberships`](crate::Recovered::memberships) names an entry outside the log, or
+    /// is out of order.
     #[error(
         "`Recovered::memberships` has entry {index} out of order or outside the log, which ends at {last}"
     )]
     MembershipOutsideLog { index: Index, last: Index },
-    /// [`Recovered::memberships`](crate::Recovered::memberships) lacks a membership that the log contains, or has a
-    /// different one at that entry.
+    /// [`Recovered::memberships`](crate::Recovered::memberships) lacks a membership that the log
+    /// contains, or has a different one at that entry.
     #[error(
         "`Recovered::memberships` does not match the membership in entry {index}; list every membership of the log"
     )]
@@ -122,15 +123,15 @@ pub enum StartError {
     /// A setting is out of bounds. `what` names the setting and the bound.
     #[error("{what}")]
     Setting { what: &'static str },
-    /// The recovered entries are not consecutive, or contradict [`Recovered::runs`](crate::Recovered::runs) or
-    /// [`Recovered::last`](crate::Recovered::last).
+    /// The recovered entries are not consecutive, or contradict
+    /// [`Recovered::runs`](crate::Recovered::runs) or [`Recovered::last`](crate::Recovered::last).
     #[error(
         "the recovered log has entry {found} after {after}: entries are missing or out of order, or \
          `Recovered::runs` or `Recovered::last` is wrong"
     )]
     Gap { after: Position, found: Position },
-    /// The recovered term is older than the last entry, so the hard state was lost. Without it the member could vote
-    /// twice in a term.
+    /// The recovered term is older than the last entry, so the hard state was lost. Without it the
+    /// member could vote twice in a term.
     #[error(
         "the saved term is {term}, but the log ends at {last}: the saved term and vote were lost; replace this \
          member by a new one with an empty disk"
@@ -170,13 +171,14 @@ pub enum TransferError {
         "{to} cannot lead: it is a learner, a witness or not a member, or its disk has lost entries"
     )]
     CanNotLead { to: NodeId },
-    /// The successor has not answered for an election timeout. A transfer would only stop writes for another election
-    /// timeout.
+    /// The successor has not answered for an election timeout. A transfer would only stop writes
+    /// for another election timeout.
     #[error("{to} has not answered for an election timeout; check that it runs")]
     Silent { to: NodeId },
 }
 
-/// [`Raft::install_snapshot`](crate::Raft::install_snapshot) refused a snapshot. Nothing has changed.
+/// [`Raft::install_snapshot`](crate::Raft::install_snapshot) refused a snapshot. Nothing has
+/// changed.
 ///
 /// ```
 /// use quorate_raft_core::InstallError;
@@ -220,7 +222,8 @@ pub enum ChangeError {
     NotLeader { leader: Option<NodeId> },
     #[error("the leadership is being transferred to {to}; retry there")]
     Transferring { to: NodeId },
-    /// The leader has committed nothing in its term, so it does not know whether an earlier change is pending.
+    /// The leader has committed nothing in its term, so it does not know whether an earlier change
+    /// is pending.
     #[error("the leader has not committed an entry in its term yet; retry soon")]
     NotReady,
     #[error("the membership change in entry {index} is not committed yet; wait for it")]
@@ -245,14 +248,15 @@ pub enum ChangeError {
         "this node leads, so it needs no force; change the members with `Raft::change_membership`"
     )]
     LeadsAlready,
-    /// [`Raft::force_membership`](crate::Raft::force_membership) was called on a member that could not lead the new
-    /// members.
+    /// [`Raft::force_membership`](crate::Raft::force_membership) was called on a member that could
+    /// not lead the new members.
     #[error(
         "{id} must be a voter in the membership that it forces, and not a witness; add it to the new voters, or call this \
          on one of them"
     )]
     CanNotLead { id: NodeId },
-    /// A new voter is more than [`Config::max_promotion_lag`](crate::Config::max_promotion_lag) entries behind.
+    /// A new voter is more than [`Config::max_promotion_lag`](crate::Config::max_promotion_lag)
+    /// entries behind.
     #[error(
         "{id} holds entries up to {matched} of {last}; let it catch up as a learner, or set \
          `MembershipChange::even_if_behind`"
@@ -262,14 +266,15 @@ pub enum ChangeError {
         matched: Index,
         last: Index,
     },
-    /// The membership can record that a founder came back only once the leader knows the version of all members.
+    /// The membership can record that a founder came back only once the leader knows the version of
+    /// all members.
     #[error(
         "{id} was a founder. To add it again, first start {unmet}, which has never reached this leader, or remove {unmet}; or \
          add a node with a new id"
     )]
     Unmet { id: NodeId, unmet: NodeId },
-    /// A witness holds no commands, so it can never become another kind of member. No other member can become a
-    /// witness.
+    /// A witness holds no commands, so it can never become another kind of member. No other member
+    /// can become a witness.
     #[error(
         "{id} cannot stop or start being a witness; remove it, and add a new member with an empty disk"
     )]
@@ -394,7 +399,8 @@ pub enum MembershipError {
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum Rejection {
-    /// A reachable node was started with other founders. Both lists together could make two clusters.
+    /// A reachable node was started with other founders. Both lists together could make two
+    /// clusters.
     #[error(
         "this member was started with the founders {ours}, but {peer} with {theirs}; use the same list on all founders, or \
          join the running cluster with `Config::joining`"
@@ -404,7 +410,8 @@ pub enum Rejection {
         ours: Membership,
         theirs: Membership,
     },
-    /// This member took part on another disk before. Its vote and the entries that it acknowledged are lost.
+    /// This member took part on another disk before. Its vote and the entries that it acknowledged
+    /// are lost.
     #[error(
         "this member runs on disk {found}, but {peer} knows it on disk {known}: its votes are lost, so it must not vote. \
          Remove it from the cluster, then add it again, or a new member"

@@ -12,7 +12,8 @@ use crate::{
 
 /// Data to make durable, atomically: after a crash the disk has all of it or none.
 ///
-/// Apply the fields in their order. To make that atomic, write each `Persist` as one checksummed record.
+/// Apply the fields in their order. To make that atomic, write each `Persist` as one checksummed
+/// record.
 ///
 /// ```
 /// use quorate_raft_core::{HardState, Persist, Term};
@@ -27,7 +28,8 @@ pub struct Persist {
     pub hard_state: Option<HardState>,
     /// A snapshot that replaces the whole log.
     pub snapshot: Option<Snapshot>,
-    /// Consecutive entries to append. First remove every entry of the log from the first one's index on.
+    /// Consecutive entries to append. First remove every entry of the log from the first one's
+    /// index on.
     pub entries: Entries,
 }
 
@@ -91,14 +93,15 @@ impl<'a> From<&'a Persist> for PersistRef<'a> {
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum Event {
-    /// Apply these entries in order. They follow the ones applied before. Each entry is delivered once between two
-    /// restarts.
+    /// Apply these entries in order. They follow the ones applied before. Each entry is delivered
+    /// once between two restarts.
     Committed { entries: Entries },
-    /// Replace the application's state by this snapshot, which is already durable. A newer snapshot replaces one that
-    /// was not polled.
+    /// Replace the application's state by this snapshot, which is already durable. A newer snapshot
+    /// replaces one that was not polled.
     Restore { snapshot: Snapshot },
-    /// Read entries from the log and pass them to [`Raft::provide_entries`](crate::Raft::provide_entries); pass none if
-    /// the log no longer has them.
+    /// Read entries from the log and pass them to
+    /// [`Raft::provide_entries`](crate::Raft::provide_entries); pass none if the log no longer has
+    /// them.
     Load {
         from: Index,
         /// The last entry, inclusive. The answer may be shorter.
@@ -107,8 +110,9 @@ pub enum Event {
         max_bytes: usize,
     },
     /// The log no longer has the entries that this follower needs. Pass a snapshot to
-    /// [`Raft::provide_snapshot`](crate::Raft::provide_snapshot), or transfer one by other means and pass it to
-    /// [`Raft::install_snapshot`](crate::Raft::install_snapshot) on the follower. The event repeats until one arrives.
+    /// [`Raft::provide_snapshot`](crate::Raft::provide_snapshot), or transfer one by other means
+    /// and pass it to [`Raft::install_snapshot`](crate::Raft::install_snapshot) on the follower.
+    /// The event repeats until one arrives.
     SnapshotWanted { to: NodeId },
     /// This member's disk lost entries that the member had acknowledged: check the disk.
     /// [`Config::log_regression`](crate::Config::log_regression) sets what the member does next.
@@ -118,9 +122,10 @@ pub enum Event {
         /// The last entry of its log.
         last: Position,
     },
-    /// The leader's log contradicts an entry that is committed here, so this member ignored the leader. Either there
-    /// are two clusters, or one of the two disks belongs to another member. Stop this member and find out which log is
-    /// right. The event repeats while that leader sends messages.
+    /// The leader's log contradicts an entry that is committed here, so this member ignored the
+    /// leader. Either there are two clusters, or one of the two disks belongs to another member.
+    /// Stop this member and find out which log is right. The event repeats while that leader sends
+    /// messages.
     LogsDiverged {
         leader: NodeId,
         /// The entry that is committed here.
@@ -128,9 +133,9 @@ pub enum Event {
         /// The leader's entry at the same index.
         theirs: Position,
     },
-    /// The members changed: connect to the new ones. The change may not be committed yet, and may be undone. Stay
-    /// connected to removed members for a while, so that they learn of it. A newer change replaces one that was not
-    /// polled.
+    /// The members changed: connect to the new ones. The change may not be committed yet, and may
+    /// be undone. Stay connected to removed members for a while, so that they learn of it. A newer
+    /// change replaces one that was not polled.
     MembershipChanged {
         /// The entry that sets the members; zero for the founders.
         index: Index,
@@ -138,52 +143,58 @@ pub enum Event {
     },
     /// The leadership was not transferred. This node still leads.
     TransferFailed { to: NodeId, cause: TransferLoss },
-    /// The role, the term or the known leader changed. A newer change replaces one that was not polled.
+    /// The role, the term or the known leader changed. A newer change replaces one that was not
+    /// polled.
     RoleChanged {
         role: Role,
         term: Term,
         leader: Option<NodeId>,
         cause: Cause,
     },
-    /// This node will not report the proposal in [`Event::Committed`]. Each proposal, membership changes included, ends
-    /// in exactly one of the two events.
+    /// This node will not report the proposal in [`Event::Committed`]. Each proposal, membership
+    /// changes included, ends in exactly one of the two events.
     ProposalLost {
-        /// The result of [`Raft::propose`](crate::Raft::propose), or from [`Event::ProposalPlaced`].
+        /// The result of [`Raft::propose`](crate::Raft::propose), or from
+        /// [`Event::ProposalPlaced`].
         position: Position,
         fate: Fate,
     },
-    /// The command of [`Raft::propose_anywhere`](crate::Raft::propose_anywhere) is in the leader's log. Then it ends in
-    /// [`Event::Committed`] or [`Event::ProposalLost`], like a proposal of this node.
+    /// The command of [`Raft::propose_anywhere`](crate::Raft::propose_anywhere) is in the leader's
+    /// log. Then it ends in [`Event::Committed`] or [`Event::ProposalLost`], like a proposal of
+    /// this node.
     ProposalPlaced {
         ticket: ProposeTicket,
         position: Position,
     },
-    /// The command of [`Raft::propose_anywhere`](crate::Raft::propose_anywhere) was refused and never runs. Retry it
-    /// here or on the leader.
+    /// The command of [`Raft::propose_anywhere`](crate::Raft::propose_anywhere) was refused and
+    /// never runs. Retry it here or on the leader.
     ProposalRefused { ticket: ProposeTicket },
-    /// The leader did not answer [`Raft::propose_anywhere`](crate::Raft::propose_anywhere) within an election timeout.
-    /// The command may run or not, and this node will not report it.
+    /// The leader did not answer [`Raft::propose_anywhere`](crate::Raft::propose_anywhere) within
+    /// an election timeout. The command may run or not, and this node will not report it.
     ProposalUnanswered { ticket: ProposeTicket },
     /// Serve the read once the application has applied everything up to `index`.
     ReadReady { ticket: ReadTicket, index: Index },
     /// The read was not confirmed. Retry it here or on the new leader.
     ReadLost { ticket: ReadTicket, cause: ReadLoss },
     /// Save this record of the member's disk in place of the one before, then call
-    /// [`Raft::remembered`](crate::Raft::remembered) with the number. A newer record replaces one that was not polled.
+    /// [`Raft::remembered`](crate::Raft::remembered) with the number. A newer record replaces one
+    /// that was not polled.
     Remember {
         record: Box<DiskRecord>,
         number: u64,
     },
-    /// The other members do not let this one take part. Stop it, after the last [`Event::Remember`] is saved.
+    /// The other members do not let this one take part. Stop it, after the last [`Event::Remember`]
+    /// is saved.
     Rejected(Rejection),
     /// Another node belongs to another cluster, or runs on a new disk. This member ignores it.
     Conflict(Conflict),
     /// A node says that others reach it at this address: connect to it.
     PeerAddress { peer: NodeId, address: String },
-    /// The survivors have agreed to [`Raft::recover`](crate::Raft::recover), and this member leads them. The new membership ends in
-    /// [`Event::Committed`] or [`Event::ProposalLost`].
+    /// The survivors have agreed to [`Raft::recover`](crate::Raft::recover), and this member leads
+    /// them. The new membership ends in [`Event::Committed`] or [`Event::ProposalLost`].
     Recovering(Box<Recovery>),
-    /// [`Raft::recover`](crate::Raft::recover) has failed. The members and their logs are unchanged.
+    /// [`Raft::recover`](crate::Raft::recover) has failed. The members and their logs are
+    /// unchanged.
     NotRecovered(RecoverError),
 }
 
@@ -248,10 +259,12 @@ impl<'a> From<&'a Event> for EventRef<'a> {
 pub enum Fate {
     /// It will never be applied: an entry of a later term took its place.
     Replaced,
-    /// It may have been applied or not: a snapshot replaced that part of the log. Or this node applied it before it knew
-    /// its position, after [`Raft::propose_anywhere`](crate::Raft::propose_anywhere).
+    /// It may have been applied or not: a snapshot replaced that part of the log. Or this node
+    /// applied it before it knew its position, after
+    /// [`Raft::propose_anywhere`](crate::Raft::propose_anywhere).
     Unknown,
-    /// It was applied: the next [`Event::Restore`] contains its effect. The application's answer to it is lost.
+    /// It was applied: the next [`Event::Restore`] contains its effect. The application's answer to
+    /// it is lost.
     InSnapshot,
 }
 
@@ -283,15 +296,15 @@ crate::saved::saved!(enum Role {
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct ReadTicket(pub(crate) u64);
 
-/// Identifies a call of [`Raft::propose_anywhere`](crate::Raft::propose_anywhere) on this node. Later calls have greater
-/// tickets.
+/// Identifies a call of [`Raft::propose_anywhere`](crate::Raft::propose_anywhere) on this node.
+/// Later calls have greater tickets.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct ProposeTicket(pub(crate) u64);
 
 /// Permission to serve a read from the application's state, based on the leader's lease.
 ///
-/// First apply everything up to `index`. Then read the state, and check the clock *after* that: return the result only
-/// if the clock still shows less than `until`.
+/// First apply everything up to `index`. Then read the state, and check the clock *after* that:
+/// return the result only if the clock still shows less than `until`.
 ///
 /// ```
 /// use quorate_clocks::Instant;

@@ -10,8 +10,8 @@ use quorate_clocks::{Instant, NodeId};
 use crate::progress::{Mode, Progress};
 use crate::{Index, Raft, Rejection, Role};
 
-/// Why a member makes no progress: why there is no leader, what the next commit waits for, and why a follower is
-/// behind.
+/// Why a member makes no progress: why there is no leader, what the next commit waits for, and why
+/// a follower is behind.
 ///
 /// Print it when something takes too long.
 ///
@@ -68,17 +68,19 @@ pub enum Leadership {
     },
     /// No leader is known, and this member cannot lead: it is a learner, a witness or not a member.
     CanNotLead,
-    /// The disk of this member has lost acknowledged entries, so it does not stand for election. See
-    /// [`LogRegression`](crate::LogRegression).
+    /// The disk of this member has lost acknowledged entries, so it does not stand for election.
+    /// See [`LogRegression`](crate::LogRegression).
     LacksEntries {
         /// The last entry that it is known to have acknowledged.
         held: Index,
         /// This member ignores all messages.
         is_halted: bool,
     },
-    /// This member runs on a new disk, and neither votes nor acknowledges entries before the others know it.
+    /// This member runs on a new disk, and neither votes nor acknowledges entries before the others
+    /// know it.
     NotAdmitted {
-        /// The founders that do not know the disk yet. Empty for a member that joins: it waits for the leader.
+        /// The founders that do not know the disk yet. Empty for a member that joins: it waits for
+        /// the leader.
         unaware: Vec<NodeId>,
     },
     /// The other members do not let this one take part.
@@ -92,11 +94,13 @@ pub enum Leadership {
         /// Voters that have not answered.
         silent: Vec<NodeId>,
     },
-    /// Another node has recovered the cluster without this member, which does not vote while they are in contact.
+    /// Another node has recovered the cluster without this member, which does not vote while they
+    /// are in contact.
     Superseded { by: NodeId },
 }
 
-/// What the next commit waits for. `commit` is the last committed entry, `last` the last entry of the log.
+/// What the next commit waits for. `commit` is the last committed entry, `last` the last entry of
+/// the log.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
@@ -141,7 +145,8 @@ pub enum PeerState {
         /// The follower must answer before it is sent more.
         is_full: bool,
     },
-    /// The log no longer has the entries that the follower needs, and the driver has not provided a snapshot yet.
+    /// The log no longer has the entries that the follower needs, and the driver has not provided a
+    /// snapshot yet.
     NeedsSnapshot,
     TakesSnapshot {
         /// Bytes that have arrived.
@@ -149,8 +154,8 @@ pub enum PeerState {
         /// The size of the snapshot, in bytes.
         total: u64,
     },
-    /// The snapshot is larger than [`max_snapshot_bytes`](crate::Config::max_snapshot_bytes), so the follower refuses
-    /// it.
+    /// The snapshot is larger than [`max_snapshot_bytes`](crate::Config::max_snapshot_bytes), so
+    /// the follower refuses it.
     RefusesSnapshot {
         /// The size of the snapshot.
         bytes: usize,

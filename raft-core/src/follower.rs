@@ -125,7 +125,8 @@ impl Raft {
             if !self.follow(from, heartbeat.term) {
                 return;
             }
-            // The leader sends a commit index that this log is known to hold, so no comparison of terms is needed.
+            // The leader sends a commit index that this log is known to hold, so no comparison of
+            // terms is needed.
             if heartbeat.commit <= self.log.last().index {
                 self.commit_to(heartbeat.commit);
             } else {
@@ -142,8 +143,8 @@ impl Raft {
         self.reply_after_term(from, Message::HeartbeatReply(reply));
     }
 
-    /// Follows the sender of a leader's message. The message's term must be at least this node's. Returns false if the
-    /// sender cannot be the leader.
+    /// Follows the sender of a leader's message. The message's term must be at least this node's.
+    /// Returns false if the sender cannot be the leader.
     #[inline]
     pub(crate) fn follow(&mut self, from: NodeId, term: Term) -> bool {
         let is_followed = self.role == Role::Follower && self.leader == Some(from);
@@ -189,7 +190,8 @@ impl Raft {
     }
 }
 
-/// Whether the entries are consecutive after `previous`, and their terms ascend and are at most the leader's.
+/// Whether the entries are consecutive after `previous`, and their terms ascend and are at most the
+/// leader's.
 fn is_well_formed(append: &Append) -> bool {
     let mut before = append.previous;
     let is_consecutive = append.entries.batches().all(|batch| {

@@ -1,4 +1,5 @@
-//! Linearizable reads on a member that does not lead: it asks the leader for the index (thesis §6.4).
+//! Linearizable reads on a member that does not lead: it asks the leader for the index (thesis
+//! §6.4).
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -15,8 +16,9 @@ use crate::{
 /// Reads and proposals of this member that wait for an answer from the leader.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Forwarded {
-    /// The number of the newest request. The first number after a restart is random: a late answer to a request from
-    /// before the restart, with an older commit index, must not match. Reads and proposals share the numbers.
+    /// The number of the newest request. The first number after a restart is random: a late answer
+    /// to a request from before the restart, with an older commit index, must not match. Reads and
+    /// proposals share the numbers.
     number: u64,
     /// A request must be sent.
     wanted: bool,
@@ -74,9 +76,9 @@ impl Forwarded {
 impl Raft {
     /// Starts a linearizable read of *this* member's state, whether it leads or not.
     ///
-    /// The result is exactly one [`Event::ReadReady`] or [`Event::ReadLost`]. The read is lost if the leader changes,
-    /// or does not answer within an election timeout. All reads before the next [`poll_transmit`](Self::poll_transmit)
-    /// share one request. Learners can read too.
+    /// The result is exactly one [`Event::ReadReady`] or [`Event::ReadLost`]. The read is lost if
+    /// the leader changes, or does not answer within an election timeout. All reads before the next
+    /// [`poll_transmit`](Self::poll_transmit) share one request. Learners can read too.
     ///
     /// # Errors
     ///
@@ -98,7 +100,8 @@ impl Raft {
         Ok(ticket)
     }
 
-    /// Sends a request for the reads since the last one, or for a proposal. Returns whether there is a message to send.
+    /// Sends a request for the reads since the last one, or for a proposal. Returns whether there
+    /// is a message to send.
     pub(crate) fn send_forwarded(&mut self) -> bool {
         if !self.forwarded.wanted {
             return self.forwarded.proposals.is_some() && self.send_proposal();
@@ -160,7 +163,8 @@ impl Raft {
         }
     }
 
-    /// Ends all reads, and the proposals that were not sent, because the node we asked is no longer the leader.
+    /// Ends all reads, and the proposals that were not sent, because the node we asked is no longer
+    /// the leader.
     pub(crate) fn lose_forwarded(&mut self) {
         if self.forwarded.proposals.is_some() {
             self.refuse_unsent_proposals();

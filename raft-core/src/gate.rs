@@ -17,11 +17,11 @@ use crate::{
 
 /// Writes on their way to the disk, and the messages that wait for them.
 ///
-/// Durability is tracked by the number of the write, not by the index of an entry: an entry can be written, replaced
-/// and written again, and only the last write counts.
+/// Durability is tracked by the number of the write, not by the index of an entry: an entry can be
+/// written, replaced and written again, and only the last write counts.
 ///
-/// Write numbers ascend: `durable <= polled <= newest`. Writes up to `closed` cannot take more data; the one after it
-/// is open.
+/// Write numbers ascend: `durable <= polled <= newest`. Writes up to `closed` cannot take more
+/// data; the one after it is open.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Gate {
     /// The content of the open write.
@@ -40,9 +40,11 @@ pub(crate) struct Gate {
     waiting_bytes: usize,
     /// Messages that can leave.
     ready: VecDeque<Transmit<Message>>,
-    /// Messages that wait for a write, in the order of the writes. They stay here until they are polled.
+    /// Messages that wait for a write, in the order of the writes. They stay here until they are
+    /// polled.
     gated: VecDeque<(Receipt, Transmit<Message>)>,
-    /// Acknowledgements that wait for a write. They are most of the messages, and small until they are polled.
+    /// Acknowledgements that wait for a write. They are most of the messages, and small until they
+    /// are polled.
     acks: Queue<Acknowledgement>,
     max_messages: usize,
     dropped: u64,
@@ -198,7 +200,8 @@ impl Gate {
         self.newest
     }
 
-    /// Handles the removal of entries from the log: earlier writes no longer make an entry at `index` or later durable.
+    /// Handles the removal of entries from the log: earlier writes no longer make an entry at
+    /// `index` or later durable.
     pub(crate) fn replace_from(&mut self, index: Index) {
         let kept = index.prev();
         self.durable_index = self.durable_index.min(kept);
@@ -274,7 +277,8 @@ impl Gate {
         Some(write)
     }
 
-    /// Like [`poll_write`](Self::poll_write), if the next write consists of exactly the entries from `index` on.
+    /// Like [`poll_write`](Self::poll_write), if the next write consists of exactly the entries
+    /// from `index` on.
     #[inline]
     pub(crate) fn poll_entries_from(&mut self, index: Index) -> Option<Receipt> {
         let open = &self.open;
@@ -288,8 +292,8 @@ impl Gate {
         Some(self.newest)
     }
 
-    /// Handles the driver's confirmation that all writes up to `receipt` are durable. Writes that it has not polled do
-    /// not count.
+    /// Handles the driver's confirmation that all writes up to `receipt` are durable. Writes that
+    /// it has not polled do not count.
     pub(crate) fn written(&mut self, receipt: Receipt) {
         let receipt = receipt.min(self.polled);
         if receipt <= self.durable {
@@ -336,7 +340,8 @@ impl Gate {
         }
     }
 
-    /// Tells the leader of `term` that the logs match up to `index`, once everything decided so far is durable.
+    /// Tells the leader of `term` that the logs match up to `index`, once everything decided so far
+    /// is durable.
     ///
     /// The entries of one write share one acknowledgement.
     #[inline]

@@ -1,9 +1,9 @@
 //! Raft as a deterministic state machine without I/O, to embed in your own system.
 //!
-//! Several machines must agree on one sequence of commands, although messages get lost and a minority of the machines
-//! may fail. [Raft](https://raft.github.io/raft.pdf) solves this, but embedding it is hard: a vote or an
-//! acknowledgement must not leave before the data behind it is durable. This crate enforces that order. You provide the
-//! clock, the disk and the network.
+//! Several machines must agree on one sequence of commands, although messages get lost and a
+//! minority of the machines may fail. [Raft](https://raft.github.io/raft.pdf) solves this, but
+//! embedding it is hard: a vote or an acknowledgement must not leave before the data behind it is
+//! durable. This crate enforces that order. You provide the clock, the disk and the network.
 //!
 //! ```
 //! use std::collections::VecDeque;
@@ -49,9 +49,9 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! After each call, drain `poll_write`, `poll_transmit` and `poll_event` until all three are empty, in any order. You
-//! may write, send and apply at your own pace. The example [`driver`] adds a slow disk, a restart and a new member.
-//! `quorate-raft-node` is a complete driver on tokio.
+//! After each call, drain `poll_write`, `poll_transmit` and `poll_event` until all three are empty,
+//! in any order. You may write, send and apply at your own pace. The example [`driver`] adds a slow
+//! disk, a restart and a new member. `quorate-raft-node` is a complete driver on tokio.
 //!
 //! [`driver`]: https://github.com/quorate/quorate/blob/main/raft-core/examples/driver.rs
 //!
@@ -75,11 +75,13 @@
 //!
 //! # Limits
 //!
-//! * Members fail by stopping or by losing messages, never by lying. The transport must authenticate the sender.
-//! * Disks keep what they have synced. [`Config::log_regression`] sets what happens if one does not.
-//! * [`Raft::lease_read`] returns old data if clock rates differ by more than [`Config::clock_drift_ppm`]. A bound on
-//!   the age of a member's state is only correct if that member's clock runs steadily. Nothing else depends on clocks
-//!   for its safety.
+//! * Members fail by stopping or by losing messages, never by lying. The transport must
+//!   authenticate the sender.
+//! * Disks keep what they have synced. [`Config::log_regression`] sets what happens if one does
+//!   not.
+//! * [`Raft::lease_read`] returns old data if clock rates differ by more than
+//!   [`Config::clock_drift_ppm`]. A bound on the age of a member's state is only correct if that
+//!   member's clock runs steadily. Nothing else depends on clocks for its safety.
 //! * A cluster has at most 1,024 members.
 #![no_std]
 

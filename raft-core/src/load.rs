@@ -7,7 +7,8 @@ use crate::{Entries, Event, Index, Raft};
 impl Raft {
     /// Provides the entries that [`Event::Load`] asked for, starting at `from`.
     ///
-    /// Pass no entries if the log no longer has them. A follower that needs them then gets a snapshot.
+    /// Pass no entries if the log no longer has them. A follower that needs them then gets a
+    /// snapshot.
     pub fn provide_entries(&mut self, from: Index, entries: Entries, now: Instant) {
         self.advance(now);
         if self.loading.is_none_or(|(wanted, _)| wanted != from) {
@@ -26,9 +27,9 @@ impl Raft {
 
     /// Requests entries that are not in memory. Only one request is open at a time.
     ///
-    /// Followers and the application take turns along the log: the next request is the first one after the entries that
-    /// were loaded last. If the oldest request always won, a follower that is far behind would delay those that a
-    /// commit needs.
+    /// Followers and the application take turns along the log: the next request is the first one
+    /// after the entries that were loaded last. If the oldest request always won, a follower that
+    /// is far behind would delay those that a commit needs.
     pub(crate) fn want_load(&mut self, from: Index, to: Index) {
         let next = self.log.loaded_through().next();
         let turn = |from: Index| (from <= next, from);

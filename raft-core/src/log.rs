@@ -19,11 +19,12 @@ pub use recovered::Recovered;
 
 /// The log after `start`.
 ///
-/// Matching, elections and commits need only the terms of the entries. A log has few different terms, so they are all
-/// in memory, as runs. Of the entries themselves, only the newest are in memory.
+/// Matching, elections and commits need only the terms of the entries. A log has few different
+/// terms, so they are all in memory, as runs. Of the entries themselves, only the newest are in
+/// memory.
 ///
-/// New proposals are *open* at first. They count as part of the log. [`close`](Self::close) makes one batch of them
-/// before they are written, sent or applied.
+/// New proposals are *open* at first. They count as part of the log. [`close`](Self::close) makes
+/// one batch of them before they are written, sent or applied.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Log {
     /// The entry before the log. Only a snapshot contains it.
@@ -127,7 +128,8 @@ impl Log {
         if self.term_at(index) != Some(term) {
             return 0;
         }
-        // The batch and the run are both of one term, so they agree up to the end of the shorter one.
+        // The batch and the run are both of one term, so they agree up to the end of the shorter
+        // one.
         usize::try_from(self.run_end(index).0 - index.0)
             .unwrap_or(usize::MAX)
             .saturating_add(1)
@@ -243,7 +245,8 @@ impl Log {
         self.last.next().0 < u64::MAX
     }
 
-    /// Appends an open entry of the current term. Does nothing if there is no [room](Self::has_room).
+    /// Appends an open entry of the current term. Does nothing if there is no
+    /// [room](Self::has_room).
     pub(crate) fn append_open(&mut self, term: Term, payload: Payload) {
         if self.has_room() {
             self.open_has_others |= !matches!(payload, Payload::Command(_));

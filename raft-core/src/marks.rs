@@ -1,11 +1,13 @@
 //! How old a member's state can be, proved without comparing clocks.
 //!
-//! 1. A follower puts a *mark*, a random number, into its answer to a heartbeat, and remembers when.
-//! 2. The leader sends the next heartbeat round while it holds the mark. If a majority answers that round, the leader
-//!    was still the leader when it sent the round. So its commit index at that time covers everything that was reported
-//!    as committed before the mark was made (the argument of ReadIndex: Raft §8, thesis §6.4).
-//! 3. The leader returns the mark with that index. The follower now knows, by its own clock, that a state which
-//!    includes the index is at most as old as the mark.
+//! 1. A follower puts a *mark*, a random number, into its answer to a heartbeat, and remembers
+//!    when.
+//! 2. The leader sends the next heartbeat round while it holds the mark. If a majority answers that
+//!    round, the leader was still the leader when it sent the round. So its commit index at that
+//!    time covers everything that was reported as committed before the mark was made (the argument
+//!    of ReadIndex: Raft §8, thesis §6.4).
+//! 3. The leader returns the mark with that index. The follower now knows, by its own clock, that a
+//!    state which includes the index is at most as old as the mark.
 //!
 //! Late or lost messages make the result older, but never wrong.
 
@@ -19,21 +21,22 @@ use crate::{Index, Raft, Role};
 /// In a message: no mark.
 pub(crate) const NO_MARK: u64 = 0;
 
-/// Maximum number of marks that a follower remembers. They cover 32 heartbeat intervals; a mark that returns later says
-/// little.
+/// Maximum number of marks that a follower remembers. They cover 32 heartbeat intervals; a mark
+/// that returns later says little.
 const MAX_MARKS: usize = 128;
 
 /// Maximum number of marks that a follower makes in a heartbeat interval.
 const MARKS_PER_INTERVAL: u32 = 4;
 
 impl Raft {
-    /// A moment and an index: a state that includes every entry up to the index shows everything that was reported as
-    /// committed before the moment.
+    /// A moment and an index: a state that includes every entry up to the index shows everything
+    /// that was reported as committed before the moment.
     ///
-    /// So the age of the moment limits how old a read on this member can be. This holds for any network delay and does
-    /// not compare clocks; it only needs this member's clock to run at its rate. On a follower of a healthy cluster,
-    /// the moment is two to three heartbeat intervals and a round trip ago. It stands still while the member is cut
-    /// off. `None` until the first moment is known.
+    /// So the age of the moment limits how old a read on this member can be. This holds for any
+    /// network delay and does not compare clocks; it only needs this member's clock to run at its
+    /// rate. On a follower of a healthy cluster, the moment is two to three heartbeat intervals and
+    /// a round trip ago. It stands still while the member is cut off. `None` until the first moment
+    /// is known.
     pub fn current_as_of(&self) -> Option<(Instant, Index)> {
         if self.role != Role::Leader {
             return self.marks.current;
@@ -63,8 +66,8 @@ impl Raft {
 /// The marks of a follower.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Marks {
-    /// Marks that have not returned, and when they were made. They are random so that a mark from before a restart is
-    /// not recognised.
+    /// Marks that have not returned, and when they were made. They are random so that a mark from
+    /// before a restart is not recognised.
     made: VecDeque<(u64, Instant)>,
     /// The result: see [`Raft::current_as_of`].
     current: Option<(Instant, Index)>,
@@ -180,7 +183,8 @@ impl PeerMarks {
         }
     }
 
-    /// Lets a round that is being sent prove the newest mark. `commit` must include everything committed so far.
+    /// Lets a round that is being sent prove the newest mark. `commit` must include everything
+    /// committed so far.
     pub(crate) fn hold(&mut self, round: u64, commit: Index) {
         if self.held.is_none() && self.newest != self.proved.0 {
             self.held = Some((round, self.newest, commit));

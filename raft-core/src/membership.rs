@@ -31,14 +31,16 @@ pub use quorum::QuorumSet;
 /// | witness | only their terms | yes | no | yes |
 /// | learner | yes | its vote does not count | no | no |
 ///
-/// A witness needs almost no memory, disk or network. It receives an entry only once its acknowledgement can commit it.
-/// So if a commit needs the witness, two disks write one after the other.
+/// A witness needs almost no memory, disk or network. It receives an entry only once its
+/// acknowledgement can commit it. So if a commit needs the witness, two disks write one after the
+/// other.
 ///
-/// While a membership is *joint* (Raft §6), it has the old and the new voters, and every decision needs a quorum of
-/// both.
+/// While a membership is *joint* (Raft §6), it has the old and the new voters, and every decision
+/// needs a quorum of both.
 ///
-/// `==` and `Hash` cover the members and their rights. [`is_identical`](Self::is_identical) also compares the
-/// [`contacts`](Self::contacts), the [`removed`](Self::removed) members and the [`cluster`](Self::cluster).
+/// `==` and `Hash` cover the members and their rights. [`is_identical`](Self::is_identical) also
+/// compares the [`contacts`](Self::contacts), the [`removed`](Self::removed) members and the
+/// [`cluster`](Self::cluster).
 ///
 /// ```
 /// use quorate_clocks::NodeId;
@@ -210,7 +212,8 @@ impl Membership {
         &self.inner.voters
     }
 
-    /// Returns true only if no single member can be a quorum. It may return false in some of these cases, too.
+    /// Returns true only if no single member can be a quorum. It may return false in some of these
+    /// cases, too.
     pub(crate) fn needs_two(&self) -> bool {
         self.inner.voters.needs_two()
     }
@@ -230,7 +233,8 @@ impl Membership {
         self.inner.leaves_alone
     }
 
-    /// The learners, by id. In a joint membership, some may still vote in [`outgoing`](Self::outgoing).
+    /// The learners, by id. In a joint membership, some may still vote in
+    /// [`outgoing`](Self::outgoing).
     pub fn learners(&self) -> &[NodeId] {
         &self.inner.learners
     }
@@ -273,10 +277,11 @@ impl Membership {
         self.records().lineage.map(|lineage| lineage.id)
     }
 
-    /// Like `==`, but the [`contacts`](Self::contacts), the [`removed`](Self::removed) members and the [`cluster`](Self::cluster) must be
-    /// equal too.
+    /// Like `==`, but the [`contacts`](Self::contacts), the [`removed`](Self::removed) members and
+    /// the [`cluster`](Self::cluster) must be equal too.
     ///
-    /// Use it to decide whether one membership can replace the other, or to test that a membership was stored completely.
+    /// Use it to decide whether one membership can replace the other, or to test that a membership
+    /// was stored completely.
     pub fn is_identical(&self, other: &Self) -> bool {
         self == other && self.records() == other.records()
     }
@@ -329,7 +334,8 @@ impl Membership {
                 .is_none_or(|outgoing| outgoing.is_quorum(has))
     }
 
-    /// The greatest value that a quorum has reached, from the value of each voter. `None` without voters.
+    /// The greatest value that a quorum has reached, from the value of each voter. `None` without
+    /// voters.
     pub fn reached<T: Copy + Default + Ord>(
         &self,
         mut value: impl FnMut(NodeId) -> T,

@@ -53,8 +53,8 @@ pub enum Message {
     /// Keeps the leadership, sends the commit index, and confirms reads (Raft §5.2, thesis §6.4).
     Heartbeat(Heartbeat),
     HeartbeatReply(HeartbeatReply),
-    /// Sends a piece of a snapshot (Raft §7). Boxed because it is large and rare, so that the other messages are cheap
-    /// to move.
+    /// Sends a piece of a snapshot (Raft §7). Boxed because it is large and rare, so that the other
+    /// messages are cheap to move.
     SnapshotChunk(Box<SnapshotChunk>),
     /// Answers every [`Message::SnapshotChunk`] but the last.
     SnapshotReply(SnapshotReply),
@@ -63,7 +63,8 @@ pub enum Message {
     /// Asks the leader to append a command.
     ProposeRequest(ProposeRequest),
     ProposeReply(ProposeReply),
-    /// Carries a large snapshot between two drivers, beside Raft. The core ignores it. See [`Raft::trusts`](crate::Raft::trusts).
+    /// Carries a large snapshot between two drivers, beside Raft. The core ignores it. See
+    /// [`Raft::trusts`](crate::Raft::trusts).
     Transfer(Box<BulkMessage>),
     /// Tells the leader's driver the digest of a state, beside Raft. The core ignores it.
     Digest(StateDigest),
@@ -75,7 +76,8 @@ pub enum Message {
 }
 
 impl Message {
-    /// Whether this is one of the messages that a member exchanges with nodes that it does not trust, or before it is admitted.
+    /// Whether this is one of the messages that a member exchanges with nodes that it does not
+    /// trust, or before it is admitted.
     pub(crate) const fn needs_no_trust(&self) -> bool {
         matches!(
             self,
@@ -102,8 +104,8 @@ pub struct VoteRequest {
     pub term: Term,
     /// The candidate's last entry.
     pub last: Position,
-    /// The leader transferred its leadership to the candidate. Members then vote even if they still hear that leader
-    /// (thesis §4.2.3).
+    /// The leader transferred its leadership to the candidate. Members then vote even if they still
+    /// hear that leader (thesis §4.2.3).
     pub is_transfer: bool,
 }
 
@@ -149,20 +151,22 @@ pub enum AppendOutcome {
         /// The last entry that matches.
         index: Index,
     },
-    /// The follower's disk has lost acknowledged entries, and the follower asks to become a learner.
+    /// The follower's disk has lost acknowledged entries, and the follower asks to become a
+    /// learner.
     Lost {
         /// The last entry that the follower is known to have acknowledged.
         held: Index,
         /// The last entry of its log.
         last: Position,
     },
-    /// The follower's log does not contain the entry before the append. Also the answer to a heartbeat whose commit
-    /// index is beyond the log, because the disk has lost acknowledged entries.
+    /// The follower's log does not contain the entry before the append. Also the answer to a
+    /// heartbeat whose commit index is beyond the log, because the disk has lost acknowledged
+    /// entries.
     Rejected {
         /// The index of the missing entry, which identifies the append.
         previous: Index,
-        /// Where the leader should try next: the last entry of the follower's log that is before `previous` and whose
-        /// term is at most that of the missing entry.
+        /// Where the leader should try next: the last entry of the follower's log that is before
+        /// `previous` and whose term is at most that of the missing entry.
         hint: Position,
     },
 }
@@ -180,8 +184,8 @@ pub struct Commit {
 
 /// The leader transfers its leadership to the receiver.
 ///
-/// The receiver ignores the message if its log ends elsewhere, or if the mark is older than an election timeout. So a
-/// late copy cannot depose a newer leader.
+/// The receiver ignores the message if its log ends elsewhere, or if the mark is older than an
+/// election timeout. So a late copy cannot depose a newer leader.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct TimeoutNow {
     /// The leader's term.
@@ -208,8 +212,8 @@ pub struct ReadReply {
     pub term: Term,
     /// The number of the request.
     pub number: u64,
-    /// The entry that must be applied before the read. `None` if the sender is not the leader or has too many waiting
-    /// reads.
+    /// The entry that must be applied before the read. `None` if the sender is not the leader or
+    /// has too many waiting reads.
     pub index: Option<Index>,
 }
 
@@ -267,16 +271,18 @@ pub struct SnapshotReply {
     pub next: u64,
 }
 
-/// Tells another node which cluster and which disk the sender has, and what it knows about the receiver.
+/// Tells another node which cluster and which disk the sender has, and what it knows about the
+/// receiver.
 ///
-/// Members exchange introductions before any other message, so two clusters or a lost disk are noticed at first contact.
+/// Members exchange introductions before any other message, so two clusters or a lost disk are
+/// noticed at first contact.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[allow(missing_docs)]
 pub struct Introduction {
     /// The sender's disk.
     pub disk: DiskId,
-    /// The membership that admitted the sender's disk; zero for a founder. `None` while the sender neither votes nor
-    /// acknowledges entries.
+    /// The membership that admitted the sender's disk; zero for a founder. `None` while the sender
+    /// neither votes nor acknowledges entries.
     pub admitted_since: Option<Index>,
     /// Whether the sender wants an introduction in return.
     pub wants_answer: bool,
@@ -397,7 +403,8 @@ pub struct ProposeReply {
     pub session: u64,
     /// The number of the request.
     pub number: u64,
-    /// The position of the command in the log. `None` if the command was refused and will never run.
+    /// The position of the command in the log. `None` if the command was refused and will never
+    /// run.
     pub position: Option<Position>,
 }
 
@@ -412,7 +419,8 @@ pub(crate) fn sorted(mut ids: Vec<NodeId>) -> Vec<NodeId> {
 mod tests {
     use super::*;
 
-    /// Messages move through several queues by value, so the size of the largest variant costs time for all.
+    /// Messages move through several queues by value, so the size of the largest variant costs time
+    /// for all.
     #[test]
     fn messages_are_small() {
         assert!(size_of::<Entries>() <= 24);

@@ -9,7 +9,8 @@ use crate::progress::ALL_SENT;
 use crate::{Event, EventRef, Index, Message, Persist, PersistRef, Raft, Role};
 
 impl Raft {
-    /// The next message to send. It may already depend on a write: the core returns it only when that write is durable.
+    /// The next message to send. It may already depend on a write: the core returns it only when
+    /// that write is durable.
     ///
     /// Proposals and reads since the last call share one message for each peer.
     #[inline]
@@ -59,8 +60,8 @@ impl Raft {
         self.gate.poll_write(&self.log)
     }
 
-    /// Like [`poll_write`](Self::poll_write), but borrows the data until the next call. It is faster for a driver that
-    /// writes on the thread that calls the core.
+    /// Like [`poll_write`](Self::poll_write), but borrows the data until the next call. It is
+    /// faster for a driver that writes on the thread that calls the core.
     ///
     /// ```
     /// # use quorate_clocks::{Instant, NodeId};
@@ -124,7 +125,8 @@ impl Raft {
         }
     }
 
-    /// Like [`poll_event`](Self::poll_event), but leaves committed entries and snapshots in the core.
+    /// Like [`poll_event`](Self::poll_event), but leaves committed entries and snapshots in the
+    /// core.
     ///
     /// Use it while the application is busy applying, so that other events do not wait.
     ///
@@ -153,8 +155,8 @@ impl Raft {
         self.next_load()
     }
 
-    /// Like [`poll_event`](Self::poll_event), but borrows the event until the next call. It is faster for an
-    /// application that runs on the thread that calls the core.
+    /// Like [`poll_event`](Self::poll_event), but borrows the event until the next call. It is
+    /// faster for an application that runs on the thread that calls the core.
     ///
     /// ```
     /// # use quorate_clocks::{Instant, NodeId};
@@ -200,7 +202,8 @@ impl Raft {
 
     #[inline]
     fn lend_event(&mut self) -> bool {
-        // Many reads may be confirmed at once. Updating the last one in place halves the time for each.
+        // Many reads may be confirmed at once. Updating the last one in place halves the time for
+        // each.
         if self.events.is_empty()
             && let Some(last) = &mut self.lent.0.last
             && let Some(Event::ReadReady { ticket, index }) = &mut last.event
@@ -250,8 +253,8 @@ impl Raft {
         self.commit.min(self.gate.durable_index())
     }
 
-    /// If the next event is exactly the newest batch of the log, marks that batch as applied and returns true. This is
-    /// the usual case, and needs no search in the log.
+    /// If the next event is exactly the newest batch of the log, marks that batch as applied and
+    /// returns true. This is the usual case, and needs no search in the log.
     #[inline]
     fn applies_newest_batch(&mut self) -> bool {
         let (from, to) = (self.applied.next(), self.applicable());
@@ -306,7 +309,8 @@ impl Raft {
     }
 }
 
-/// The write and the event that `poll_write_ref` and `poll_event_ref` lend when the log cannot lend them itself.
+/// The write and the event that `poll_write_ref` and `poll_event_ref` lend when the log cannot lend
+/// them itself.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lent {
     is_used: bool,

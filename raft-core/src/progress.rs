@@ -17,8 +17,8 @@ const MAX_PATIENCE: u32 = 32;
 
 /// The progress of one follower.
 ///
-/// `matched < next` always holds. Within a term, `matched` decreases only for a follower that has lost acknowledged
-/// entries.
+/// `matched < next` always holds. Within a term, `matched` decreases only for a follower that has
+/// lost acknowledged entries.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Progress {
     pub(crate) id: NodeId,
@@ -38,7 +38,8 @@ pub(crate) struct Progress {
     /// The newest heartbeat round that it answered.
     pub(crate) round: u64,
     pub(crate) marks: PeerMarks,
-    /// While the follower owes an answer: `matched`, the snapshot offset, and since when neither has changed.
+    /// While the follower owes an answer: `matched`, the snapshot offset, and since when neither
+    /// has changed.
     pub(crate) still: Option<(Index, u64, Instant)>,
     /// After this many heartbeat intervals without progress, a message counts as lost.
     pub(crate) patience: u32,
@@ -70,7 +71,8 @@ pub(crate) enum Mode {
         offset: u64,
         /// A chunk is unanswered.
         waiting: bool,
-        /// A chunk was sent again. The follower may have restarted, so its next answer may have a lower offset.
+        /// A chunk was sent again. The follower may have restarted, so its next answer may have a
+        /// lower offset.
         resync: bool,
     },
 }
@@ -83,7 +85,8 @@ crate::saved::saved!(enum Mode {
 });
 
 impl Progress {
-    /// The progress of a follower that a new leader knows nothing about. It starts to search at `next`.
+    /// The progress of a follower that a new leader knows nothing about. It starts to search at
+    /// `next`.
     pub(crate) fn new(id: NodeId, next: Index, now: Instant) -> Self {
         Self {
             id,
@@ -143,8 +146,8 @@ impl Progress {
         }
     }
 
-    /// Handles an acknowledgement of all entries up to `index`. `start` is the start of the leader's log. Returns
-    /// whether `matched` has increased.
+    /// Handles an acknowledgement of all entries up to `index`. `start` is the start of the
+    /// leader's log. Returns whether `matched` has increased.
     pub(crate) fn match_through(&mut self, index: Index, start: Index) -> bool {
         let is_news = index > self.matched;
         self.matched = self.matched.max(index);
@@ -154,7 +157,8 @@ impl Progress {
             // The follower still needs the snapshot.
             Mode::SendSnapshot { snapshot, .. } if index < start.min(snapshot.position.index) => {}
             Mode::Probe { .. } | Mode::AwaitSnapshot { .. } | Mode::SendSnapshot { .. } => {
-                // The answer may be to an older message than the last probe, and the probe may be lost.
+                // The answer may be to an older message than the last probe, and the probe may be
+                // lost.
                 self.next = self.matched.next();
                 self.mode = Mode::Replicate {
                     in_flight: Unanswered::new(),
@@ -170,11 +174,12 @@ impl Progress {
         self.mode = Mode::Probe { waiting: false };
     }
 
-    /// Whether an unanswered message must count as lost. Call it when the follower answers a heartbeat, which shows
-    /// that the follower is running.
+    /// Whether an unanswered message must count as lost. Call it when the follower answers a
+    /// heartbeat, which shows that the follower is running.
     ///
-    /// The decision depends on time, not on the number of heartbeats, because reads cause extra heartbeats. The time
-    /// doubles with each loss in a row: on a slow link, copies would only make it slower.
+    /// The decision depends on time, not on the number of heartbeats, because reads cause extra
+    /// heartbeats. The time doubles with each loss in a row: on a slow link, copies would only make
+    /// it slower.
     pub(crate) fn has_lost(&mut self, now: Instant, heartbeat_interval: Duration) -> bool {
         if !self.is_waiting() {
             self.still = None;

@@ -16,9 +16,9 @@ use crate::{Event, Fate, Index, Payload, Position, ProposeError, Raft, Role, Ter
 impl Raft {
     /// Appends a command to the leader's log.
     ///
-    /// Each proposal has exactly one result until this node restarts, as long as it is a member: its position appears
-    /// in [`Event::Committed`] or in [`Event::ProposalLost`]. A command may still be committed after this node has lost
-    /// its leadership.
+    /// Each proposal has exactly one result until this node restarts, as long as it is a member:
+    /// its position appears in [`Event::Committed`] or in [`Event::ProposalLost`]. A command may
+    /// still be committed after this node has lost its leadership.
     pub fn propose(&mut self, command: Bytes, now: Instant) -> Result<Position, ProposeError> {
         self.advance(now);
         if self.role != Role::Leader {
@@ -39,7 +39,8 @@ impl Raft {
         }
         let cost = command.len() + ENTRY_OVERHEAD;
         let limit_bytes = self.config.max_uncommitted_bytes;
-        // A majority can commit entries before this node's disk has written them. They stay in memory until then.
+        // A majority can commit entries before this node's disk has written them. They stay in
+        // memory until then.
         let waiting_bytes =
             self.log.open_cost() + self.proposals.cost().max(self.gate.waiting_bytes());
         // If nothing waits, one command always fits.
@@ -56,7 +57,8 @@ impl Raft {
         Ok(self.log.append_command(self.hard_state.term, command))
     }
 
-    /// Makes one batch of the proposals since the last call. The batch is written, sent and applied as one.
+    /// Makes one batch of the proposals since the last call. The batch is written, sent and applied
+    /// as one.
     #[inline]
     pub(crate) fn close_proposals(&mut self) {
         if self.log.has_open() {
@@ -86,7 +88,8 @@ impl Raft {
         position
     }
 
-    /// Ends the proposals whose result is known once the commit index has moved from `before` to `index`.
+    /// Ends the proposals whose result is known once the commit index has moved from `before` to
+    /// `index`.
     pub(crate) fn settle_proposals(&mut self, before: Index, index: Index) {
         if self.role == Role::Leader && self.proposals.settle_own(index, self.hard_state.term) {
             return;
@@ -119,13 +122,14 @@ impl Raft {
     }
 }
 
-/// Maximum number of members and sessions whose requests a leader runs in its term. It ignores those of further ones.
+/// Maximum number of members and sessions whose requests a leader runs in its term. It ignores
+/// those of further ones.
 const MAX_SESSIONS: usize = 4_096;
 
 /// Proposals of this node whose result is unknown, from this leadership and earlier ones.
 ///
-/// Only a committed entry proves that a proposal is lost. An entry that was removed from this log may still be in the
-/// log of a later leader.
+/// Only a committed entry proves that a proposal is lost. An entry that was removed from this log
+/// may still be in the log of a later leader.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Proposals {
     open: Queue<Open>,
@@ -144,7 +148,8 @@ crate::saved::saved!(struct Proposals {
 /// Proposals between members.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Relayed {
-    /// Proposals that other leaders appended for this node. Those at the front are removed once they are applied.
+    /// Proposals that other leaders appended for this node. Those at the front are removed once
+    /// they are applied.
     placed: VecDeque<Position>,
     decided: Decided,
 }
@@ -225,8 +230,8 @@ impl Proposals {
         }
     }
 
-    /// Decides a request of another member to the leader of `term`. Returns false if this node was not that leader since
-    /// its last restart, or may have decided the request before.
+    /// Decides a request of another member to the leader of `term`. Returns false if this node was
+    /// not that leader since its last restart, or may have decided the request before.
     pub(crate) fn decides(&mut self, term: Term, session: (NodeId, u64), number: u64) -> bool {
         if self.own.back().is_none_or(|start| start.term != term) {
             return false;
@@ -283,8 +288,8 @@ impl Proposals {
         }
     }
 
-    /// The fast path of [`settle`](Self::settle) for a leader. It returns false and does nothing if proposals of
-    /// earlier terms are open.
+    /// The fast path of [`settle`](Self::settle) for a leader. It returns false and does nothing if
+    /// proposals of earlier terms are open.
     ///
     /// A leader never removes entries from its log (§5.3), so none of its proposals can be lost.
     fn settle_own(&mut self, commit: Index, term: Term) -> bool {
@@ -302,7 +307,8 @@ impl Proposals {
         true
     }
 
-    /// Ends the proposals up to `commit`. Those that are in the log are committed; `lost` gets the others.
+    /// Ends the proposals up to `commit`. Those that are in the log are committed; `lost` gets the
+    /// others.
     fn settle(&mut self, commit: Index, log: &Log, mut lost: impl FnMut(Position, Fate)) {
         let cost = &mut self.cost;
         self.open.retain_mut(|open| {

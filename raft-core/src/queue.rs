@@ -2,8 +2,8 @@
 
 use alloc::collections::VecDeque;
 
-/// A first-in, first-out queue. It stores the first item inline, so a queue that is never longer does not touch the
-/// ring buffer.
+/// A first-in, first-out queue. It stores the first item inline, so a queue that is never longer
+/// does not touch the ring buffer.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Queue<T> {
     /// `None` only if the queue is empty.

@@ -1,7 +1,7 @@
 //! A member: its state, and its inputs.
 //!
-//! An entry passes through `propose` and `replication` on the leader, `follower` and `gate` on the others, then
-//! `commit` and `poll`. The rules of Raft are in these files:
+//! An entry passes through `propose` and `replication` on the leader, `follower` and `gate` on the
+//! others, then `commit` and `poll`. The rules of Raft are in these files:
 //!
 //! | Rule | File |
 //! |---|---|
@@ -41,9 +41,9 @@ use crate::{
 
 /// One member of a Raft cluster, without I/O.
 ///
-/// Tell it what happened and when (`handle_*`, [`propose`](Self::propose), [`read`](Self::read)). Then ask what to do
-/// (`poll_*`) until every poll is empty. The order of the polls does not matter: what depends on a write comes out only
-/// after [`handle_written`](Self::handle_written).
+/// Tell it what happened and when (`handle_*`, [`propose`](Self::propose), [`read`](Self::read)).
+/// Then ask what to do (`poll_*`) until every poll is empty. The order of the polls does not
+/// matter: what depends on a write comes out only after [`handle_written`](Self::handle_written).
 ///
 /// ```
 /// use bytes::Bytes;
@@ -91,7 +91,8 @@ pub struct Raft {
     pub(crate) leader: Option<NodeId>,
     /// When this member last heard from a leader, of this term or an earlier one.
     pub(crate) leader_heard: Option<Instant>,
-    /// This member does not vote before this time, because a leader may hold a lease that relies on it.
+    /// This member does not vote before this time, because a leader may hold a lease that relies on
+    /// it.
     pub(crate) no_vote_until: Instant,
     pub(crate) election_at: Instant,
     /// The answers to a candidate or pre-candidate.
@@ -115,8 +116,8 @@ pub struct Raft {
     pub(crate) incoming: Option<Incoming>,
     /// A snapshot that the application must restore once this write is durable.
     pub(crate) restoring: Option<(Receipt, Snapshot)>,
-    /// The last entry that the disk is known to have lost, with the term of the leader that reported it. It has no
-    /// effect once the log reaches it again.
+    /// The last entry that the disk is known to have lost, with the term of the leader that
+    /// reported it. It has no effect once the log reaches it again.
     pub(crate) lost: Position,
     /// The entries that the last [`Event::Load`] asked for.
     pub(crate) loading: Option<(Index, Index)>,
@@ -131,13 +132,14 @@ pub struct Raft {
     pub(crate) standing_changed: bool,
     /// Why the role, term or leader last changed.
     pub(crate) cause: Cause,
-    /// The clusters and disks of the members. Empty without an [`Identity`](crate::Identity): then every node is
-    /// trusted.
+    /// The clusters and disks of the members. Empty without an [`Identity`](crate::Identity): then
+    /// every node is trusted.
     pub(crate) acquaintance: Summarized,
     pub(crate) counters: Uncompared<Counters>,
     /// Only used by `poll_write_ref` and `poll_event_ref`.
     pub(crate) lent: Uncompared<Lent>,
-    /// Next peer to check for messages; `ALL_SENT` if there is nothing to send. Followers use it for requests to the leader.
+    /// Next peer to check for messages; `ALL_SENT` if there is nothing to send. Followers use it
+    /// for requests to the leader.
     pub(crate) next_peer: Uncompared<usize>,
 }
 
@@ -148,7 +150,8 @@ crate::saved::saved!(struct Raft {
 impl Raft {
     /// Starts or restarts a member with the data from its disk.
     ///
-    /// `seed` randomises the election timeouts. Use a different one for each member and each restart.
+    /// `seed` randomises the election timeouts. Use a different one for each member and each
+    /// restart.
     pub fn new(
         config: Config,
         recovered: Recovered,
@@ -176,7 +179,8 @@ impl Raft {
         if has_founders && !founders.contains(&config.id) {
             return Err(StartError::NotAMember { id: config.id });
         }
-        // Before the restart, this member may have answered a heartbeat that a leader's lease relies on.
+        // Before the restart, this member may have answered a heartbeat that a leader's lease
+        // relies on.
         let is_first_start = recovered.hard_state == HardState::default() && last == Position::ZERO;
         let no_vote_until = if is_first_start || !config.leases {
             now
@@ -245,12 +249,13 @@ impl Raft {
         }
     }
 
-    /// Handles a message from another member. Stale, unknown and malformed messages are dropped and counted.
+    /// Handles a message from another member. Stale, unknown and malformed messages are dropped and
+    /// counted.
     pub fn handle_message(&mut self, from: NodeId, message: Message, now: Instant) {
         self.advance(now);
         self.close_proposals();
-        // Accept messages from unknown nodes: a member that is behind may not know the newest members, but must hear
-        // from their leader (thesis §4.1).
+        // Accept messages from unknown nodes: a member that is behind may not know the newest
+        // members, but must hear from their leader (thesis §4.1).
         if from == self.config.id || self.is_halted() {
             self.counters.0.dropped_messages += 1;
             return;
@@ -340,11 +345,12 @@ impl Raft {
         self.report_role();
     }
 
-    /// Stops sending entries to a member that seems unreachable, until the member answers a heartbeat. This call is
-    /// safe even if the member is reachable.
+    /// Stops sending entries to a member that seems unreachable, until the member answers a
+    /// heartbeat. This call is safe even if the member is reachable.
     ///
-    /// With an [`Identity`](crate::Identity), call it whenever a connection has ended, before you send anything over the next one. This
-    /// member then checks who answers at the address. Otherwise the call is optional.
+    /// With an [`Identity`](crate::Identity), call it whenever a connection has ended, before you
+    /// send anything over the next one. This member then checks who answers at the address.
+    /// Otherwise the call is optional.
     pub fn handle_unreachable(&mut self, to: NodeId, now: Instant) {
         self.advance(now);
         if self.acquaintance.is_some() {
@@ -353,8 +359,8 @@ impl Raft {
         self.suspend(to);
     }
 
-    /// Like [`handle_unreachable`](Self::handle_unreachable), for a message that was dropped because the queue of a working connection
-    /// is full.
+    /// Like [`handle_unreachable`](Self::handle_unreachable), for a message that was dropped
+    /// because the queue of a working connection is full.
     pub fn handle_full(&mut self, to: NodeId, now: Instant) {
         self.advance(now);
         self.suspend(to);

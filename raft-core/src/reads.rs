@@ -1,4 +1,5 @@
-//! Linearizable reads on the leader: with a heartbeat round (thesis §6.4) or on a lease (thesis §6.4.1).
+//! Linearizable reads on the leader: with a heartbeat round (thesis §6.4) or on a lease (thesis
+//! §6.4.1).
 
 use alloc::collections::VecDeque;
 use core::time::Duration;
@@ -11,14 +12,15 @@ use crate::{
     Role,
 };
 
-/// Maximum number of unanswered rounds that are remembered. Later rounds still confirm reads, but extend no lease.
+/// Maximum number of unanswered rounds that are remembered. Later rounds still confirm reads, but
+/// extend no lease.
 const MAX_ROUNDS: usize = 1024;
 
 impl Raft {
     /// Starts a linearizable read on the leader.
     ///
-    /// The result is exactly one [`Event::ReadReady`] or [`Event::ReadLost`]. All reads before the next
-    /// [`poll_transmit`](Self::poll_transmit) share one heartbeat round.
+    /// The result is exactly one [`Event::ReadReady`] or [`Event::ReadLost`]. All reads before the
+    /// next [`poll_transmit`](Self::poll_transmit) share one heartbeat round.
     #[inline]
     pub fn read(&mut self, now: Instant) -> Result<ReadTicket, ReadError> {
         self.advance(now);
@@ -37,8 +39,8 @@ impl Raft {
 
     /// Permits a linearizable read now, without messages, while the leader holds a lease.
     ///
-    /// The lease starts when a heartbeat round is *sent* that a majority answers. Each member that answers does not
-    /// vote for an election timeout, even after a restart. This is safe if
+    /// The lease starts when a heartbeat round is *sent* that a majority answers. Each member that
+    /// answers does not vote for an election timeout, even after a restart. This is safe if
     ///
     /// * clock rates are at most [`Config::clock_drift_ppm`] off,
     /// * drivers read the clock after a message has arrived, not before, and
@@ -52,7 +54,8 @@ impl Raft {
         let until = self.lease_until();
         let gives_leases = !self.reads.leases_ended && self.transfer.is_none();
         let is_valid = gives_leases && self.now.max(now) < until;
-        // Until an entry of its own term is committed, the leader does not know what is committed (§8).
+        // Until an entry of its own term is committed, the leader does not know what is committed
+        // (§8).
         if is_valid && self.commit >= self.term_start {
             self.permits_until = self.permits_until.max(until);
             Ok(LeasePermit {
@@ -64,7 +67,8 @@ impl Raft {
         }
     }
 
-    /// The end of this leader's lease on its own clock. The result is in the past if there is no lease.
+    /// The end of this leader's lease on its own clock. The result is in the past if there is no
+    /// lease.
     pub(crate) fn lease_until(&self) -> Instant {
         match self.reads.confirmed_sent_at {
             Some(sent_at) if self.config.leases => sent_at + self.reads.lease_span,
@@ -131,7 +135,8 @@ impl Raft {
         }
         self.heartbeat_at = self.now + self.config.heartbeat_interval;
         let (round, commit) = (self.reads.round, self.commit);
-        // Until an entry of its own term is committed, the leader does not know what is committed (§8).
+        // Until an entry of its own term is committed, the leader does not know what is committed
+        // (§8).
         let knows_commit = commit >= self.term_start;
         for peer in &mut self.peers {
             if knows_commit {
@@ -213,8 +218,8 @@ impl Raft {
 
 /// Waiting reads, and the heartbeat rounds that confirm them.
 ///
-/// Only a round that is sent after a read can confirm it. Answers to earlier rounds say nothing about the present
-/// (etcd #20418).
+/// Only a round that is sent after a read can confirm it. Answers to earlier rounds say nothing
+/// about the present (etcd #20418).
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Reads {
     next_ticket: u64,
@@ -233,7 +238,8 @@ pub(crate) struct Reads {
     leases_ended: bool,
     /// Reads, each with the round that confirms it.
     waiting: VecDeque<(Reader, u64)>,
-    /// Confirmed reads of this node that were not polled, each with the entry that must be applied first.
+    /// Confirmed reads of this node that were not polled, each with the entry that must be applied
+    /// first.
     confirmed: VecDeque<(Tickets, Index)>,
     /// The number of reads in `waiting` and `confirmed`.
     count: usize,
@@ -284,8 +290,8 @@ impl Reads {
         }
     }
 
-    /// The state that a sleeping member keeps: the next ticket, the newest round, when the newest confirmed round was
-    /// sent, and whether leases have ended.
+    /// The state that a sleeping member keeps: the next ticket, the newest round, when the newest
+    /// confirmed round was sent, and whether leases have ended.
     pub(crate) const fn rest(&self) -> (u64, u64, Option<Instant>, bool) {
         let (ticket, ended) = (self.next_ticket, self.leases_ended);
         (ticket, self.round, self.confirmed_sent_at, ended)
@@ -393,9 +399,10 @@ impl Reads {
 
 /// The length of a lease on the leader's clock, from when its round was sent.
 ///
-/// A follower does not vote for an election timeout T on its own clock after it has heard from the leader, which is not
-/// before the round was sent. If clock rates are within 1 ± r, that takes at least T / (1 + r) of real time. In that
-/// time the leader's clock advances by at least T (1 - r) / (1 + r).
+/// A follower does not vote for an election timeout T on its own clock after it has heard from the
+/// leader, which is not before the round was sent. If clock rates are within 1 ± r, that takes at
+/// least T / (1 + r) of real time. In that time the leader's clock advances by at least T (1 - r) /
+/// (1 + r).
 fn lease_span(config: &Config) -> Duration {
     let drift = u128::from(config.clock_drift_ppm);
     let timeout = config.election_timeout.as_nanos();

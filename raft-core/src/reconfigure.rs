@@ -25,8 +25,8 @@ impl Raft {
 
     /// The members at an entry, for a [`Snapshot`](crate::Snapshot) of the state there.
     ///
-    /// `None` if the log does not contain the entry, or if this member joined later and does not know. Then do not take
-    /// a snapshot there: its receiver would not know the members.
+    /// `None` if the log does not contain the entry, or if this member joined later and does not
+    /// know. Then do not take a snapshot there: its receiver would not know the members.
     pub fn membership_at(&self, index: Index) -> Option<&Membership> {
         self.log.membership_at(index)
     }
@@ -38,12 +38,13 @@ impl Raft {
 
     /// Changes the members, on the leader.
     ///
-    /// Each member uses the new membership as soon as its log contains it. The change is done when [`Event::Committed`]
-    /// contains the returned position. A change through a joint membership then needs a second entry, which the leader
-    /// or [`leave_joint`](Self::leave_joint) appends.
+    /// Each member uses the new membership as soon as its log contains it. The change is done when
+    /// [`Event::Committed`] contains the returned position. A change through a joint membership
+    /// then needs a second entry, which the leader or [`leave_joint`](Self::leave_joint) appends.
     ///
-    /// A leader that removes itself leads until the change is committed. Then it transfers its leadership to the new
-    /// voter with the longest log, and steps down at the latest after an election timeout.
+    /// A leader that removes itself leads until the change is committed. Then it transfers its
+    /// leadership to the new voter with the longest log, and steps down at the latest after an
+    /// election timeout.
     ///
     /// ```
     /// # use quorate_clocks::{Instant, NodeId};
@@ -110,20 +111,22 @@ impl Raft {
         Ok(self.append_membership(&left, &BTreeMap::new()))
     }
 
-    /// Replaces the members **without a quorum**, and without any check. Prefer [`recover`](Self::recover), which asks the other members
-    /// first, and keeps the lost ones from taking over if they return.
+    /// Replaces the members **without a quorum**, and without any check. Prefer
+    /// [`recover`](Self::recover), which asks the other members first, and keeps the lost ones from
+    /// taking over if they return.
     ///
-    /// **This can lose committed entries**: those that only the lost voters held. If the lost voters still run, there
-    /// will be two clusters. Only an operator can know that.
+    /// **This can lose committed entries**: those that only the lost voters held. If the lost
+    /// voters still run, there will be two clusters. Only an operator can know that.
     ///
-    /// Choose the remaining member with the greatest [`Status::last`](crate::Status::last) that is not a witness. Call
-    /// this on that member only, with a membership of the members that still have their disks. The member stands for
-    /// election at its next [`handle_timeout`](Self::handle_timeout). Then add new members with empty disks.
+    /// Choose the remaining member with the greatest [`Status::last`](crate::Status::last) that is
+    /// not a witness. Call this on that member only, with a membership of the members that still
+    /// have their disks. The member stands for election at its next
+    /// [`handle_timeout`](Self::handle_timeout). Then add new members with empty disks.
     ///
     /// # Errors
     ///
-    /// If this member leads, because a leader has a quorum; if it could not lead the new members; or if it is a
-    /// witness.
+    /// If this member leads, because a leader has a quorum; if it could not lead the new members;
+    /// or if it is a witness.
     pub fn force_membership(
         &mut self,
         membership: Membership,
@@ -174,8 +177,8 @@ impl Raft {
         if let Some(to) = self.transferring() {
             return Err(ChangeError::Transferring { to });
         }
-        // Until then, the change of an earlier leader may be lost or not. Two changes that do not know of each other
-        // can have quorums that do not overlap (Ongaro, raft-dev, July 2015).
+        // Until then, the change of an earlier leader may be lost or not. Two changes that do not
+        // know of each other can have quorums that do not overlap (Ongaro, raft-dev, July 2015).
         if self.commit < self.term_start {
             return Err(ChangeError::NotReady);
         }
@@ -244,7 +247,8 @@ impl Raft {
         position
     }
 
-    /// Handles a membership that the log has gained or lost, if any. Call it after each change of the log.
+    /// Handles a membership that the log has gained or lost, if any. Call it after each change of
+    /// the log.
     #[inline]
     pub(crate) fn notice_members(&mut self) {
         if self.log.take_changed_members() {
@@ -279,8 +283,8 @@ impl Raft {
         );
     }
 
-    /// Adds a [`Progress`] for each new member. Removed members keep theirs until the removal is committed, so that
-    /// they learn of it.
+    /// Adds a [`Progress`] for each new member. Removed members keep theirs until the removal is
+    /// committed, so that they learn of it.
     pub(crate) fn follow_members(&mut self) {
         let membership = self.membership().clone();
         let next = self.log.last().index.next();
@@ -297,7 +301,8 @@ impl Raft {
         }
     }
 
-    /// Completes a committed membership change: forgets removed members, leaves a joint membership, or steps down.
+    /// Completes a committed membership change: forgets removed members, leaves a joint membership,
+    /// or steps down.
     ///
     /// `before` is the commit index that this member knew until now.
     #[inline(never)]
@@ -324,7 +329,8 @@ impl Raft {
         }
     }
 
-    /// Transfers the leadership of a removed leader to the voter with the longest log (thesis §4.2.2, §3.10).
+    /// Transfers the leadership of a removed leader to the voter with the longest log (thesis
+    /// §4.2.2, §3.10).
     fn retire(&mut self) {
         self.tell_commits();
         if self.transferring().is_some() {
@@ -345,8 +351,8 @@ impl Raft {
             && !membership.is_voter(self.config.id)
     }
 
-    /// Steps down after a removal. First sends the commit index to the others, because they may not learn of the change
-    /// otherwise (thesis §4.2.2).
+    /// Steps down after a removal. First sends the commit index to the others, because they may not
+    /// learn of the change otherwise (thesis §4.2.2).
     pub(crate) fn step_down_removed(&mut self) {
         self.tell_commits();
         self.become_follower(self.hard_state.term, None, Cause::Removed);

@@ -1,8 +1,10 @@
-//! Detection of logs that break Raft's assumptions: a disk that lost synced entries, and a leader of another cluster.
+//! Detection of logs that break Raft's assumptions: a disk that lost synced entries, and a leader
+//! of another cluster.
 //!
-//! Raft assumes that disks keep what they have synced (§5.2, figure 2: persistent state), and that there is one
-//! cluster. If a disk was replaced or restored from a copy, a committed entry may no longer be on a quorum of the
-//! disks. Two clusters exist after [`Raft::force_membership`] if the members that were believed lost still run.
+//! Raft assumes that disks keep what they have synced (§5.2, figure 2: persistent state), and that
+//! there is one cluster. If a disk was replaced or restored from a copy, a committed entry may no
+//! longer be on a quorum of the disks. Two clusters exist after [`Raft::force_membership`] if the
+//! members that were believed lost still run.
 
 use quorate_clocks::NodeId;
 
@@ -12,7 +14,8 @@ use crate::{Append, AppendOutcome, Event, Index, LogRegression, Position, Raft};
 impl Raft {
     /// Handles a heartbeat that commits an entry beyond the end of this log.
     ///
-    /// A heartbeat commits only entries that this member has acknowledged to this leader. So its disk has lost `held`.
+    /// A heartbeat commits only entries that this member has acknowledged to this leader. So its
+    /// disk has lost `held`.
     #[cold]
     pub(crate) fn notice_regression(&mut self, leader: NodeId, held: Index) {
         let last = self.log.last();
@@ -36,12 +39,14 @@ impl Raft {
         self.lost != Position::ZERO && self.config.log_regression == LogRegression::Halt
     }
 
-    /// The log position that a candidate needs for this member's vote (§5.4.1). Entries that the disk has lost count.
+    /// The log position that a candidate needs for this member's vote (§5.4.1). Entries that the
+    /// disk has lost count.
     pub(crate) fn last_to_vote_by(&self) -> Position {
         self.log.last().max(self.lost)
     }
 
-    /// Whether an append names an entry that differs from a committed one. The append must then be ignored.
+    /// Whether an append names an entry that differs from a committed one. The append must then be
+    /// ignored.
     ///
     /// Within one cluster this cannot happen (§5.4, leader completeness).
     #[inline(never)]
@@ -50,7 +55,8 @@ impl Raft {
         if append.previous.index > commit {
             return false;
         }
-        // Compare only the last committed entry of the append: if it matches, all before it match (§5.3, log matching).
+        // Compare only the last committed entry of the append: if it matches, all before it match
+        // (§5.3, log matching).
         let batches = append.entries.batches();
         let committed = batches.take_while(|batch| batch.first().index <= commit);
         let theirs = committed.last().map_or(append.previous, |batch| Position {
@@ -92,7 +98,8 @@ impl Raft {
 
 // On the leader.
 impl Raft {
-    /// Handles a follower that has lost acknowledged entries up to `held` and asks to become a learner.
+    /// Handles a follower that has lost acknowledged entries up to `held` and asks to become a
+    /// learner.
     #[cold]
     pub(crate) fn peer_has_lost(&mut self, at: usize, held: Index, last: Position) {
         // Before the start of this log, the follower will need a snapshot.
@@ -115,7 +122,8 @@ impl Raft {
         self.demote_doubted();
     }
 
-    /// Makes a learner of a follower that has lost entries, as soon as a membership change is possible.
+    /// Makes a learner of a follower that has lost entries, as soon as a membership change is
+    /// possible.
     pub(crate) fn demote_doubted(&mut self) {
         let Some(at) = self.peers.iter().position(|peer| peer.is_doubted) else {
             return;

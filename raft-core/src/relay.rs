@@ -1,7 +1,7 @@
 //! Proposals on a member that does not lead: it asks the leader to append them.
 //!
-//! The member sends each request once. The answer names the position of the command, and the member then watches that
-//! position like a proposal of its own.
+//! The member sends each request once. The answer names the position of the command, and the member
+//! then watches that position like a proposal of its own.
 
 use alloc::collections::{BTreeMap, VecDeque};
 
@@ -15,8 +15,9 @@ use crate::{
     ProposeTicket, Raft, Role, Term,
 };
 
-/// Maximum number of requests that are sent and not answered. More could overflow the leader's queue of answers, or wait there until
-/// their deadline, and their commands would run without a known result.
+/// Maximum number of requests that are sent and not answered. More could overflow the leader's
+/// queue of answers, or wait there until their deadline, and their commands would run without a
+/// known result.
 const MAX_SENT: usize = 256;
 
 /// Requests of this member without an answer.
@@ -93,8 +94,8 @@ impl Raft {
     /// | [`Event::ProposalRefused`] | never runs. Retry it here or on the leader |
     /// | [`Event::ProposalUnanswered`] | may run or not, because the leader did not answer within an election timeout |
     ///
-    /// The command runs at most once, even if the transport repeats messages. At most 256 requests are on their way, and the others wait
-    /// here.
+    /// The command runs at most once, even if the transport repeats messages. At most 256 requests
+    /// are on their way, and the others wait here.
     ///
     /// # Errors
     ///
@@ -177,7 +178,8 @@ impl Raft {
 
     #[inline(never)]
     pub(crate) fn handle_propose_reply(&mut self, from: NodeId, reply: ProposeReply) {
-        // The answer of a former leader counts, too: only that member knows what became of the request.
+        // The answer of a former leader counts, too: only that member knows what became of the
+        // request.
         let requests = self.forwarded.proposals.as_mut();
         // The next request may have waited for this answer.
         self.next_peer.0 = 0;
@@ -235,13 +237,15 @@ impl Raft {
             requests.cost -= cost;
             self.events.push_back(Event::ProposalUnanswered { ticket });
         }
-        // The leader does not answer, and those that wait for a place have no deadline of their own.
+        // The leader does not answer, and those that wait for a place have no deadline of their
+        // own.
         if was_full && requests.sent.len() < MAX_SENT {
             self.refuse_unsent_proposals();
         }
     }
 
-    /// Refuses the proposals that were not sent. The others wait for their answer, which even a former leader gives.
+    /// Refuses the proposals that were not sent. The others wait for their answer, which even a
+    /// former leader gives.
     #[inline(never)]
     pub(crate) fn refuse_unsent_proposals(&mut self) {
         let Some(requests) = &mut self.forwarded.proposals else {
@@ -258,8 +262,8 @@ impl Raft {
 impl Raft {
     /// Appends the command of another member, and answers with its position at once.
     ///
-    /// Only the first copy of a request gets an answer. A member that no longer leads refuses the requests that arrive
-    /// late, so that the command can be retried on the next leader.
+    /// Only the first copy of a request gets an answer. A member that no longer leads refuses the
+    /// requests that arrive late, so that the command can be retried on the next leader.
     #[inline(never)]
     pub(crate) fn handle_propose_request(&mut self, from: NodeId, request: ProposeRequest) {
         let ProposeRequest {
@@ -286,7 +290,8 @@ impl Raft {
     }
 }
 
-/// The requests that this node has decided as the leader of its newest term, for each member and session.
+/// The requests that this node has decided as the leader of its newest term, for each member and
+/// session.
 pub(crate) type Decided = BTreeMap<(NodeId, u64), Window>;
 
 /// Recognises repeated numbers, like the replay window of IPsec (RFC 4303 §3.4.3).

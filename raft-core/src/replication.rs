@@ -9,8 +9,8 @@ use crate::{
     Raft, Role, Term,
 };
 
-// Messages to followers. They are made only when the driver polls, so that they are as new as possible and need no
-// queue.
+// Messages to followers. They are made only when the driver polls, so that they are as new as
+// possible and need no queue.
 impl Raft {
     /// The next message for a follower that can take one.
     pub(crate) fn feed_peers(&mut self) -> Option<Transmit<Message>> {
@@ -108,8 +108,9 @@ impl Raft {
 
     /// The last entry to send to witnesses: the last one that their acknowledgement can commit.
     ///
-    /// A witness votes only for candidates that have all its entries, and cannot lead itself. With an uncommitted
-    /// entry, it would refuse every remaining candidate if the members that hold the entry are down.
+    /// A witness votes only for candidates that have all its entries, and cannot lead itself. With
+    /// an uncommitted entry, it would refuse every remaining candidate if the members that hold the
+    /// entry are down.
     fn last_for_witnesses(&self) -> Index {
         let (members, me) = (self.membership(), self.config.id);
         let durable = self.gate.durable_index();
@@ -128,7 +129,8 @@ impl Raft {
         committable.min(held.unwrap_or_default())
     }
 
-    /// Handles missing entries: asks the driver to load them. For a witness a snapshot without state is enough.
+    /// Handles missing entries: asks the driver to load them. For a witness a snapshot without
+    /// state is enough.
     #[inline(never)]
     fn want_entries(&mut self, at: usize, from: Index, to: Index) -> Option<Transmit<Message>> {
         let peer = self.peers.get_mut(at)?;
@@ -150,7 +152,8 @@ impl Raft {
         }
     }
 
-    /// Asks the driver for a snapshot for a follower. For a witness, starts to send a snapshot without state.
+    /// Asks the driver for a snapshot for a follower. For a witness, starts to send a snapshot
+    /// without state.
     #[inline(never)]
     pub(crate) fn want_snapshot(&mut self, at: usize) -> Option<Transmit<Message>> {
         let peer = self.peers.get_mut(at)?;
@@ -210,7 +213,8 @@ impl Raft {
         };
         let is_stale = match &peer.mode {
             Mode::Probe { .. } => previous != peer.next.prev(),
-            // Either the answer is late, or the follower has lost acknowledged entries. A probe finds out.
+            // Either the answer is late, or the follower has lost acknowledged entries. A probe
+            // finds out.
             Mode::Replicate { in_flight } if previous <= peer.matched && in_flight.is_empty() => {
                 peer.probe_from(peer.next);
                 return;
@@ -222,15 +226,15 @@ impl Raft {
             self.counters.0.dropped_messages += 1;
             return;
         }
-        // Try the last entry of this log that the hint allows. So each differing term costs at most one probe. Before
-        // the start of this log, the follower will need a snapshot.
+        // Try the last entry of this log that the hint allows. So each differing term costs at most
+        // one probe. Before the start of this log, the follower will need a snapshot.
         let guess = if hint.index < self.log.start().index {
             hint.index
         } else {
             self.log.last_at_most(hint.index, hint.term).index
         };
-        // Only a follower that has lost entries rejects a probe at an acknowledged entry. Lowering `matched` is safe: a
-        // committed entry stays committed.
+        // Only a follower that has lost entries rejects a probe at an acknowledged entry. Lowering
+        // `matched` is safe: a committed entry stays committed.
         if previous <= peer.matched && guess < peer.matched {
             peer.matched = guess;
             self.counters.0.doubts += 1;
@@ -269,7 +273,8 @@ impl Raft {
                 match self.log.position_at(peer.next.prev()) {
                     // The entries to send again have been compacted (§7).
                     None => peer.mode = Mode::AwaitSnapshot { asked: false },
-                    // Ask whether the follower has the entries before sending them again. It may just have a slow disk.
+                    // Ask whether the follower has the entries before sending them again. It may
+                    // just have a slow disk.
                     Some(previous) => {
                         let term = self.hard_state.term;
                         let question = peer.append(term, self.commit, previous, Entries::new());
@@ -283,8 +288,8 @@ impl Raft {
         self.advance_transfer();
     }
 
-    /// The index in `peers` of a follower that answers this leader. Drops answers to an earlier term. Steps down if the
-    /// follower has a higher term.
+    /// The index in `peers` of a follower that answers this leader. Drops answers to an earlier
+    /// term. Steps down if the follower has a higher term.
     pub(crate) fn answering_peer(&mut self, from: NodeId, term: Term) -> Option<usize> {
         if term > self.hard_state.term {
             self.become_follower(term, None, Cause::HigherTerm { from });

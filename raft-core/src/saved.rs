@@ -1,8 +1,9 @@
-//! Encodes the state of a [`Raft`](crate::Raft): all of it for a [`Recording`](crate::recording::Recording), and
-//! the small part that a sleeping group keeps in memory.
+//! Encodes the state of a [`Raft`](crate::Raft): all of it for a
+//! [`Recording`](crate::recording::Recording), and the small part that a sleeping group keeps in
+//! memory.
 //!
-//! Each module names the fields of its types once, with [`saved!`]. The encoder and the decoder are generated from that
-//! list, so a forgotten field does not compile.
+//! Each module names the fields of its types once, with [`saved!`]. The encoder and the decoder are
+//! generated from that list, so a forgotten field does not compile.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -28,13 +29,15 @@ use crate::{
     QuorumSet, ReadTicket, Term,
 };
 
-/// A part of a state. Each takes at least one byte, so the length of the input bounds the length of every list.
+/// A part of a state. Each takes at least one byte, so the length of the input bounds the length of
+/// every list.
 pub(crate) trait Saved: Sized {
     fn save(&self, out: &mut impl Target);
     fn load(from: &mut impl Source) -> Result<Self, WireError>;
 }
 
-/// Where a state is saved: a [`BytesMut`] stores a number in eight bytes, [`Packed`] in as few as possible.
+/// Where a state is saved: a [`BytesMut`] stores a number in eight bytes, [`Packed`] in as few as
+/// possible.
 pub(crate) trait Target {
     fn number(&mut self, value: u64);
     fn bytes(&mut self) -> &mut BytesMut;
@@ -63,7 +66,8 @@ impl Target for Packed {
     }
 }
 
-/// Where a state is loaded from: [`Bytes`] that were saved to a [`BytesMut`], or a [`Reader`] of [`Packed`] bytes.
+/// Where a state is loaded from: [`Bytes`] that were saved to a [`BytesMut`], or a [`Reader`] of
+/// [`Packed`] bytes.
 pub(crate) trait Source {
     fn number(&mut self) -> Result<u64, WireError>;
     fn byte(&mut self) -> Result<u8, WireError>;

@@ -17,24 +17,27 @@ use crate::{
 const GONE_AFTER: u32 = 4;
 
 impl Raft {
-    /// Removes the log entries up to `through`, which a durable snapshot of this member must include. Entries that are
-    /// not applied stay.
+    /// Removes the log entries up to `through`, which a durable snapshot of this member must
+    /// include. Entries that are not applied stay.
     ///
-    /// A follower that still needs a removed entry gets a snapshot: see [`passed_by`](Self::passed_by).
+    /// A follower that still needs a removed entry gets a snapshot: see
+    /// [`passed_by`](Self::passed_by).
     pub fn compact(&mut self, through: Index) {
         self.next_peer.0 = 0;
         self.log.compact(through.min(self.applied));
     }
 
-    /// The last entry that [`compact`](Self::compact) may remove without sending this follower another snapshot.
+    /// The last entry that [`compact`](Self::compact) may remove without sending this follower
+    /// another snapshot.
     ///
-    /// After a snapshot, a follower needs the entries that follow it. If they are gone by then, it needs the next
-    /// snapshot, and under constant writes it may never catch up. So after
-    /// [`Event::SnapshotWanted`], compact only up to this index until the follower has
-    /// caught up. Set a limit on the log size anyway: a follower may be too slow.
+    /// After a snapshot, a follower needs the entries that follow it. If they are gone by then, it
+    /// needs the next snapshot, and under constant writes it may never catch up. So after
+    /// [`Event::SnapshotWanted`], compact only up to this index until the follower has caught up.
+    /// Set a limit on the log size anyway: a follower may be too slow.
     ///
-    /// `None` means that there is no reason to wait: this member does not lead, the follower has not answered for four
-    /// election timeouts, or the log no longer continues the snapshot that it is being sent.
+    /// `None` means that there is no reason to wait: this member does not lead, the follower has
+    /// not answered for four election timeouts, or the log no longer continues the snapshot that it
+    /// is being sent.
     pub fn passed_by(&self, follower: NodeId) -> Option<Index> {
         let gone_after = self.config.election_timeout.saturating_mul(GONE_AFTER);
         let peer = self.peers.iter().find(|peer| peer.id == follower)?;
@@ -56,12 +59,13 @@ impl Raft {
 
 // Sending snapshots.
 impl Raft {
-    /// Provides the newest durable snapshot for a follower, as [`Event::SnapshotWanted`] asks. Pass `None` if there is
-    /// none; the event repeats later.
+    /// Provides the newest durable snapshot for a follower, as [`Event::SnapshotWanted`] asks. Pass
+    /// `None` if there is none; the event repeats later.
     ///
-    /// The follower collects the snapshot in memory, so the transfer starts again if the follower restarts or the
-    /// leader changes. For large snapshots, use a [bulk transfer](quorate_transport::bulk), which continues after both,
-    /// and [`install_snapshot`](Self::install_snapshot) on the follower.
+    /// The follower collects the snapshot in memory, so the transfer starts again if the follower
+    /// restarts or the leader changes. For large snapshots, use a [bulk
+    /// transfer](quorate_transport::bulk), which continues after both, and
+    /// [`install_snapshot`](Self::install_snapshot) on the follower.
     pub fn provide_snapshot(&mut self, to: NodeId, snapshot: Option<Snapshot>, now: Instant) {
         self.advance(now);
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == to) else {
@@ -87,7 +91,8 @@ impl Raft {
         };
     }
 
-    /// A snapshot without state for a witness, which replaces the entries that the log no longer has.
+    /// A snapshot without state for a witness, which replaces the entries that the log no longer
+    /// has.
     pub(crate) fn snapshot_for_witness(&self) -> Option<Snapshot> {
         let known = self.log.members().known_from();
         let position = self.log.position_at(known.max(self.log.start().index))?;
@@ -113,7 +118,8 @@ impl Raft {
             return None;
         };
         if *offset == 0 && snapshot.position.index < start {
-            // The log was compacted before the transfer began, and no longer continues this snapshot.
+            // The log was compacted before the transfer began, and no longer continues this
+            // snapshot.
             peer.mode = Mode::AwaitSnapshot { asked: false };
             return self.want_snapshot(at);
         }
@@ -147,9 +153,9 @@ impl Raft {
             return;
         };
         match &mut peer.mode {
-            // Ignore an answer without progress: it is to a copy of a chunk. Sending a chunk for each copy would
-            // multiply them on a network that duplicates messages. A lower offset counts only after a chunk was sent
-            // again.
+            // Ignore an answer without progress: it is to a copy of a chunk. Sending a chunk for
+            // each copy would multiply them on a network that duplicates messages. A lower offset
+            // counts only after a chunk was sent again.
             Mode::SendSnapshot {
                 snapshot,
                 offset,
@@ -174,7 +180,8 @@ pub(crate) struct Incoming {
     position: Position,
     membership: Membership,
     total: usize,
-    /// The bytes that have arrived. It grows with the chunks, so a false `total` reserves no memory.
+    /// The bytes that have arrived. It grows with the chunks, so a false `total` reserves no
+    /// memory.
     data: Vec<u8>,
 }
 
@@ -184,11 +191,12 @@ crate::saved::saved!(struct Incoming {
 
 // Installing snapshots.
 impl Raft {
-    /// Installs a snapshot that did not come from the leader: from a nearer member, a bulk transfer, or a backup of
-    /// this cluster.
+    /// Installs a snapshot that did not come from the leader: from a nearer member, a bulk
+    /// transfer, or a backup of this cluster.
     ///
-    /// It can be of any committed entry. [`Event::Restore`] passes it to the application once it is durable, and the
-    /// leader continues after it. If this member already has all its entries, nothing changes.
+    /// It can be of any committed entry. [`Event::Restore`] passes it to the application once it is
+    /// durable, and the leader continues after it. If this member already has all its entries,
+    /// nothing changes.
     ///
     /// # Errors
     ///
@@ -305,8 +313,8 @@ impl Raft {
         self.reply_after_term(from, Message::SnapshotReply(reply));
     }
 
-    /// Whether this member already has everything that a snapshot of this entry includes. If so, commits up to the
-    /// entry. Later entries of the log stay (§7).
+    /// Whether this member already has everything that a snapshot of this entry includes. If so,
+    /// commits up to the entry. Later entries of the log stay (§7).
     fn is_covered(&mut self, position: Position) -> bool {
         let is_covered = position.index <= self.commit || self.log.holds(position);
         if is_covered {

@@ -47,8 +47,8 @@ pub struct Status {
     pub transferring: Option<NodeId>,
     /// The progress of every other member, by id. Empty unless this member leads.
     pub peers: Vec<PeerStatus>,
-    /// Whether this member votes and acknowledges entries. One with a new disk must be [admitted](crate::admission)
-    /// first.
+    /// Whether this member votes and acknowledges entries. One with a new disk must be
+    /// [admitted](crate::admission) first.
     pub is_admitted: bool,
     /// The founders that do not know this member's disk yet. See [`Raft::unaware_founders`].
     pub unaware_founders: Vec<NodeId>,
@@ -58,7 +58,8 @@ pub struct Status {
     pub conflicts: Vec<Conflict>,
     /// Messages dropped because they were stale, unknown or malformed, or because a queue was full.
     pub dropped_messages: u64,
-    /// The id of the cluster, once this member knows that it is committed. A [recovery](Raft::recover) changes it.
+    /// The id of the cluster, once this member knows that it is committed. A
+    /// [recovery](Raft::recover) changes it.
     pub cluster: Option<ClusterId>,
 }
 
@@ -115,8 +116,8 @@ pub struct Counters {
     pub membership_changes: u64,
     /// Leadership transfers that this member started, including failed ones.
     pub transfers: u64,
-    /// Times that a follower rejected entries that it had acknowledged. One such answer may just be late. If the count
-    /// keeps growing, a disk loses synced data.
+    /// Times that a follower rejected entries that it had acknowledged. One such answer may just be
+    /// late. If the count keeps growing, a disk loses synced data.
     pub doubts: u64,
     /// Messages dropped because they were stale, unknown or malformed, or because a queue was full.
     pub dropped_messages: u64,
@@ -217,7 +218,8 @@ impl Raft {
         self.log.position_at(index)
     }
 
-    /// Whether this member is a [witness](crate::Membership::with_witnesses): it votes, and holds no commands.
+    /// Whether this member is a [witness](crate::Membership::with_witnesses): it votes, and holds
+    /// no commands.
     pub fn is_witness(&self) -> bool {
         self.log.members().has_witness(self.config.id) && self.has_reached_admission()
     }
@@ -236,8 +238,8 @@ impl Raft {
     }
 }
 
-/// Data that does not affect what a machine does next. Machines that differ only here are equal and hash alike, so the
-/// exhaustive exploration visits them once.
+/// Data that does not affect what a machine does next. Machines that differ only here are equal and
+/// hash alike, so the exhaustive exploration visits them once.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Uncompared<T>(pub(crate) T);
 

@@ -24,11 +24,13 @@ impl Raft {
     /// Transfers the leadership to another voter.
     ///
     /// It succeeds when [`Event::RoleChanged`] says that this node no longer leads. It fails with
-    /// [`Event::TransferFailed`] after an election timeout, or if the successor is removed. Until then, this leader
-    /// refuses lease reads and, once all [`LeasePermit`](crate::LeasePermit)s have expired, proposals.
+    /// [`Event::TransferFailed`] after an election timeout, or if the successor is removed. Until
+    /// then, this leader refuses lease reads and, once all [`LeasePermit`](crate::LeasePermit)s
+    /// have expired, proposals.
     ///
-    /// The successor stands for election once it has the whole log and all permits have expired, so lease reads stay
-    /// correct. This leader gives no more permits in its term after that, even if the transfer fails.
+    /// The successor stands for election once it has the whole log and all permits have expired, so
+    /// lease reads stay correct. This leader gives no more permits in its term after that, even if
+    /// the transfer fails.
     ///
     /// # Errors
     ///
@@ -57,8 +59,9 @@ impl Raft {
         Ok(())
     }
 
-    /// The voter that can take over the leadership soonest: the one with the longest log, of those that have answered
-    /// within an election timeout. `None` if there is none, or if this member does not lead.
+    /// The voter that can take over the leadership soonest: the one with the longest log, of those
+    /// that have answered within an election timeout. `None` if there is none, or if this member
+    /// does not lead.
     ///
     /// ```
     /// # use quorate_clocks::Instant;
@@ -110,7 +113,8 @@ impl Raft {
             .filter(|_| self.now >= self.permits_until)
     }
 
-    /// Tells the successor to stand for election once it has the whole log, or gives up after the deadline.
+    /// Tells the successor to stand for election once it has the whole log, or gives up after the
+    /// deadline.
     #[inline]
     pub(crate) fn advance_transfer(&mut self) {
         if let Some(transfer) = self.transfer {
@@ -132,7 +136,8 @@ impl Raft {
             .is_none_or(|told| self.now.since(told) >= self.config.heartbeat_interval);
         let last = self.log.last().index;
         let peer = self.peers.iter().find(|peer| peer.id == transfer.to);
-        // A removed leader hears nothing after it has left, so its proposals must be committed before.
+        // A removed leader hears nothing after it has left, so its proposals must be committed
+        // before.
         let is_settled = !self.is_retiring() || self.commit == last;
         let is_ready = is_settled && peer.is_some_and(|peer| peer.matched == last);
         if is_ready
@@ -140,7 +145,8 @@ impl Raft {
             && self.now >= self.permits_until
             && self.send_timeout_now(transfer.to)
         {
-            // The message may arrive late, and members vote for the successor even while this leader holds a lease.
+            // The message may arrive late, and members vote for the successor even while this
+            // leader holds a lease.
             self.reads.end_leases();
             self.transfer = Some(Transfer {
                 told: Some(self.now),

@@ -1,4 +1,5 @@
-//! The tests of `quorate-raft-core`. They are one program, because each program takes time to compile and to link.
+//! The tests of `quorate-raft-core`. They are one program, because each program takes time to
+//! compile and to link.
 
 mod common;
 mod fuzz;

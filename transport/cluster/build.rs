@@ -1,6 +1,8 @@
-//! Sets `QUORATE_BUILD` to a hash of the program's sources. It tells two builds of one version apart.
+//! Sets `QUORATE_BUILD` to a hash of the program's sources. It tells two builds of one version
+//! apart.
 //!
-//! A commit id would need git, would miss uncommitted changes, and would make cargo compile this package again after each commit.
+//! A commit id would need git, would miss uncommitted changes, and would make cargo compile this
+//! package again after each commit.
 #![allow(clippy::disallowed_methods, reason = "reads the sources")]
 
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -11,7 +13,8 @@ fn main() -> io::Result<()> {
     let mut hash = DefaultHasher::new();
     add(Path::new("src"), &mut hash)?;
     let manifest = fs::read_to_string("Cargo.toml")?;
-    // Cargo rewrites the manifest when it packs the crate. A packed crate has no workspace around it.
+    // Cargo rewrites the manifest when it packs the crate. A packed crate has no workspace around
+    // it.
     if manifest.contains("version.workspace = true") {
         let root = Path::new("../..");
         add(&root.join("Cargo.lock"), &mut hash)?;
@@ -40,7 +43,8 @@ fn folder_of<'a>(name: &str, workspace: &'a str) -> Option<&'a str> {
     line.split_once("path = \"")?.1.split('"').next()
 }
 
-/// Hashes a file, or the files of a folder. Skips tests and hidden files, because they are not part of the program.
+/// Hashes a file, or the files of a folder. Skips tests and hidden files, because they are not part
+/// of the program.
 fn add(path: &Path, hash: &mut DefaultHasher) -> io::Result<()> {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     if name == "tests" || name.starts_with('.') {

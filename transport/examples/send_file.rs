@@ -18,7 +18,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Continues after the first `durable` bytes, until there are at least `enough`. Returns how many there are.
+/// Continues after the first `durable` bytes, until there are at least `enough`. Returns how many
+/// there are.
 fn transfer(
     file: &Bytes,
     copy: &mut [u8],

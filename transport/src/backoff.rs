@@ -6,9 +6,10 @@ use quorate_clocks::SplitMix64;
 
 /// Capped exponential backoff with full jitter.
 ///
-/// When a node restarts, all its peers dial it. If they wait equally long between retries, they collide each time.
-/// So the delay before retry `n` is random, evenly between zero and `min(cap, base * 2^n)` (Brooker, "Exponential
-/// Backoff And Jitter", AWS Architecture Blog, 2015: "full jitter").
+/// When a node restarts, all its peers dial it. If they wait equally long between retries, they
+/// collide each time. So the delay before retry `n` is random, evenly between zero and
+/// `min(cap, base * 2^n)` (Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015:
+/// "full jitter").
 ///
 /// This type never sleeps. It returns the delays, and the same seed gives the same ones.
 ///
@@ -67,8 +68,8 @@ impl Backoff {
         self.attempts
     }
 
-    /// Makes the next delay short again. Call it after a success. The random sequence continues, so that a peer
-    /// which always fails at the same point does not see the same delays.
+    /// Makes the next delay short again. Call it after a success. The random sequence continues, so
+    /// that a peer which always fails at the same point does not see the same delays.
     pub const fn reset(&mut self) {
         self.attempts = 0;
     }

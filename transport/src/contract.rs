@@ -1,11 +1,11 @@
 //! Test kits: does your machine or transport keep its contract?
 //!
-//! A machine that reads a clock or depends on hash order works well, until a simulation cannot be repeated. [`check`]
-//! finds such mistakes early. It runs a few machines, makes thousands of legal calls in random order, then repeats all
-//! of them and compares the results.
+//! A machine that reads a clock or depends on hash order works well, until a simulation cannot be
+//! repeated. [`check`] finds such mistakes early. It runs a few machines, makes thousands of legal
+//! calls in random order, then repeats all of them and compares the results.
 //!
-//! The calls are unfriendly. Time stops, jumps and goes back. Messages are lost, duplicated, reordered and forged.
-//! Timeouts come early, polls come late, and receipts come twice.
+//! The calls are unfriendly. Time stops, jumps and goes back. Messages are lost, duplicated,
+//! reordered and forged. Timeouts come early, polls come late, and receipts come twice.
 //!
 //! [`check_transport`] tests a transport in the same way.
 
@@ -25,11 +25,13 @@ pub use transport::{TransportPlan, TransportReport, TransportViolation, check_tr
 
 /// Tests whether a machine keeps the contract of [`Machine`].
 ///
-/// `build` makes the machine of a node. The ids are 1 to [`Plan::nodes`]. If the machine needs a seed, derive it from the
-/// id. `application` uses the machine: see [`Cue`]. Both may depend only on their arguments.
+/// `build` makes the machine of a node. The ids are 1 to [`Plan::nodes`]. If the machine needs a
+/// seed, derive it from the id. `application` uses the machine: see [`Cue`]. Both may depend only
+/// on their arguments.
 ///
-/// Both runs must give the same `Debug` text for every message, write, event and deadline. The second run sometimes
-/// replaces a machine by its clone, and calls the original a few more times. This finds clones that share or lose state.
+/// Both runs must give the same `Debug` text for every message, write, event and deadline. The
+/// second run sometimes replaces a machine by its clone, and calls the original a few more times.
+/// This finds clones that share or lose state.
 ///
 /// If the machine panics, the test fails with that panic.
 ///
@@ -168,8 +170,9 @@ impl Plan {
         self
     }
 
-    /// Delivers each message only to its receiver, with its true sender. By default, some messages arrive at the wrong
-    /// node or with a wrong sender. A machine must survive them, but its results may be wrong.
+    /// Delivers each message only to its receiver, with its true sender. By default, some messages
+    /// arrive at the wrong node or with a wrong sender. A machine must survive them, but its
+    /// results may be wrong.
     #[must_use]
     pub const fn without_strangers(mut self) -> Self {
         self.strangers = false;
@@ -187,7 +190,8 @@ pub enum Cue<E> {
     Event(E),
 }
 
-/// What happened in the first run. Check it in your test, to be sure that the interesting calls happened.
+/// What happened in the first run. Check it in your test, to be sure that the interesting calls
+/// happened.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub struct Report {

@@ -16,8 +16,9 @@ use crate::{FRAME_HEADER_BYTES, Guarantees, Lane, Received, Refused, Transmit, T
 ///
 /// **Guarantees:** those of the wrapped transport. Messages are not changed, delayed or copied.
 ///
-/// Received messages are counted by peer only, because [`Received`] does not contain the lane. Messages to unknown nodes
-/// have no entry, and neither have messages from more than 4,096 nodes, so the memory is bounded.
+/// Received messages are counted by peer only, because [`Received`] does not contain the lane.
+/// Messages to unknown nodes have no entry, and neither have messages from more than 4,096 nodes,
+/// so the memory is bounded.
 ///
 /// ```
 /// use quorate_clocks::NodeId;

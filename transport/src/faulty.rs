@@ -10,14 +10,17 @@ use crate::{Received, Refused, Transmit, Transport};
 
 /// Loses, duplicates, delays and reorders received messages, as every [`Transport`] may.
 ///
-/// A machine that was only tested on a reliable transport may depend on the order of messages without anybody
-/// noticing. Test it with this wrapper. The same seed and the same calls give the same faults.
+/// A machine that was only tested on a reliable transport may depend on the order of messages
+/// without anybody noticing. Test it with this wrapper. The same seed and the same calls give the
+/// same faults.
 ///
-/// **Guarantees:** only the rules of [`Transport`], even if the wrapped transport promises more. At most
-/// [`Faults::held_max`] messages are held back. At that limit, nothing more is received from the wrapped transport.
+/// **Guarantees:** only the rules of [`Transport`], even if the wrapped transport promises more. At
+/// most [`Faults::held_max`] messages are held back. At that limit, nothing more is received from
+/// the wrapped transport.
 ///
-/// Delays are counted in calls of `poll_recv`, not in time. While messages are held back, a pending poll wakes its
-/// task at once, so that a sleeping driver receives them. For faults in simulated time, use the `quorate-sim` package.
+/// Delays are counted in calls of `poll_recv`, not in time. While messages are held back, a pending
+/// poll wakes its task at once, so that a sleeping driver receives them. For faults in simulated
+/// time, use the `quorate-sim` package.
 ///
 /// ```
 /// use core::task::{Context, Poll, Waker};
@@ -59,7 +62,8 @@ struct Held<M> {
     received: Received<M>,
 }
 
-/// The most messages to receive in one poll. Otherwise a poll that loses everything might never end.
+/// The most messages to receive in one poll. Otherwise a poll that loses everything might never
+/// end.
 const BURST: usize = 64;
 
 impl<T: Transport> Faulty<T> {
@@ -81,13 +85,14 @@ impl<T: Transport> Faulty<T> {
         }
     }
 
-    /// Changes the faults, for example to [`Faults::NONE`] for the end of a test. Messages that are held back are
-    /// still delivered.
+    /// Changes the faults, for example to [`Faults::NONE`] for the end of a test. Messages that are
+    /// held back are still delivered.
     pub const fn set_faults(&mut self, faults: Faults) {
         self.faults = faults;
     }
 
-    /// Returns how often each fault happened. Check it in your test: faults that never happen test nothing.
+    /// Returns how often each fault happened. Check it in your test: faults that never happen test
+    /// nothing.
     pub const fn counts(&self) -> FaultCounts {
         self.counts
     }
@@ -103,7 +108,8 @@ impl<T: Transport> Faulty<T> {
     }
 
     fn fires(&mut self, per_mille: u16) -> bool {
-        // A rate of zero draws no random number, so enabling one fault does not change when the others happen.
+        // A rate of zero draws no random number, so enabling one fault does not change when the
+        // others happen.
         per_mille > 0 && self.random.below(1_000) < u64::from(per_mille)
     }
 
@@ -206,7 +212,8 @@ impl<T: Transport + fmt::Debug> fmt::Debug for Faulty<T> {
     }
 }
 
-/// How often a [`Faulty`] transport causes each fault, in thousandths of the messages: 0 is never, 1,000 is always.
+/// How often a [`Faulty`] transport causes each fault, in thousandths of the messages: 0 is never,
+/// 1,000 is always.
 ///
 /// ```
 /// use quorate_transport::Faults;
@@ -242,7 +249,8 @@ impl Faults {
         held_max: 1_024,
     };
 
-    /// Many faults: 10 % of the messages are lost, 10 % duplicated, 20 % delayed and 20 % reordered.
+    /// Many faults: 10 % of the messages are lost, 10 % duplicated, 20 % delayed and 20 %
+    /// reordered.
     pub const MANY: Self = Self {
         lost_per_mille: 100,
         doubled_per_mille: 100,

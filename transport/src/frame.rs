@@ -23,9 +23,9 @@ pub const FRAME_BODY_LIMIT_BYTES: usize = 1 << 30;
 ///  | length | crc32  | version | channel | lane | kind | body ...
 /// ```
 ///
-/// All numbers are little-endian. `length` counts only the body. The checksum is CRC-32 (IEEE 802.3) over all bytes
-/// but its own, because the 16-bit checksum of TCP misses some damage (Stone and Partridge, "When the CRC and TCP
-/// checksum disagree", SIGCOMM 2000).
+/// All numbers are little-endian. `length` counts only the body. The checksum is CRC-32 (IEEE
+/// 802.3) over all bytes but its own, because the 16-bit checksum of TCP misses some damage (Stone
+/// and Partridge, "When the CRC and TCP checksum disagree", SIGCOMM 2000).
 ///
 /// ```
 /// use bytes::{Bytes, BytesMut};
@@ -56,8 +56,8 @@ pub struct Frame {
     pub kind: u8,
     /// The encoded message.
     ///
-    /// From a [`FrameDecoder`], a body of 8 KiB or more is a slice of the read buffer and keeps that buffer alive.
-    /// A smaller one is copied, and keeps at most 8 KiB alive.
+    /// From a [`FrameDecoder`], a body of 8 KiB or more is a slice of the read buffer and keeps
+    /// that buffer alive. A smaller one is copied, and keeps at most 8 KiB alive.
     pub body: Bytes,
 }
 
@@ -90,7 +90,8 @@ impl Frame {
     }
 }
 
-/// Appends `message` to `out` as one frame, and returns the length of the frame. Needs no buffer in between.
+/// Appends `message` to `out` as one frame, and returns the length of the frame. Needs no buffer in
+/// between.
 ///
 /// `version` is the newest version that the receiver supports, up to [`Wire::VERSION`].
 ///
@@ -160,7 +161,8 @@ fn header(length: usize, tags: [u8; 4], crc: u32) -> [u8; FRAME_HEADER_BYTES] {
     [l0, l1, l2, l3, c0, c1, c2, c3, t0, t1, t2, t3]
 }
 
-/// Computes the checksums of headers. Many frames in a row have the same kind and length, so it keeps the last one.
+/// Computes the checksums of headers. Many frames in a row have the same kind and length, so it
+/// keeps the last one.
 #[derive(Clone, Debug, Default)]
 struct HeaderSums {
     last: Option<(u64, crc32fast::Hasher)>,

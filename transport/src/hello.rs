@@ -22,17 +22,17 @@ const LAYOUT: u8 = 1;
 
 /// The first bytes that each side of a connection sends.
 ///
-/// An address may lead to the wrong node: addresses are reused, and clusters share networks. If a vote counts for
-/// the wrong node, there can be two leaders. So each side sends its own id and the id that it wants to reach, and
-/// [`verify`](Self::verify) checks them before the first message.
+/// An address may lead to the wrong node: addresses are reused, and clusters share networks. If a
+/// vote counts for the wrong node, there can be two leaders. So each side sends its own id and the
+/// id that it wants to reach, and [`verify`](Self::verify) checks them before the first message.
 ///
 /// ```text
 ///  0       8        9     10    11     12       28     36    44            52     56
 ///  | magic | layout | min | max | group | cluster | node | to | incarnation | crc32 |
 /// ```
 ///
-/// All numbers are little-endian. The checksum covers the 52 bytes before it. This is not authentication: anybody
-/// who can reach the port can claim any id.
+/// All numbers are little-endian. The checksum covers the 52 bytes before it. This is not
+/// authentication: anybody who can reach the port can claim any id.
 ///
 /// ```
 /// use quorate_clocks::{Incarnation, NodeId};
@@ -128,7 +128,8 @@ impl Hello {
         })
     }
 
-    /// Checks that the right node is there. Returns the newest message version that both sides support.
+    /// Checks that the right node is there. Returns the newest message version that both sides
+    /// support.
     ///
     /// # Errors
     ///
@@ -178,11 +179,13 @@ pub struct Expected {
     pub cluster: u128,
     /// This node.
     pub local: NodeId,
-    /// The node that was dialed. `None` on the side that was dialed: it learns the id from the hello.
+    /// The node that was dialed. `None` on the side that was dialed: it learns the id from the
+    /// hello.
     pub peer: Option<NodeId>,
 }
 
-/// The lanes that share a connection. Snapshots have their own, so that nothing small waits behind one.
+/// The lanes that share a connection. Snapshots have their own, so that nothing small waits behind
+/// one.
 ///
 /// ```
 /// use quorate_transport::{Lane, LaneGroup};

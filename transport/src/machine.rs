@@ -4,31 +4,35 @@ use quorate_clocks::{Instant, NodeId};
 
 use crate::Lane;
 
-/// A state machine that does no I/O. Its driver tells it what happened and what time it is; the machine
-/// answers what to do next.
+/// A state machine that does no I/O. Its driver tells it what happened and what time it is; the
+/// machine answers what to do next.
 ///
-/// Every machine of the workspace also has these methods as inherent ones. The trait lets one driver and
-/// one simulator run them all.
+/// Every machine of the workspace also has these methods as inherent ones. The trait lets one
+/// driver and one simulator run them all.
 ///
 /// # Contract
 ///
 /// 1. The state depends only on the calls: no clock, no system randomness, no threads, no globals.
 /// 2. Nothing that depends on a write comes out of [`poll_transmit`](Self::poll_transmit) before
-///    [`handle_written`](Self::handle_written) reports the write as durable. So a driver may drain the polls
-///    in any order.
-/// 3. Calls are legal in any order. `now` may repeat or go back; the machine treats that as no progress.
+///    [`handle_written`](Self::handle_written) reports the write as durable. So a driver may drain
+///    the polls in any order.
+/// 3. Calls are legal in any order. `now` may repeat or go back; the machine treats that as no
+///    progress.
 /// 4. Every queue has a limit.
 /// 5. No message causes a panic. Stale, unknown and malformed messages are dropped and counted.
-/// 6. After `handle_timeout(now)`, and once its polls are drained, [`poll_timeout`](Self::poll_timeout)
-///    returns `None` or a time after `now`. So no driver spins.
-/// 7. Each write that comes out of [`poll_write`](Self::poll_write) has a larger receipt than the one before.
+/// 6. After `handle_timeout(now)`, and once its polls are drained,
+///    [`poll_timeout`](Self::poll_timeout) returns `None` or a time after `now`. So no driver
+///    spins.
+/// 7. Each write that comes out of [`poll_write`](Self::poll_write) has a larger receipt than the
+///    one before.
 ///
 /// [`contract::check`](crate::contract::check) tests these rules on your machine. The
 /// [crate's front page](crate) has a complete machine with its driver.
 pub trait Machine {
     /// A message between machines.
     type Message;
-    /// Something to make durable. [`Infallible`](core::convert::Infallible) for a machine that writes nothing.
+    /// Something to make durable. [`Infallible`](core::convert::Infallible) for a machine that
+    /// writes nothing.
     type Write;
     /// Something that the application should know or do.
     type Event;
@@ -56,7 +60,8 @@ pub trait Machine {
     /// Returns the next event for the application.
     fn poll_event(&mut self) -> Option<Self::Event>;
 
-    /// Returns when to call [`handle_timeout`](Self::handle_timeout) next. Changes only after another call.
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout) next. Changes only after
+    /// another call.
     fn poll_timeout(&self) -> Option<Instant>;
 }
 
@@ -70,7 +75,8 @@ pub struct Transmit<M> {
 }
 
 impl<M> Transmit<M> {
-    /// Replaces the message and keeps the address. Use it to wrap the messages of several machines in one type.
+    /// Replaces the message and keeps the address. Use it to wrap the messages of several machines
+    /// in one type.
     pub fn map<N>(self, wrap: impl FnOnce(M) -> N) -> Transmit<N> {
         Transmit {
             to: self.to,

@@ -13,12 +13,12 @@ use crate::{Guarantees, Lane, Received, Refused, Transmit, Transport};
 
 /// Carries messages between threads or tasks of one process.
 ///
-/// [`mesh`](Self::mesh) makes one endpoint for each node. No message is lost, duplicated or reordered within a lane,
-/// and urgent messages are received first.
+/// [`mesh`](Self::mesh) makes one endpoint for each node. No message is lost, duplicated or
+/// reordered within a lane, and urgent messages are received first.
 ///
-/// Every node has one queue per lane. A full one fails with [`Refused::Full`]. Drop an endpoint to simulate a crash:
-/// its queued messages are lost, and sending to it fails with [`Refused::Unreachable`] until the node
-/// [`rejoin`](Self::rejoin)s.
+/// Every node has one queue per lane. A full one fails with [`Refused::Full`]. Drop an endpoint to
+/// simulate a crash: its queued messages are lost, and sending to it fails with
+/// [`Refused::Unreachable`] until the node [`rejoin`](Self::rejoin)s.
 ///
 /// Receive with [`try_recv`](Self::try_recv) in a plain loop, or with
 /// `core::future::poll_fn(|cx| endpoint.poll_recv(cx))` in any async runtime.
@@ -48,7 +48,8 @@ pub struct Memory<M> {
 }
 
 impl<M> Memory<M> {
-    /// Makes one endpoint for each id, ordered by id. Each has room for `capacity` messages per lane.
+    /// Makes one endpoint for each id, ordered by id. Each has room for `capacity` messages per
+    /// lane.
     pub fn mesh(ids: impl IntoIterator<Item = NodeId>, capacity: usize) -> Vec<Self> {
         let mailboxes: BTreeMap<_, _> = ids
             .into_iter()
@@ -81,8 +82,8 @@ impl<M> Memory<M> {
         self.hub.lock(self.id)?.pop()
     }
 
-    /// Makes a new endpoint for a node whose endpoint was dropped. Returns `None` if the mesh does not have that
-    /// node, or if its endpoint still exists.
+    /// Makes a new endpoint for a node whose endpoint was dropped. Returns `None` if the mesh does
+    /// not have that node, or if its endpoint still exists.
     ///
     /// Any endpoint of the mesh can do this. If the nodes own all of them, add a spare one:
     ///

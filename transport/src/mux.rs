@@ -14,23 +14,26 @@ use switch::Shared;
 
 /// Lets several machines share one transport. Each uses its own channel.
 ///
-/// Without this, a process with many Raft groups needs a port and a set of connections for each. The header of each
-/// frame contains the channel.
+/// Without this, a process with many Raft groups needs a port and a set of connections for each.
+/// The header of each frame contains the channel.
 ///
-/// [`port`](Self::port) returns the [`Transport`] of one machine. A machine must use the same channel on every node.
+/// [`port`](Self::port) returns the [`Transport`] of one machine. A machine must use the same
+/// channel on every node.
 ///
-/// **Guarantees:** within a channel, those of the wrapped transport, except that messages which arrive for a full
-/// queue are lost. Between channels:
+/// **Guarantees:** within a channel, those of the wrapped transport, except that messages which
+/// arrive for a full queue are lost. Between channels:
 ///
-/// * A slow machine does not delay the others: every channel has its own bounded queue of received messages.
-/// * All channels get an equal share. When the transport's queue to a peer is full, messages wait in a queue of their
-///   channel, one for each peer and lane, and the channels take turns. A waiting message continues with the next call
-///   of any port, because a transport does not report that it has room again.
-/// * A message for a channel without a port is dropped and counted. A newer node may have a machine that this one does
-///   not know.
+/// * A slow machine does not delay the others: every channel has its own bounded queue of received
+///   messages.
+/// * All channels get an equal share. When the transport's queue to a peer is full, messages wait
+///   in a queue of their channel, one for each peer and lane, and the channels take turns. A
+///   waiting message continues with the next call of any port, because a transport does not report
+///   that it has room again.
+/// * A message for a channel without a port is dropped and counted. A newer node may have a machine
+///   that this one does not know.
 ///
-/// The wrapped transport is called under a lock, so a waker must not call a port of the same mux directly. The wakers
-/// of async runtimes do not.
+/// The wrapped transport is called under a lock, so a waker must not call a port of the same mux
+/// directly. The wakers of async runtimes do not.
 ///
 /// ```
 /// use core::task::{Context, Poll, Waker};
@@ -63,8 +66,8 @@ impl<T: Transport<Message = Tagged<M>>, M> Mux<T, M> {
         Self(Arc::new(Shared::new(transport)))
     }
 
-    /// Opens the port of `channel`. At most `capacity` received messages wait in it, and as many to be sent for each
-    /// peer and lane. At least 1.
+    /// Opens the port of `channel`. At most `capacity` received messages wait in it, and as many to
+    /// be sent for each peer and lane. At least 1.
     ///
     /// Closing or dropping the port frees the channel.
     ///

@@ -11,11 +11,12 @@ use crate::{Guarantees, Lane, Received, Refused, Transmit, Transport};
 
 /// Keeps a trace of the last messages that pass through a transport.
 ///
-/// Print it when a test fails: most failures need several messages to build up, and the last one alone does not
-/// explain them.
+/// Print it when a test fails: most failures need several messages to build up, and the last one
+/// alone does not explain them.
 ///
-/// **Guarantees:** those of the wrapped transport. Messages are not changed or delayed. The memory is bounded:
-/// [`Recorded::new`] sets the number of records, and each keeps at most 256 bytes of a message's `Debug` text.
+/// **Guarantees:** those of the wrapped transport. Messages are not changed or delayed. The memory
+/// is bounded: [`Recorded::new`] sets the number of records, and each keeps at most 256 bytes of a
+/// message's `Debug` text.
 ///
 /// ```
 /// use quorate_clocks::NodeId;

@@ -9,9 +9,9 @@ use crate::Transmit;
 
 /// Carries messages between known nodes.
 ///
-/// A message may be lost, delayed, reordered or delivered twice. It is never altered or invented, and `from` is
-/// the node that really sent it. No call blocks, and every queue has a limit: a message that does not fit is
-/// returned at once.
+/// A message may be lost, delayed, reordered or delivered twice. It is never altered or invented,
+/// and `from` is the node that really sent it. No call blocks, and every queue has a limit: a
+/// message that does not fit is returned at once.
 ///
 /// A machine must work with exactly these promises. Then it works with every transport.
 pub trait Transport {
@@ -22,10 +22,11 @@ pub trait Transport {
     /// [`check_transport`](crate::contract::check_transport) tests it.
     const GUARANTEES: Guarantees = Guarantees::NONE;
 
-    /// The largest message in bytes, measured by [`Wire::encoded_len`](crate::Wire::encoded_len). No limit by
-    /// default.
+    /// The largest message in bytes, measured by [`Wire::encoded_len`](crate::Wire::encoded_len).
+    /// No limit by default.
     ///
-    /// Larger messages always fail with [`Refused::TooLarge`]. So check at the start that your machine makes none.
+    /// Larger messages always fail with [`Refused::TooLarge`]. So check at the start that your
+    /// machine makes none.
     fn max_message_bytes(&self) -> usize {
         usize::MAX
     }
@@ -36,7 +37,8 @@ pub trait Transport {
     /// Returns the next message that has arrived. If there is none, the next one wakes `cx`.
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Self::Message>>;
 
-    /// Adds a peer, or moves it to a new address. A protocol calls this when it learns where its members are.
+    /// Adds a peer, or moves it to a new address. A protocol calls this when it learns where its
+    /// members are.
     ///
     /// Does nothing by default, for transports that know all addresses from the start.
     fn connect(&mut self, peer: NodeId, address: &str) {
@@ -48,17 +50,19 @@ pub trait Transport {
         let _ = peer;
     }
 
-    /// From now on, also receives messages from nodes that are not peers, so that they can introduce themselves.
-    /// Nothing can be sent to them until [`connect`](Self::connect) adds them. Does nothing by default.
+    /// From now on, also receives messages from nodes that are not peers, so that they can
+    /// introduce themselves. Nothing can be sent to them until [`connect`](Self::connect) adds
+    /// them. Does nothing by default.
     fn accept_strangers(&mut self) {}
 
-    /// From now on, refuses at least one message as [`Refused::Unreachable`] before it sends anything over a new connection, except in
-    /// [`Lane::Bulk`]. So a protocol can check who answers at the peer's address. Does nothing by default, and on the ports of a `Mux`,
-    /// which share their connections.
+    /// From now on, refuses at least one message as [`Refused::Unreachable`] before it sends
+    /// anything over a new connection, except in [`Lane::Bulk`]. So a protocol can check who
+    /// answers at the peer's address. Does nothing by default, and on the ports of a `Mux`, which
+    /// share their connections.
     fn report_new_connections(&mut self) {}
 
-    /// Sends what it still can, then frees its resources, such as a port. Becomes ready within a bounded time.
-    /// After the first call, nothing more is accepted or received.
+    /// Sends what it still can, then frees its resources, such as a port. Becomes ready within a
+    /// bounded time. After the first call, nothing more is accepted or received.
     ///
     /// Dropping a transport closes it too, but does not tell when its resources are free.
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -116,7 +120,8 @@ pub enum Refused<M> {
     /// There is no connection to that peer. Retry later.
     #[error("there is no connection to {}; retry later", .0.to)]
     Unreachable(Transmit<M>),
-    /// The peer runs an older version, which does not have this message. A retry fails until the peer is upgraded.
+    /// The peer runs an older version, which does not have this message. A retry fails until the
+    /// peer is upgraded.
     #[error("{} runs an older version, which does not know this message; upgrade it", .0.to)]
     Unsupported(Transmit<M>),
     /// The transport does not know that node. A retry fails until the node is added.
@@ -139,8 +144,8 @@ impl<M> Refused<M> {
 
 /// The priority of a message. Messages in different lanes do not wait for each other.
 ///
-/// Otherwise a snapshot of a gigabyte delays the heartbeats behind it, and the followers start an election, as
-/// happened to etcd.
+/// Otherwise a snapshot of a gigabyte delays the heartbeats behind it, and the followers start an
+/// election, as happened to etcd.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Lane {
     /// Small and urgent: heartbeats, votes, acknowledgements.

@@ -9,13 +9,14 @@ use crate::Pieces;
 
 /// A message that can be written as bytes and read back.
 ///
-/// The message defines its encoding: versioned, little-endian, and with one form for each value. The transport
-/// adds frames, checksums and lengths. `decode` reads data from a peer: it must not panic, and it must check every
-/// length against the bytes that are left before it allocates.
+/// The message defines its encoding: versioned, little-endian, and with one form for each value.
+/// The transport adds frames, checksums and lengths. `decode` reads data from a peer: it must not
+/// panic, and it must check every length against the bytes that are left before it allocates.
 ///
-/// During a rolling upgrade, new nodes must speak the old version with old nodes. Such a message sets
-/// [`OLDEST`](Self::OLDEST) and writes older versions in [`encode_version`](Self::encode_version). The handshake
-/// picks the newest version that both nodes support. A message with a single version needs neither.
+/// During a rolling upgrade, new nodes must speak the old version with old nodes. Such a message
+/// sets [`OLDEST`](Self::OLDEST) and writes older versions in
+/// [`encode_version`](Self::encode_version). The handshake picks the newest version that both nodes
+/// support. A message with a single version needs neither.
 ///
 /// ```
 /// use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -64,8 +65,8 @@ pub trait Wire: Sized {
     /// The number of the message's kind. Sent in every frame.
     fn kind(&self) -> u8;
 
-    /// The oldest version that has this message. Transports refuse to send it to a node with an older one:
-    /// [`Refused::Unsupported`](crate::Refused::Unsupported). `OLDEST` by default.
+    /// The oldest version that has this message. Transports refuse to send it to a node with an
+    /// older one: [`Refused::Unsupported`](crate::Refused::Unsupported). `OLDEST` by default.
     fn since(&self) -> u8 {
         Self::OLDEST
     }
@@ -76,15 +77,16 @@ pub trait Wire: Sized {
     /// Appends the body to `out`.
     fn encode(&self, out: &mut BytesMut);
 
-    /// Appends the body to `out` in `version`, which is one of `OLDEST..=VERSION`. Override it if there are several
-    /// versions.
+    /// Appends the body to `out` in `version`, which is one of `OLDEST..=VERSION`. Override it if
+    /// there are several versions.
     fn encode_version(&self, version: u8, out: &mut BytesMut) {
         let _ = version;
         self.encode(out);
     }
 
-    /// Appends the same bytes as [`encode_version`](Self::encode_version), but may share large payloads in place of
-    /// copying them. Override it if there are such payloads, and pass them to [`Pieces::put_shared`].
+    /// Appends the same bytes as [`encode_version`](Self::encode_version), but may share large
+    /// payloads in place of copying them. Override it if there are such payloads, and pass them to
+    /// [`Pieces::put_shared`].
     fn encode_pieces(&self, version: u8, out: &mut Pieces) {
         self.encode_version(version, out.buffer());
     }
@@ -92,13 +94,14 @@ pub trait Wire: Sized {
     /// Reads a body. Payloads should be slices of `body`, not copies.
     fn decode(version: u8, kind: u8, body: Bytes) -> Result<Self, WireError>;
 
-    /// The machine that the message is for, if several share a connection: see [`Tagged`](crate::Tagged). Sent in
-    /// every frame. `0` by default.
+    /// The machine that the message is for, if several share a connection: see
+    /// [`Tagged`](crate::Tagged). Sent in every frame. `0` by default.
     fn channel(&self) -> u8 {
         0
     }
 
-    /// Reads the body of a frame for `channel`. Override it together with [`channel`](Self::channel).
+    /// Reads the body of a frame for `channel`. Override it together with
+    /// [`channel`](Self::channel).
     ///
     /// # Errors
     ///

@@ -16,8 +16,9 @@
 //! ```
 //! ````
 //!
-//! Each `diff` block names a file and one place in it. Lines that begin with a space say where that place is. Spaces and line
-//! breaks need not be those of the source. `BUG` is true while the bug is switched on.
+//! Each `diff` block names a file and one place in it. Lines that begin with a space say where that
+//! place is. Spaces and line breaks need not be those of the source. `BUG` is true while the bug is
+//! switched on.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Shows that the tests catch known bugs: plants them in a copy of the workspace and runs a command there.
+//! Shows that the tests catch known bugs: plants them in a copy of the workspace and runs a command
+//! there.
 //!
 //! ```sh
 //! # Check that each bug still fits the source. Takes a second.
@@ -7,12 +8,14 @@
 //! cargo run --manifest-path .ci/planted-bugs/Cargo.toml cargo test --test demo_catches_bugs
 //! ```
 //!
-//! The lists in `bugs/` say which text each bug replaces. If the check fails because the source has changed, mend the list.
+//! The lists in `bugs/` say which text each bug replaces. If the check fails because the source has
+//! changed, mend the list.
 //!
 //! The copy contains all bugs, each behind a switch that is off. To turn one on, a test calls
 //! `quorate_clocks::planted::with`, and a program reads the environment variable `PLANT_BUG`.
 //!
-//! The files in `added/` exist only in the copy. If the source has a file of the same name, their text is appended to it.
+//! The files in `added/` exist only in the copy. If the source has a file of the same name, their
+//! text is appended to it.
 
 mod list;
 mod replace;
@@ -59,7 +62,8 @@ fn run() -> Result<ExitCode, String> {
         .current_dir(&copy)
         .env("QUORATE_SOURCE", root)
         .env("CARGO_TARGET_DIR", target.join("planted-bugs/target"))
-        // Dependencies are shared with ordinary builds. Any wrapper makes cargo keep the workspace's own crates apart.
+        // Dependencies are shared with ordinary builds. Any wrapper makes cargo keep the
+        // workspace's own crates apart.
         .env("CARGO_BUILD_BUILD_DIR", &target)
         .env("RUSTC_WORKSPACE_WRAPPER", "env")
         .status()
@@ -106,7 +110,8 @@ fn add(root: &Path, folder: &Path, changed: &mut BTreeMap<PathBuf, String>) -> R
     Ok(())
 }
 
-/// Brings the copy up to date. Equal files are left alone, so that cargo builds only what has changed.
+/// Brings the copy up to date. Equal files are left alone, so that cargo builds only what has
+/// changed.
 fn update(root: &Path, copy: &Path, changed: &BTreeMap<PathBuf, String>) -> io::Result<()> {
     let sources = files(root)?;
     fs::create_dir_all(copy)?;

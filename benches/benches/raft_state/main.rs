@@ -1,6 +1,7 @@
 //! What snapshots of a large state cost a running cluster.
 //!
-//! Three members keep a gigabyte in memory. While clients go on, each takes a snapshot, and two new members get all of it.
+//! Three members keep a gigabyte in memory. While clients go on, each takes a snapshot, and two new
+//! members get all of it.
 // A measurement reads the clock, prints and starts processes.
 #![allow(
     clippy::disallowed_methods,

@@ -1,4 +1,5 @@
-//! Members on loopback TCP. A new member has a process of its own, so that its memory can be measured.
+//! Members on loopback TCP. A new member has a process of its own, so that its memory can be
+//! measured.
 
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
@@ -58,8 +59,9 @@ pub(crate) async fn start(
     Node::open(&directory, options, transport, Values::default()).expect("a node")
 }
 
-/// Starts the process of a new member. Returns its address, and the most memory in bytes that it has needed: once when the snapshot has
-/// arrived, and once when it is loaded. Then the process ends.
+/// Starts the process of a new member. Returns its address, and the most memory in bytes that it
+/// has needed: once when the snapshot has arrived, and once when it is loaded. Then the process
+/// ends.
 pub(crate) fn spawn(id: NodeId, directory: &Path, founders: &[String]) -> (String, Receiver<u64>) {
     let mut process = Command::new(std::env::current_exe().expect("this program"))
         .args([JOIN, &id.0.to_string()])

@@ -14,7 +14,8 @@ pub(crate) const VALUE_BYTES: usize = 1_000;
 static WRITING: AtomicU64 = AtomicU64::new(0);
 /// Whether a member of this process has begun to load a snapshot.
 pub(crate) static IS_LOADING: AtomicBool = AtomicBool::new(false);
-/// The longest time in microseconds for which a freeze, or a command after one, stopped the commands.
+/// The longest time in microseconds for which a freeze, or a command after one, stopped the
+/// commands.
 pub(crate) static LONGEST_PAUSE: AtomicU64 = AtomicU64::new(0);
 
 /// Values by number. A clone shares everything.

@@ -14,8 +14,9 @@ pub struct Allocated {
 
 /// Makes glibc keep freed memory.
 ///
-/// By default, glibc returns memory to the kernel when a log is compacted, and page faults follow. Whether that
-/// happens depends on what lies at the end of the heap, so it would slow some systems and not others.
+/// By default, glibc returns memory to the kernel when a log is compacted, and page faults follow.
+/// Whether that happens depends on what lies at the end of the heap, so it would slow some systems
+/// and not others.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 const SETTINGS: [(&str, &str); 3] = [
     ("MALLOC_TRIM_THRESHOLD_", "8589934592"),

@@ -1,4 +1,5 @@
-//! What thousands of idle Raft groups of three members cost in one process: processor time and memory.
+//! What thousands of idle Raft groups of three members cost in one process: processor time and
+//! memory.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};

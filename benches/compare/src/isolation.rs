@@ -92,8 +92,8 @@ struct Client {
     actions: Vec<(bool, usize)>,
 }
 
-/// Runs transactions of one to four actions. They see the newest state, or a snapshot as of their begin. Of two that append to a list
-/// at the same time, one fails.
+/// Runs transactions of one to four actions. They see the newest state, or a snapshot as of their
+/// begin. Of two that append to a list at the same time, one fails.
 fn history(transactions: usize, has_snapshots: bool) -> Transactions {
     let mut random = SplitMix64::new(1);
     let mut below = |end: usize| random.below(end as u64) as usize;

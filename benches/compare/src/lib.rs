@@ -38,9 +38,9 @@ pub use allocator::{Allocated, Meter};
 
 /// Compares the speed of Quorate with that of other crates that do the same work.
 ///
-/// Without a command, it runs all comparisons, which takes about five minutes after they are built, and writes a report. All systems take
-/// turns, so that other load on the machine slows them equally. Measure with the profile `bench`:
-/// cargo run --profile bench -p quorate-compare
+/// Without a command, it runs all comparisons, which takes about five minutes after they are built,
+/// and writes a report. All systems take turns, so that other load on the machine slows them
+/// equally. Measure with the profile `bench`: cargo run --profile bench -p quorate-compare
 #[derive(Debug, Parser)]
 #[command(
     version,
@@ -99,21 +99,25 @@ enum Command {
     Openraft(table::Arguments),
     /// Raft cores: the time of a linearizable read
     Reads(table::Arguments),
-    /// Paxos registers beside Raft and omnipaxos: the cost of each operation, and the delay under contention
+    /// Paxos registers beside Raft and omnipaxos: the cost of each operation, and the delay under
+    /// contention
     Registers(table::Arguments),
-    /// Services: the writes per second and the latency of `quorate serve` and etcd, with three nodes each
+    /// Services: the writes per second and the latency of `quorate serve` and etcd, with three
+    /// nodes each
     Services(services::Arguments),
     /// Transports: the time of messages there and back over loopback TCP
     Transport(transport::Arguments),
 }
 
-/// Returns the processor time of this thread. Unlike elapsed time, it excludes other work of the machine.
+/// Returns the processor time of this thread. Unlike elapsed time, it excludes other work of the
+/// machine.
 fn processor_time() -> std::time::Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     std::time::Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
-/// Returns a folder in memory if the machine has one, so that the speed of its disk does not matter.
+/// Returns a folder in memory if the machine has one, so that the speed of its disk does not
+/// matter.
 #[cfg(any(feature = "members", feature = "openraft"))]
 fn log_folder() -> std::path::PathBuf {
     let memory = std::path::PathBuf::from("/dev/shm");

@@ -161,7 +161,8 @@ impl Store for Engine {
             dir: folder.display().to_string(),
             // Zero disables compression.
             batch_compression_threshold: ReadableSize(0),
-            // A sync of a reused file writes no metadata. With the default limits, files are reused only after 10 GB.
+            // A sync of a reused file writes no metadata. With the default limits, files are reused
+            // only after 10 GB.
             enable_log_recycle: true,
             target_file_size: ReadableSize::mb(8),
             purge_threshold: ReadableSize::mb(16),

@@ -1,4 +1,5 @@
-//! `quorate-compare`: compares the speed of Quorate with that of other crates that do the same work.
+//! `quorate-compare`: compares the speed of Quorate with that of other crates that do the same
+//! work.
 
 fn main() {
     quorate_compare::compare(None);

@@ -42,7 +42,8 @@ impl Summary {
         self.name.starts_with("quorate")
     }
 
-    /// Whether another system does the same work. A floor does only the part that no system can avoid.
+    /// Whether another system does the same work. A floor does only the part that no system can
+    /// avoid.
     pub(crate) fn is_rival(&self) -> bool {
         !self.is_ours() && !self.name.starts_with("floor")
     }
@@ -51,11 +52,13 @@ impl Summary {
 /// A system to measure: Quorate, or a rival.
 pub(crate) struct System<'a> {
     pub(crate) name: String,
-    /// Starts a fresh instance. Each call of the returned function does some work, and returns how many units.
+    /// Starts a fresh instance. Each call of the returned function does some work, and returns how
+    /// many units.
     pub(crate) start: Box<dyn Fn() -> Box<dyn FnMut() -> u64 + 'a> + 'a>,
 }
 
-/// Runs every system once in each of `runs` rounds, for about `span` each time. The results are nanoseconds per unit of work.
+/// Runs every system once in each of `runs` rounds, for about `span` each time. The results are
+/// nanoseconds per unit of work.
 pub(crate) fn interleaved(systems: &[System<'_>], runs: usize, span: Duration) -> Vec<Summary> {
     let mut samples = vec![Vec::with_capacity(runs); systems.len()];
     for _ in 0..runs {

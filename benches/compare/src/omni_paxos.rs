@@ -1,7 +1,8 @@
-//! A cluster of omnipaxos 0.2 in one thread, whose network and disks take no time. This is its fastest configuration.
+//! A cluster of omnipaxos 0.2 in one thread, whose network and disks take no time. This is its
+//! fastest configuration.
 //!
-//! Entries are `Arc`s, so that members share them and could run on several threads. omnipaxos flushes its log once for
-//! each proposed batch.
+//! Entries are `Arc`s, so that members share them and could run on several threads. omnipaxos
+//! flushes its log once for each proposed batch.
 
 use std::sync::Arc;
 
@@ -83,7 +84,8 @@ struct Member<C: Command> {
 }
 
 impl<C: Command> OmniPaxosCluster<C> {
-    /// Starts a cluster and elects a leader. `batch` is the number of entries that are proposed together.
+    /// Starts a cluster and elects a leader. `batch` is the number of entries that are proposed
+    /// together.
     pub(crate) fn new(members: u64, batch: usize) -> Self {
         let cluster_config = ClusterConfig {
             configuration_id: 1,

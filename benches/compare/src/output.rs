@@ -24,7 +24,8 @@ pub(crate) struct Row {
     /// Whether a higher number is better.
     #[serde(default)]
     pub(crate) is_rate: bool,
-    /// Whether all systems were built with the profile `bench`, instead of cargo's default release profile.
+    /// Whether all systems were built with the profile `bench`, instead of cargo's default release
+    /// profile.
     #[serde(default)]
     pub(crate) is_tuned: bool,
     pub(crate) systems: Vec<Summary>,

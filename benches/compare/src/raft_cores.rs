@@ -9,7 +9,8 @@ use crate::omni_paxos::{BatchSlice, OmniPaxosCluster, OwnBytes};
 use crate::output::{Output, Row};
 use crate::raft_rs::{Proposals, RaftRsCluster};
 
-/// Fewest entries between two readings of the clock. One reading takes a twentieth of an entry's time.
+/// Fewest entries between two readings of the clock. One reading takes a twentieth of an entry's
+/// time.
 const ENTRIES_IN_A_STEP: usize = 64;
 
 #[derive(Debug, clap::Args)]

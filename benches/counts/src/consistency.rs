@@ -75,7 +75,8 @@ fn queue(paths: &mut Paths) {
     });
 }
 
-/// Clients that write and read a few values, and one that reads an old one afterwards: all orders are tried.
+/// Clients that write and read a few values, and one that reads an old one afterwards: all orders
+/// are tried.
 fn search(paths: &mut Paths) {
     let mut history = History::new();
     for client in 0..60 {

@@ -1,4 +1,5 @@
-//! Writes to three nodes, and to many groups on three hosts. Each count includes the cores, logs and state machines of all members.
+//! Writes to three nodes, and to many groups on three hosts. Each count includes the cores, logs
+//! and state machines of all members.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The real files, with the same random numbers in each run. Valgrind does not count the kernel, but it would count a simulated disk.
+//! The real files, with the same random numbers in each run. Valgrind does not count the kernel,
+//! but it would count a simulated disk.
 
 use std::ffi::OsString;
 use std::fmt::Debug;

@@ -1,12 +1,14 @@
-//! Counts the instructions and allocations of every hot path, and compares them with `benches/counts/counts.txt`.
+//! Counts the instructions and allocations of every hot path, and compares them with
+//! `benches/counts/counts.txt`.
 //!
 //! ```text
 //! cargo run --profile bench -p quorate-counts               # fails if a path costs over 3 % more
 //! cargo run --profile bench -p quorate-counts -- --accept   # writes the new counts
 //! ```
 //!
-//! The program runs under valgrind, which counts the same on a busy machine. It also lists the paths that got cheaper:
-//! accept their new counts, so that a later change cannot lose the gain unnoticed.
+//! The program runs under valgrind, which counts the same on a busy machine. It also lists the
+//! paths that got cheaper: accept their new counts, so that a later change cannot lose the gain
+//! unnoticed.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,

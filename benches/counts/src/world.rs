@@ -1,4 +1,5 @@
-//! An [`Env`] of one thread, in which the drivers do the same in each run. Unlike the simulator, it adds next to nothing to their counts.
+//! An [`Env`] of one thread, in which the drivers do the same in each run. Unlike the simulator, it
+//! adds next to nothing to their counts.
 
 use std::collections::VecDeque;
 use std::pin::pin;

@@ -1,4 +1,5 @@
-//! All fuzz targets in one program, which builds faster than one for each. The variable `FUZZ_TARGET` names the one to run.
+//! All fuzz targets in one program, which builds faster than one for each. The variable
+//! `FUZZ_TARGET` names the one to run.
 #![no_main]
 
 #[path = "mod.rs"]

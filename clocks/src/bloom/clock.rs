@@ -4,20 +4,23 @@ use super::BloomStamp;
 use super::counters::Counters;
 use crate::Actor;
 
-/// A clock whose stamps have a fixed size for any number of nodes, and find conflicts with a known chance of error.
+/// A clock whose stamps have a fixed size for any number of nodes, and find conflicts with a known
+/// chance of error.
 ///
-/// With ten thousand clients that write, a version vector has ten thousand entries, and no exact stamp can be smaller
-/// (Charron-Bost, 1991). A Bloom clock instead counts all events in `ROWS` × `WIDTH` counters: each event raises one counter
-/// in each row, and receiving a stamp takes the maximum of each counter. Comparing two stamps then says:
+/// With ten thousand clients that write, a version vector has ten thousand entries, and no exact
+/// stamp can be smaller (Charron-Bost, 1991). A Bloom clock instead counts all events in `ROWS` ×
+/// `WIDTH` counters: each event raises one counter in each row, and receiving a stamp takes the
+/// maximum of each counter. Comparing two stamps then says:
 ///
 /// - They are **concurrent**. This is always right.
-/// - One **knew of the other**. This may be wrong, and the [verdict](BloomStamp::verdict) gives the chance that concurrent
-///   events look this way. Do not discard a version unless you accept that chance.
+/// - One **knew of the other**. This may be wrong, and the [verdict](BloomStamp::verdict) gives the
+///   chance that concurrent events look this way. Do not discard a version unless you accept that
+///   chance.
 ///
 /// # Choosing the size
 ///
-/// The error depends on how many events the later stamp has seen that the earlier one has not. This table shows the average
-/// chance that two concurrent events look ordered:
+/// The error depends on how many events the later stamp has seen that the earlier one has not. This
+/// table shows the average chance that two concurrent events look ordered:
 ///
 /// | `ROWS` × `WIDTH` | bytes, at least | 1 ahead | 10 | 30 | 100 | 300 |
 /// |---|---|---|---|---|---|---|
@@ -26,14 +29,16 @@ use crate::Actor;
 /// | 4 × 256 | 1,031 | 2 × 10⁻¹⁰ | 2 × 10⁻⁶ | 0.0002 | 0.011 | 0.23 |
 /// | 8 × 256 | 2,055 | 5 × 10⁻²⁰ | 5 × 10⁻¹² | 2 × 10⁻⁸ | 0.0001 | 0.052 |
 ///
-/// So use it for recent events of many writers, for example to find concurrent updates or to debug a run. For up to a hundred
-/// actors, a [`VersionVector`](crate::VersionVector) is as small and always right. The clock and each stamp store the
-/// counters inline, eight bytes each, so box them if there are many.
+/// So use it for recent events of many writers, for example to find concurrent updates or to debug
+/// a run. For up to a hundred actors, a [`VersionVector`](crate::VersionVector) is as small and
+/// always right. The clock and each stamp store the counters inline, eight bytes each, so box them
+/// if there are many.
 ///
 /// # Trust
 ///
-/// Peers must be trusted. A malicious one can use up the counters of all nodes. It can also choose an actor identity whose
-/// events look like old ones, because the chance of error only holds for identities that are chosen independently.
+/// Peers must be trusted. A malicious one can use up the counters of all nodes. It can also choose
+/// an actor identity whose events look like old ones, because the chance of error only holds for
+/// identities that are chosen independently.
 ///
 /// ```
 /// use quorate_clocks::{Actor, BloomClock, Incarnation, NodeId, Relation};
@@ -57,8 +62,8 @@ pub struct BloomClock<const ROWS: usize = 4, const WIDTH: usize = 64> {
 }
 
 impl<const ROWS: usize, const WIDTH: usize> BloomClock<ROWS, WIDTH> {
-    /// Creates a clock that has seen no events. After a restart, use it with the [next life](Actor::next_life) of the actor,
-    /// or call [`resume`](Self::resume).
+    /// Creates a clock that has seen no events. After a restart, use it with the [next
+    /// life](Actor::next_life) of the actor, or call [`resume`](Self::resume).
     ///
     /// `ROWS` and `WIDTH` must be at least one, or the code does not compile.
     pub const fn new(actor: Actor) -> Self {
@@ -69,7 +74,8 @@ impl<const ROWS: usize, const WIDTH: usize> BloomClock<ROWS, WIDTH> {
         }
     }
 
-    /// Continues after a restart. `last` must be the clock's latest stamp, so store each stamp before sending it.
+    /// Continues after a restart. `last` must be the clock's latest stamp, so store each stamp
+    /// before sending it.
     pub fn resume(last: &BloomStamp<ROWS, WIDTH>) -> Self {
         Self {
             actor: last.actor(),
@@ -96,8 +102,8 @@ impl<const ROWS: usize, const WIDTH: usize> BloomClock<ROWS, WIDTH> {
     ///
     /// # Errors
     ///
-    /// [`BloomReceiveError`] if the stamp has our identity but is not ours, or a counter is at its maximum. The clock is
-    /// unchanged.
+    /// [`BloomReceiveError`] if the stamp has our identity but is not ours, or a counter is at its
+    /// maximum. The clock is unchanged.
     pub fn receive(
         &mut self,
         stamp: &BloomStamp<ROWS, WIDTH>,
@@ -176,8 +182,8 @@ pub struct BloomExhausted {
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BloomReceiveError {
-    /// The stamp has our identity, but we did not issue it: we lost our state, or another process uses our identity. If we
-    /// continued to count, the events of both would look the same.
+    /// The stamp has our identity, but we did not issue it: we lost our state, or another process
+    /// uses our identity. If we continued to count, the events of both would look the same.
     #[error(
         "{actor} has stamped {ours} events, and received a stamp for its event {theirs} that it did not issue: it lost its \
          state, or another process uses its identity; continue as its next incarnation"

@@ -8,7 +8,8 @@ use crate::SplitMix64;
 pub(super) struct Places<const ROWS: usize>([usize; ROWS]);
 
 impl<const ROWS: usize> Places<ROWS> {
-    /// The places of event `number` of an actor. They are part of the format, so they must never change.
+    /// The places of event `number` of an actor. They are part of the format, so they must never
+    /// change.
     pub(super) fn of(actor: Actor, number: u64, width: usize) -> Self {
         let node = SplitMix64::new(actor.node.0).next_u64();
         let life = SplitMix64::new(node ^ actor.incarnation.0).next_u64();
@@ -66,8 +67,8 @@ impl<const ROWS: usize, const WIDTH: usize> Counters<ROWS, WIDTH> {
         }
     }
 
-    /// Checks whether `other` can include these counters and one more event at `places`. Returns the chance that it looks so
-    /// for random places, or `None` if it cannot.
+    /// Checks whether `other` can include these counters and one more event at `places`. Returns
+    /// the chance that it looks so for random places, or `None` if it cannot.
     pub(super) fn chance_within(&self, places: Places<ROWS>, other: &Self) -> Option<f64> {
         let rows = || self.0.iter().zip(&other.0);
         // This decides most cases.

@@ -7,11 +7,11 @@ use super::BloomVerdict;
 use super::counters::{Counters, Places};
 use crate::{Actor, Causality, Relation};
 
-/// The time of an event on a [`BloomClock`](crate::BloomClock): the event's name, and a fixed number of counters that
-/// summarise the events that it knew.
+/// The time of an event on a [`BloomClock`](crate::BloomClock): the event's name, and a fixed
+/// number of counters that summarise the events that it knew.
 ///
-/// [`verdict`](Self::verdict) compares two stamps and says how sure the answer is. [`relate`](Causality::relate) only gives
-/// answers that are certain.
+/// [`verdict`](Self::verdict) compares two stamps and says how sure the answer is.
+/// [`relate`](Causality::relate) only gives answers that are certain.
 ///
 /// ```
 /// use quorate_clocks::{Actor, BloomClock, BloomVerdict, Causality, Incarnation, NodeId, Relation};
@@ -36,13 +36,15 @@ use crate::{Actor, Causality, Relation};
 ///
 /// # Bytes
 ///
-/// `ROWS`, `WIDTH`, node, incarnation, number of the event (from one), the smallest counter, and then how much higher each
-/// counter is, row by row. All numbers are LEB128. Each value has one encoding. Decoding fails for another `ROWS` or `WIDTH`,
-/// and if a counter that the event raises is at its maximum.
+/// `ROWS`, `WIDTH`, node, incarnation, number of the event (from one), the smallest counter, and
+/// then how much higher each counter is, row by row. All numbers are LEB128. Each value has one
+/// encoding. Decoding fails for another `ROWS` or `WIDTH`, and if a counter that the event raises
+/// is at its maximum.
 ///
-/// The counters that an event raises are part of the format. Let `next(s)` be the first number of SplitMix64 with the seed
-/// `s`. The generator with the seed `next(next(node) xor incarnation) xor number` gives one number `x` for each row, from the
-/// first to the last, and the event raises the counter at index `x × WIDTH / 2⁶⁴`, rounded down.
+/// The counters that an event raises are part of the format. Let `next(s)` be the first number of
+/// SplitMix64 with the seed `s`. The generator with the seed
+/// `next(next(node) xor incarnation) xor number` gives one number `x` for each row, from the first
+/// to the last, and the event raises the counter at index `x × WIDTH / 2⁶⁴`, rounded down.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct BloomStamp<const ROWS: usize = 4, const WIDTH: usize = 64> {
     actor: Actor,
@@ -53,7 +55,8 @@ pub struct BloomStamp<const ROWS: usize = 4, const WIDTH: usize = 64> {
 }
 
 impl<const ROWS: usize, const WIDTH: usize> BloomStamp<ROWS, WIDTH> {
-    /// Creates the stamp of an event. Returns `None` if `number` is zero or a counter that it raises is at the maximum.
+    /// Creates the stamp of an event. Returns `None` if `number` is zero or a counter that it
+    /// raises is at the maximum.
     pub(super) fn new(actor: Actor, number: u64, known: Counters<ROWS, WIDTH>) -> Option<Self> {
         let is_stamp = number > 0 && known.has_room_at(Places::of(actor, number, WIDTH));
         is_stamp.then_some(Self {
@@ -92,8 +95,8 @@ impl<const ROWS: usize, const WIDTH: usize> BloomStamp<ROWS, WIDTH> {
 
     /// Compares two events, and says how sure the answer is.
     ///
-    /// The order of two events of one actor is certain, and so is the answer that two events are concurrent. The answer that
-    /// an event knew one of another actor is never certain.
+    /// The order of two events of one actor is certain, and so is the answer that two events are
+    /// concurrent. The answer that an event knew one of another actor is never certain.
     pub fn verdict(&self, other: &Self) -> BloomVerdict {
         use BloomVerdict::{Certain, Contradiction, Ordered};
         if self.actor == other.actor {
@@ -120,13 +123,14 @@ impl<const ROWS: usize, const WIDTH: usize> BloomStamp<ROWS, WIDTH> {
         }
     }
 
-    /// Checks whether this event can have happened before the other. Returns the chance that it looks so if it did not, or
-    /// `None` if it certainly did not.
+    /// Checks whether this event can have happened before the other. Returns the chance that it
+    /// looks so if it did not, or `None` if it certainly did not.
     ///
-    /// If the other event knew this one, its counters include everything that this one knew, and this event. If it did not,
-    /// neither filter depends on the places of this event, so these are like random places drawn afterwards. In each row, the
-    /// chance of drawing a place where the other filter is higher is the share of such places. It does not matter what else
-    /// the two filters have in common.
+    /// If the other event knew this one, its counters include everything that this one knew, and
+    /// this event. If it did not, neither filter depends on the places of this event, so these are
+    /// like random places drawn afterwards. In each row, the chance of drawing a place where the
+    /// other filter is higher is the share of such places. It does not matter what else the two
+    /// filters have in common.
     fn chance_before(&self, other: &Self) -> Option<f64> {
         self.known.chance_within(self.places(), &other.known)
     }

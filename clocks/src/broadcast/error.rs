@@ -2,7 +2,8 @@
 
 use crate::{Actor, Dot, DotRange, MatrixRecordError};
 
-/// A payload cannot be [broadcast](crate::CausalBroadcast::broadcast). The error returns the payload.
+/// A payload cannot be [broadcast](crate::CausalBroadcast::broadcast). The error returns the
+/// payload.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("{error}")]
 #[allow(missing_docs)]
@@ -57,8 +58,8 @@ pub enum BroadcastError {
 
 /// A message cannot be [received](crate::CausalBroadcast::receive).
 ///
-/// Buffered and delivered messages are unchanged. [`missing`](crate::CausalBroadcast::missing) may list the refused message,
-/// to request it again when there is room.
+/// Buffered and delivered messages are unchanged. [`missing`](crate::CausalBroadcast::missing) may
+/// list the refused message, to request it again when there is room.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BroadcastReceiveError {
@@ -101,7 +102,8 @@ pub enum BroadcastReceiveError {
         /// The number of messages that count from the sender of `cause`.
         last: u64,
     },
-    /// The message depends on one of ours that we have not sent. We lost our state, or another process uses our identity.
+    /// The message depends on one of ours that we have not sent. We lost our state, or another
+    /// process uses our identity.
     #[error(
         "{sender} has seen our message {seen}, but we have sent only {sent}: our state was lost, or another process uses our \
          identity; stop, and join as the next incarnation"
@@ -151,14 +153,16 @@ pub enum BroadcastReceiveError {
     },
 }
 
-/// An acknowledgement cannot be [recorded](crate::CausalBroadcast::acknowledge). Nothing was changed.
+/// An acknowledgement cannot be [recorded](crate::CausalBroadcast::acknowledge). Nothing was
+/// changed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BroadcastAcknowledgeError {
     /// It is not from a member, or includes messages that do not count.
     #[error("{0}")]
     Record(#[from] MatrixRecordError),
-    /// It includes a message that we should know, but do not. We lost our state, or another process uses our identity.
+    /// It includes a message that we should know, but do not. We lost our state, or another process
+    /// uses our identity.
     #[error(
         "{from} has seen message {seen}, but we know only {known} messages of that sender: our state was lost, or another \
          process uses our identity; stop, and join as the next incarnation"

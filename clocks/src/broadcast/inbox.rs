@@ -8,8 +8,9 @@ use crate::{Dot, DotRange, VersionVector};
 
 /// The received messages of one sender that cannot be delivered yet, or were not polled.
 ///
-/// The limit on their number is a window of counters, so the next message always fits. If the bytes run out, earlier messages
-/// replace later ones, so the message that all others wait for is never refused.
+/// The limit on their number is a window of counters, so the next message always fits. If the bytes
+/// run out, earlier messages replace later ones, so the message that all others wait for is never
+/// refused.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Inbox<P> {
     messages: BTreeMap<u64, BroadcastMessage<P>>,
@@ -17,7 +18,8 @@ pub(super) struct Inbox<P> {
     waits_for: Hint,
 }
 
-/// A message that the first one waits for. Only a cache, so it does not count for equality and hashes.
+/// A message that the first one waits for. Only a cache, so it does not count for equality and
+/// hashes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Hint(Option<Dot>);
 
@@ -108,7 +110,8 @@ impl<P: AsRef<[u8]>> Inbox<P> {
         Stored::Kept { evicted, count }
     }
 
-    /// Drops the latest messages to make room for an earlier one. Drops nothing if that is not enough.
+    /// Drops the latest messages to make room for an earlier one. Drops nothing if that is not
+    /// enough.
     fn make_room(
         &mut self,
         dot: Dot,

@@ -2,8 +2,8 @@
 
 /// Limits of a [`CausalBroadcast`](crate::CausalBroadcast). They apply to each sender separately.
 ///
-/// Use the same limits on all members, because each must be able to buffer what the others may send. Sizes are those of
-/// [`BroadcastMessage::size`](crate::BroadcastMessage::size).
+/// Use the same limits on all members, because each must be able to buffer what the others may
+/// send. Sizes are those of [`BroadcastMessage::size`](crate::BroadcastMessage::size).
 ///
 /// ```
 /// use quorate_clocks::BroadcastLimits;
@@ -13,19 +13,21 @@
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct BroadcastLimits {
-    /// How far past the last delivered message of a sender its messages are buffered. Default: 1024. At least one.
+    /// How far past the last delivered message of a sender its messages are buffered.
+    /// Default: 1024. At least one.
     pub pending_messages: u64,
     /// Maximum size of the buffered messages. Also limits each single message. Default: 16 MiB.
     pub pending_bytes: usize,
-    /// How many delivered messages are kept to send them again. When this many of our own messages are not acknowledged by
-    /// all members, [`broadcast`](crate::CausalBroadcast::broadcast) fails. Default: 1024. At least one.
+    /// How many delivered messages are kept to send them again. When this many of our own messages
+    /// are not acknowledged by all members, [`broadcast`](crate::CausalBroadcast::broadcast) fails.
+    /// Default: 1024. At least one.
     pub kept_messages: usize,
     /// Maximum size of the kept messages. Also limits each single message. Default: 16 MiB.
     pub kept_bytes: usize,
     /// Whether messages of others are kept too. Default: true.
     ///
-    /// Without this, a sender that fails in the middle of a broadcast leaves some members with a message that the others can
-    /// never get.
+    /// Without this, a sender that fails in the middle of a broadcast leaves some members with a
+    /// message that the others can never get.
     pub relay: bool,
 }
 

@@ -20,50 +20,57 @@ pub enum Received {
     Buffered {
         /// Whether [`poll_deliver`](CausalBroadcast::poll_deliver) can return it immediately.
         ready: bool,
-        /// Later messages of the sender that were dropped to make room. [`missing`](CausalBroadcast::missing) lists them, so
-        /// that you request them again.
+        /// Later messages of the sender that were dropped to make room.
+        /// [`missing`](CausalBroadcast::missing) lists them, so that you request them again.
         evicted: Option<DotRange>,
     },
     /// The message was received before, and was dropped.
     Duplicate,
 }
 
-/// One member of a group that broadcasts messages in causal order: every member delivers each message exactly once, and after
-/// all messages that its sender had delivered before.
+/// One member of a group that broadcasts messages in causal order: every member delivers each
+/// message exactly once, and after all messages that its sender had delivered before.
 ///
-/// In a chat over plain connections, an answer can arrive before its question. Here each message carries the version vector
-/// of what its sender had delivered, and waits until these messages are delivered too. Concurrent messages are delivered in
-/// any order, which can differ between members. If you need the same order everywhere, use consensus.
+/// In a chat over plain connections, an answer can arrive before its question. Here each message
+/// carries the version vector of what its sender had delivered, and waits until these messages are
+/// delivered too. Concurrent messages are delivered in any order, which can differ between members.
+/// If you need the same order everywhere, use consensus.
 ///
 /// # Driving it
 ///
-/// This is a state machine without I/O. The network may lose, duplicate and reorder messages. The driver:
+/// This is a state machine without I/O. The network may lose, duplicate and reorder messages. The
+/// driver:
 ///
 /// - calls [`broadcast`](Self::broadcast), and sends the message to all other members;
-/// - passes received messages to [`receive`](Self::receive), then calls [`poll_deliver`](Self::poll_deliver) until it returns
-///   `None`. A message counts as delivered when it was polled;
-/// - now and then sends [`delivered`](Self::delivered) to all others, who pass it to [`acknowledge`](Self::acknowledge). This
-///   tells them which messages exist, and which they can forget;
+/// - passes received messages to [`receive`](Self::receive), then calls
+///   [`poll_deliver`](Self::poll_deliver) until it returns `None`. A message counts as delivered
+///   when it was polled;
+/// - now and then sends [`delivered`](Self::delivered) to all others, who pass it to
+///   [`acknowledge`](Self::acknowledge). This tells them which messages exist, and which they can
+///   forget;
 /// - now and then requests the [`missing`](Self::missing) messages from their sender, or from
 ///   [another member that has them](MatrixClock::holders), who answers with [`kept`](Self::kept).
 ///
 /// # Limits
 ///
-/// [`BroadcastLimits`] bound the memory for each sender. Messages that are too far ahead are refused with
-/// [`Overflow`](BroadcastReceiveError::Overflow), but the next message in order is always accepted. If other members do not
-/// acknowledge our messages, `broadcast` eventually fails with [`Backlog`](BroadcastError::Backlog). So a silent member stops
-/// the group until it is [removed](Self::leave).
+/// [`BroadcastLimits`] bound the memory for each sender. Messages that are too far ahead are
+/// refused with [`Overflow`](BroadcastReceiveError::Overflow), but the next message in order is
+/// always accepted. If other members do not acknowledge our messages, `broadcast` eventually fails
+/// with [`Backlog`](BroadcastError::Backlog). So a silent member stops the group until it is
+/// [removed](Self::leave).
 ///
 /// # Membership
 ///
-/// Decide about members elsewhere, for example by consensus, and tell all of them. At most [`MatrixClock::MAX_MEMBERS`]
-/// members can leave a group, and each that ever sent a message keeps an entry in every vector. When there are too many, start
-/// a new group from what all have delivered.
+/// Decide about members elsewhere, for example by consensus, and tell all of them. At most
+/// [`MatrixClock::MAX_MEMBERS`] members can leave a group, and each that ever sent a message keeps
+/// an entry in every vector. When there are too many, start a new group from what all have
+/// delivered.
 ///
-/// Members must be trusted: a forged vector can stop deliveries, but it cannot use up memory or cause a panic.
+/// Members must be trusted: a forged vector can stop deliveries, but it cannot use up memory or
+/// cause a panic.
 ///
-/// Based on Birman, Schiper and Stephenson, "Lightweight Causal and Atomic Group Multicast" (ACM TOCS 1991, §5). Payloads are
-/// cloned, so use a type that is cheap to clone, such as `Arc<[u8]>`.
+/// Based on Birman, Schiper and Stephenson, "Lightweight Causal and Atomic Group Multicast" (ACM
+/// TOCS 1991, §5). Payloads are cloned, so use a type that is cheap to clone, such as `Arc<[u8]>`.
 ///
 /// ```
 /// use quorate_clocks::{
@@ -93,9 +100,10 @@ pub enum Received {
 ///
 /// # Restarts
 ///
-/// A member that lost its state must not continue, because it would reuse the names of old messages. It joins as its
-/// [next life](Actor::next_life), from the snapshot of another member, and its old life leaves. If it continues anyway, it
-/// gets the error [`Amnesia`](BroadcastReceiveError::Amnesia).
+/// A member that lost its state must not continue, because it would reuse the names of old
+/// messages. It joins as its [next life](Actor::next_life), from the snapshot of another member,
+/// and its old life leaves. If it continues anyway, it gets the error
+/// [`Amnesia`](BroadcastReceiveError::Amnesia).
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct CausalBroadcast<P> {
     pub(super) me: Actor,
@@ -113,8 +121,9 @@ pub struct CausalBroadcast<P> {
 impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     /// Creates the member `me` of a group.
     ///
-    /// For a new group, create the matrix with [`MatrixClock::with_members`]. To join later, start from the snapshot of a
-    /// member, after it has called [`join`](Self::join) for `me`. The snapshot consists of:
+    /// For a new group, create the matrix with [`MatrixClock::with_members`]. To join later, start
+    /// from the snapshot of a member, after it has called [`join`](Self::join) for `me`. The
+    /// snapshot consists of:
     ///
     /// - the application's state;
     /// - the member's [`matrix`](Self::matrix), to pass to this function;
@@ -148,8 +157,8 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     ///
     /// # Errors
     ///
-    /// [`NotBroadcast`], which returns the payload, if we have left the group, the message is too large, or too many of our
-    /// messages are not acknowledged.
+    /// [`NotBroadcast`], which returns the payload, if we have left the group, the message is too
+    /// large, or too many of our messages are not acknowledged.
     pub fn broadcast(&mut self, payload: P) -> Result<BroadcastMessage<P>, NotBroadcast<P>> {
         match self.count_own(payload.as_ref().len()) {
             Err(error) => Err(NotBroadcast { payload, error }),
@@ -162,11 +171,13 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         }
     }
 
-    /// Buffers a received message. It does not matter who sent it. Call [`poll_deliver`](Self::poll_deliver) next.
+    /// Buffers a received message. It does not matter who sent it. Call
+    /// [`poll_deliver`](Self::poll_deliver) next.
     ///
     /// # Errors
     ///
-    /// [`BroadcastReceiveError`] if the message does not belong to this group, or there is no room for it.
+    /// [`BroadcastReceiveError`] if the message does not belong to this group, or there is no room
+    /// for it.
     pub fn receive(
         &mut self,
         message: BroadcastMessage<P>,
@@ -204,19 +215,21 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         Some(message)
     }
 
-    /// Records what another member has delivered, and forgets the messages that all members have. Returns how many.
+    /// Records what another member has delivered, and forgets the messages that all members have.
+    /// Returns how many.
     ///
     /// # Errors
     ///
-    /// [`BroadcastAcknowledgeError`] if `from` is not a member, or `delivered` includes messages that do not exist or do not
-    /// count.
+    /// [`BroadcastAcknowledgeError`] if `from` is not a member, or `delivered` includes messages
+    /// that do not exist or do not count.
     pub fn acknowledge(
         &mut self,
         from: Actor,
         delivered: &VersionVector,
     ) -> Result<usize, BroadcastAcknowledgeError> {
         let unknown = delivered.iter().find(|(actor, seen)| {
-            // Nobody can have more of our messages than we do, or know better what we have delivered.
+            // Nobody can have more of our messages than we do, or know better what we have
+            // delivered.
             self.matrix.is_member(from)
                 && (*actor == self.me || from == self.me)
                 && *seen > self.delivered.get(*actor)
@@ -233,7 +246,8 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         Ok(self.forget_stable())
     }
 
-    /// The messages that exist but have not arrived, as far as there is room for them. Request them again.
+    /// The messages that exist but have not arrived, as far as there is room for them. Request them
+    /// again.
     pub fn missing(&self) -> Vec<DotRange> {
         let mut missing = Vec::new();
         let mut exists = self.delivered.clone();
@@ -274,15 +288,18 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         kept.flat_map(move |kept| kept.range(range))
     }
 
-    /// All messages that are kept, those of each sender in order. They are part of the snapshot for a new member.
+    /// All messages that are kept, those of each sender in order. They are part of the snapshot for
+    /// a new member.
     pub fn all_kept(&self) -> impl Iterator<Item = &BroadcastMessage<P>> {
         self.kept.values().flat_map(Kept::messages)
     }
 
-    /// Keeps a message from the snapshot that this member started from. Returns whether it was useful.
+    /// Keeps a message from the snapshot that this member started from. Returns whether it was
+    /// useful.
     ///
-    /// Other members assume that we have the messages of the snapshot, and may request them. Without them, a message is lost if
-    /// the other members that have it fail. Pass the messages of each sender in order, before you receive others.
+    /// Other members assume that we have the messages of the snapshot, and may request them.
+    /// Without them, a message is lost if the other members that have it fail. Pass the messages of
+    /// each sender in order, before you receive others.
     pub fn restore(&mut self, message: BroadcastMessage<P>) -> bool {
         let dot = message.dot();
         let wanted = self.limits.relay || dot.actor == self.me;
@@ -331,8 +348,9 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         inbox.map_or((0, 0), |inbox| (inbox.len(), inbox.bytes()))
     }
 
-    /// How many messages of a sender have arrived without a gap, delivered or buffered. When a member
-    /// [leaves](Self::leave), the group needs this number to agree on how many of its messages count.
+    /// How many messages of a sender have arrived without a gap, delivered or buffered. When a
+    /// member [leaves](Self::leave), the group needs this number to agree on how many of its
+    /// messages count.
     pub fn held(&self, sender: Actor) -> u64 {
         let mut held = self.delivered.get(sender);
         let waiting = self.inboxes.get(&sender).into_iter();
@@ -359,8 +377,8 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
                 limit,
             });
         }
-        // Record that the sender had delivered these causes, and that the message exists, even if there is no room for it.
-        // This fails for a sender that has left, which has no row.
+        // Record that the sender had delivered these causes, and that the message exists, even if
+        // there is no room for it. This fails for a sender that has left, which has no row.
         let _ = self.matrix.record(dot.actor, message.vector());
         let delivered = self.delivered.get(dot.actor);
         let inbox = self.inboxes.entry(dot.actor).or_insert_with(Inbox::new);
@@ -476,8 +494,9 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
 
     /// Keeps a delivered message for members that may have missed it.
     ///
-    /// This may drop the oldest message of another sender. That is safe: all members have the same limits, so the sender could
-    /// only send this message because all members had delivered the oldest one.
+    /// This may drop the oldest message of another sender. That is safe: all members have the same
+    /// limits, so the sender could only send this message because all members had delivered the
+    /// oldest one.
     fn keep(&mut self, message: BroadcastMessage<P>) {
         let sender = message.sender();
         let kept = self.kept.entry(sender).or_insert_with(Kept::new);

@@ -4,12 +4,14 @@ use super::CausalBroadcast;
 use crate::{Actor, Dot, MatrixJoinError, MatrixRemoveError, VersionVector};
 
 impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
-    /// Adds a member that starts from the snapshot of another one. `start` is the vector that the other member had
-    /// [delivered](Self::delivered) when it made the snapshot. Call this on every member, with the same `start`.
+    /// Adds a member that starts from the snapshot of another one. `start` is the vector that the
+    /// other member had [delivered](Self::delivered) when it made the snapshot. Call this on every
+    /// member, with the same `start`.
     ///
-    /// `start` must include all messages that every member has delivered, because these are forgotten. So make the snapshot as
-    /// late as possible. If a member refuses `start`, make a newer snapshot and use it on all members. Members that have
-    /// accepted the older one call [`acknowledge`](Self::acknowledge) with the newer `start` instead. Only then may the new
+    /// `start` must include all messages that every member has delivered, because these are
+    /// forgotten. So make the snapshot as late as possible. If a member refuses `start`, make a
+    /// newer snapshot and use it on all members. Members that have accepted the older one call
+    /// [`acknowledge`](Self::acknowledge) with the newer `start` instead. Only then may the new
     /// member take part.
     ///
     /// # Errors
@@ -19,28 +21,32 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         self.matrix.join(member, start)
     }
 
-    /// Removes a member after `last` of its messages. Returns how many buffered messages were dropped because they do not
-    /// count.
+    /// Removes a member after `last` of its messages. Returns how many buffered messages were
+    /// dropped because they do not count.
     ///
-    /// The group must agree on `last`. No member may have delivered more messages than that, and one member must have them all,
-    /// to give them to the others. Members still request and deliver the missing ones. One way to agree:
+    /// The group must agree on `last`. No member may have delivered more messages than that, and
+    /// one member must have them all, to give them to the others. Members still request and deliver
+    /// the missing ones. One way to agree:
     ///
-    /// 1. Every remaining member reports how many messages it has [`held`](Self::held) of the leaving one. After that it passes
-    ///    no message of that sender to [`receive`](Self::receive), but continues with all others.
+    /// 1. Every remaining member reports how many messages it has [`held`](Self::held) of the
+    ///    leaving one. After that it passes no message of that sender to
+    ///    [`receive`](Self::receive), but continues with all others.
     /// 2. The largest number is `last`, and every member calls `leave` with it.
     ///
-    /// If several members leave together, agree on all numbers before the first call. A message that depends on an uncounted
-    /// message cannot count either, so its sender must end before it.
+    /// If several members leave together, agree on all numbers before the first call. A message
+    /// that depends on an uncounted message cannot count either, so its sender must end before it.
     ///
-    /// Until all members have the counted messages, one more failure may destroy the only copy. To survive that, first let all
-    /// members request what they miss, and agree when all have delivered the same.
+    /// Until all members have the counted messages, one more failure may destroy the only copy. To
+    /// survive that, first let all members request what they miss, and agree when all have
+    /// delivered the same.
     ///
     /// # Errors
     ///
-    /// Those of [`MatrixClock::remove`](crate::MatrixClock::remove), especially if a member is known to have delivered more.
-    /// Nothing is changed.
+    /// Those of [`MatrixClock::remove`](crate::MatrixClock::remove), especially if a member is
+    /// known to have delivered more. Nothing is changed.
     pub fn leave(&mut self, member: Actor, last: u64) -> Result<u64, MatrixRemoveError> {
-        // The matrix has no rows of senders that have left. Their buffered messages may depend on later messages of `member`.
+        // The matrix has no rows of senders that have left. Their buffered messages may depend on
+        // later messages of `member`.
         if self.matrix.is_member(member)
             && let Some((seen_by, seen)) = self.seen_in_pending(member, last)
         {

@@ -6,7 +6,8 @@ use crate::codec::{Reader, put_varint};
 use crate::wire::{DecodeError, finish, put_actor, read_actor};
 use crate::{Actor, Causality, Dot, Relation, VersionVector};
 
-/// A message of a [`CausalBroadcast`](crate::CausalBroadcast): its sender, what the sender had delivered, and a payload.
+/// A message of a [`CausalBroadcast`](crate::CausalBroadcast): its sender, what the sender had
+/// delivered, and a payload.
 ///
 /// # Bytes
 ///
@@ -109,8 +110,9 @@ impl<P> BroadcastMessage<P> {
         }
     }
 
-    /// The first message that must be delivered before this one, if any is missing in `delivered`: all earlier ones of the
-    /// sender, and all others that the sender had delivered (Birman, Schiper and Stephenson 1991, §5.1).
+    /// The first message that must be delivered before this one, if any is missing in `delivered`:
+    /// all earlier ones of the sender, and all others that the sender had delivered (Birman,
+    /// Schiper and Stephenson 1991, §5.1).
     pub(super) fn waits_for(&self, delivered: &VersionVector) -> Option<Dot> {
         self.vector.iter().find_map(|(actor, counter)| {
             let counter = counter - u64::from(actor == self.dot.actor);
@@ -120,8 +122,8 @@ impl<P> BroadcastMessage<P> {
 }
 
 impl<P: AsRef<[u8]>> BroadcastMessage<P> {
-    /// The size that counts for [`BroadcastLimits`](crate::BroadcastLimits), in bytes: the payload, and 24 for each entry of
-    /// the vector.
+    /// The size that counts for [`BroadcastLimits`](crate::BroadcastLimits), in bytes: the payload,
+    /// and 24 for each entry of the vector.
     pub fn size(&self) -> usize {
         size(&self.vector, self.payload.as_ref().len())
     }
@@ -149,7 +151,8 @@ impl<'a> BroadcastMessage<&'a [u8]> {
     ///
     /// # Errors
     ///
-    /// [`DecodeError`] if the bytes are not exactly what [`to_bytes`](BroadcastMessage::to_bytes) returns.
+    /// [`DecodeError`] if the bytes are not exactly what [`to_bytes`](BroadcastMessage::to_bytes)
+    /// returns.
     pub fn from_bytes(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let sender = read_actor(&mut reader)?;

@@ -61,8 +61,8 @@ impl Rules {
         stamp: PackedStamp<COUNTER_BITS>,
         wall: WallTime,
     ) -> Result<PackedStamp<COUNTER_BITS>, HybridReceiveError<COUNTER_BITS>> {
-        // A stamp that is not above `last` cannot move this clock, so it passes however far it is ahead. Check before
-        // adding anything: the peer may have sent any number.
+        // A stamp that is not above `last` cannot move this clock, so it passes however far it is
+        // ahead. Check before adding anything: the peer may have sent any number.
         let ahead = stamp.millis().saturating_sub(wall.as_millis());
         if stamp > last && ahead > self.drift {
             return Err(HybridReceiveError::Drift {
@@ -81,8 +81,9 @@ impl Rules {
 
     /// The smallest stamp of the share that is above `latest` and not below the wall clock.
     ///
-    /// On packed numbers the four cases of Figure 5 become one. If the wall clock is ahead, the result is its millisecond
-    /// with counter zero. Otherwise it is `latest + 1`, and a full counter carries into the millisecond.
+    /// On packed numbers the four cases of Figure 5 become one. If the wall clock is ahead, the
+    /// result is its millisecond with counter zero. Otherwise it is `latest + 1`, and a full
+    /// counter carries into the millisecond.
     #[inline]
     fn after<const COUNTER_BITS: u32>(
         self,
@@ -101,7 +102,8 @@ impl Rules {
         (!carries || lead <= self.carry).then_some(next)
     }
 
-    /// Explains why there is no stamp after `latest`. Kept out of line so that the successful path stays fast.
+    /// Explains why there is no stamp after `latest`. Kept out of line so that the successful path
+    /// stays fast.
     #[cold]
     fn no_stamp<const COUNTER_BITS: u32>(
         self,

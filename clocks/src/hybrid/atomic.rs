@@ -13,9 +13,10 @@ const PAUSES: u32 = 8;
 
 /// A [`HybridClock`](crate::HybridClock) that threads share without a lock.
 ///
-/// Its whole state is one `u64`, and each stamp is one compare-and-swap, repeated after a short pause if another thread
-/// was faster. All stamps are distinct. A call returns a larger stamp than every call that returned before it began, on
-/// any thread, even if the caller read its wall time long ago.
+/// Its whole state is one `u64`, and each stamp is one compare-and-swap, repeated after a short
+/// pause if another thread was faster. All stamps are distinct. A call returns a larger stamp than
+/// every call that returned before it began, on any thread, even if the caller read its wall time
+/// long ago.
 ///
 /// ```
 /// use core::time::Duration;
@@ -74,8 +75,8 @@ impl<const COUNTER_BITS: u32> AtomicHybridClock<COUNTER_BITS> {
     ///
     /// # Errors
     ///
-    /// [`HybridReceiveError`] if the stamp is too far ahead, or no stamp above it is left within the limit. The clock is
-    /// unchanged.
+    /// [`HybridReceiveError`] if the stamp is too far ahead, or no stamp above it is left within
+    /// the limit. The clock is unchanged.
     pub fn receive(
         &self,
         from: NodeId,
@@ -85,7 +86,8 @@ impl<const COUNTER_BITS: u32> AtomicHybridClock<COUNTER_BITS> {
         self.advance(|last| self.rules.receive(Share::ALL, last, from, stamp, wall))
     }
 
-    /// The latest stamp, or zero before the first. Other threads may already have issued larger ones.
+    /// The latest stamp, or zero before the first. Other threads may already have issued larger
+    /// ones.
     pub fn last(&self) -> PackedStamp<COUNTER_BITS> {
         PackedStamp::from_u64(self.last.load(Ordering::Acquire))
     }
@@ -115,7 +117,8 @@ impl<const COUNTER_BITS: u32> AtomicHybridClock<COUNTER_BITS> {
             if stored.is_ok() {
                 return Ok(next);
             }
-            // Another thread was faster. An immediate retry would take the cache line from it, and slow both threads.
+            // Another thread was faster. An immediate retry would take the cache line from it, and
+            // slow both threads.
             for _ in 0..PAUSES {
                 core::hint::spin_loop();
             }
@@ -167,12 +170,12 @@ mod loom_tests {
     use crate::HybridStamp;
     use std::vec::Vec;
 
-    /// Two threads stamp twice each while a third receives a message. All stamps are distinct, those of each thread grow,
-    /// and the receiver's stamp is above the message.
+    /// Two threads stamp twice each while a third receives a message. All stamps are distinct,
+    /// those of each thread grow, and the receiver's stamp is above the message.
     #[test]
     fn stamps_of_racing_threads_are_distinct_and_grow() {
-        // Exploring three threads completely takes minutes, and at most three preemptions take seconds. The models of two
-        // threads below are complete.
+        // Exploring three threads completely takes minutes, and at most three preemptions take
+        // seconds. The models of two threads below are complete.
         let mut model = loom::model::Builder::new();
         model.preemption_bound = Some(3);
         model.check(|| {

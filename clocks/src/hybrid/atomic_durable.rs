@@ -9,8 +9,9 @@ use crate::{NodeId, WallTime};
 
 /// A [`DurableHybridClock`](crate::DurableHybridClock) that threads share without a lock.
 ///
-/// Any thread may stamp while another stores the bound. If several threads call [`poll_write`](Self::poll_write), each
-/// bound is returned to only one of them. Their writes may finish in any order, so the store must keep the largest bound.
+/// Any thread may stamp while another stores the bound. If several threads call
+/// [`poll_write`](Self::poll_write), each bound is returned to only one of them. Their writes may
+/// finish in any order, so the store must keep the largest bound.
 ///
 /// ```
 /// use core::time::Duration;
@@ -109,13 +110,14 @@ impl<const COUNTER_BITS: u32> AtomicDurableHybridClock<COUNTER_BITS> {
         self.bound.handle_written(bound);
     }
 
-    /// Like [`DurableHybridClock::handle_write_failed`](crate::DurableHybridClock::handle_write_failed).
+    /// Like
+    /// [`DurableHybridClock::handle_write_failed`](crate::DurableHybridClock::handle_write_failed).
     pub fn handle_write_failed(&self, bound: PackedStamp<COUNTER_BITS>) {
         self.bound.handle_write_failed(bound);
     }
 
-    /// The latest stamp, or the bound of the previous run before the first. Other threads may already have issued larger
-    /// ones.
+    /// The latest stamp, or the bound of the previous run before the first. Other threads may
+    /// already have issued larger ones.
     pub fn last(&self) -> PackedStamp<COUNTER_BITS> {
         self.clock.last()
     }
@@ -189,7 +191,8 @@ mod loom_tests {
     use crate::sync::{AtomicU64, Ordering};
     use loom::sync::Arc;
 
-    /// Two threads stamp while one of them stores bounds. Every issued stamp is below the stored bound.
+    /// Two threads stamp while one of them stores bounds. Every issued stamp is below the stored
+    /// bound.
     #[test]
     fn no_stamp_passes_what_is_stored() {
         loom::model(|| {

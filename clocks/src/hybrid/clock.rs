@@ -9,17 +9,19 @@ use crate::{NodeId, WallTime};
 
 /// A hybrid logical clock: its stamps respect cause and effect and stay close to the wall clock.
 ///
-/// The caller passes the wall time to every call. Stamps only grow, even if the wall clock stands still or is set back.
-/// The algorithm is Figure 5 of Kulkarni et al., OPODIS 2014.
+/// The caller passes the wall time to every call. Stamps only grow, even if the wall clock stands
+/// still or is set back. The algorithm is Figure 5 of Kulkarni et al., OPODIS 2014.
 ///
-/// Set `max_drift` to the largest difference that you expect between the wall clocks of two nodes. A message from further
-/// ahead is refused and changes nothing, so one broken clock cannot drag the others into the future. Old messages are
-/// always accepted. If every wall clock is within half of `max_drift` of the true time, no stamp is further than
-/// `max_drift` ahead of any wall clock (Corollary 1 of the paper).
+/// Set `max_drift` to the largest difference that you expect between the wall clocks of two nodes.
+/// A message from further ahead is refused and changes nothing, so one broken clock cannot drag the
+/// others into the future. Old messages are always accepted. If every wall clock is within half of
+/// `max_drift` of the true time, no stamp is further than `max_drift` ahead of any wall clock
+/// (Corollary 1 of the paper).
 ///
-/// The counter has 65,536 values per millisecond. When they are used up, stamps borrow from the next millisecond while
-/// that is at most `max_drift` ahead of the wall clock; then the clock refuses, and the error says when to retry.
-/// [`Overflow`] changes this, and [`PackedStamp`] offers larger counters.
+/// The counter has 65,536 values per millisecond. When they are used up, stamps borrow from the
+/// next millisecond while that is at most `max_drift` ahead of the wall clock; then the clock
+/// refuses, and the error says when to retry. [`Overflow`] changes this, and [`PackedStamp`] offers
+/// larger counters.
 ///
 /// ```
 /// use core::time::Duration;
@@ -43,8 +45,9 @@ pub struct HybridClock<const COUNTER_BITS: u32 = 16> {
 }
 
 impl HybridClock {
-    /// Creates a clock of [`HybridStamp`](crate::HybridStamp)s that refuses stamps more than `max_drift` ahead of the wall
-    /// clock. `max_drift` is rounded down to milliseconds; [`Duration::MAX`] refuses nothing.
+    /// Creates a clock of [`HybridStamp`](crate::HybridStamp)s that refuses stamps more than
+    /// `max_drift` ahead of the wall clock. `max_drift` is rounded down to milliseconds;
+    /// [`Duration::MAX`] refuses nothing.
     ///
     /// For another counter size, pass [`PackedStamp::ZERO`] to [`resume`](Self::resume).
     pub fn new(max_drift: Duration) -> Self {
@@ -53,10 +56,11 @@ impl HybridClock {
 }
 
 impl<const COUNTER_BITS: u32> HybridClock<COUNTER_BITS> {
-    /// Continues after a restart: every new stamp is larger than `last`, whatever the wall clock shows.
+    /// Continues after a restart: every new stamp is larger than `last`, whatever the wall clock
+    /// shows.
     ///
-    /// To be safe after a crash, `last` must have been durable before any larger stamp left the node.
-    /// [`DurableHybridClock`](crate::DurableHybridClock) takes care of that.
+    /// To be safe after a crash, `last` must have been durable before any larger stamp left the
+    /// node. [`DurableHybridClock`](crate::DurableHybridClock) takes care of that.
     pub fn resume(last: PackedStamp<COUNTER_BITS>, max_drift: Duration) -> Self {
         Self {
             last,
@@ -84,13 +88,13 @@ impl<const COUNTER_BITS: u32> HybridClock<COUNTER_BITS> {
         Ok(self.last)
     }
 
-    /// Stamps the arrival of a message that `from` stamped `stamp`. The result is larger than `stamp` and than every
-    /// earlier stamp of this clock.
+    /// Stamps the arrival of a message that `from` stamped `stamp`. The result is larger than
+    /// `stamp` and than every earlier stamp of this clock.
     ///
     /// # Errors
     ///
-    /// [`HybridReceiveError`] if the stamp is too far ahead, or no stamp above it is left within the limit. The clock is
-    /// unchanged.
+    /// [`HybridReceiveError`] if the stamp is too far ahead, or no stamp above it is left within
+    /// the limit. The clock is unchanged.
     pub fn receive(
         &mut self,
         from: NodeId,
@@ -108,8 +112,8 @@ impl<const COUNTER_BITS: u32> HybridClock<COUNTER_BITS> {
         self.last
     }
 
-    /// How far the latest stamp is ahead of the wall clock. If this stays high, the wall clock is behind those of other
-    /// nodes, or was set back.
+    /// How far the latest stamp is ahead of the wall clock. If this stays high, the wall clock is
+    /// behind those of other nodes, or was set back.
     pub const fn lead(&self, wall: WallTime) -> Duration {
         Duration::from_millis(self.last.millis().saturating_sub(wall.as_millis()))
     }
@@ -301,7 +305,8 @@ mod tests {
     }
 
     proptest! {
-        /// For any wall clock and any messages, stamps grow, are above every received stamp, and an error changes nothing.
+        /// For any wall clock and any messages, stamps grow, are above every received stamp, and an
+        /// error changes nothing.
         #[test]
         fn stamps_only_grow(
             start in any::<u64>(),

@@ -10,36 +10,41 @@ use crate::{NodeId, WallTime};
 
 /// A hybrid clock whose stamps grow even across crashes, for a few small writes a second.
 ///
-/// A node that crashes forgets its latest stamp. If the wall clock was set back meanwhile, or stamps were ahead of it, a
-/// plain clock would issue the same or smaller stamps again. Storing every stamp first would cost one write each. This
-/// clock instead stores a *bound* some way ahead and issues only stamps below it. After a restart it continues from the
-/// bound. (CockroachDB does the same since its PR #23744.)
+/// A node that crashes forgets its latest stamp. If the wall clock was set back meanwhile, or
+/// stamps were ahead of it, a plain clock would issue the same or smaller stamps again. Storing
+/// every stamp first would cost one write each. This clock instead stores a *bound* some way ahead
+/// and issues only stamps below it. After a restart it continues from the bound. (CockroachDB does
+/// the same since its PR #23744.)
 ///
 /// The clock does no I/O. Its owner:
 ///
 /// 1. calls [`poll_write`](Self::poll_write) after each stamp, or every few milliseconds;
-/// 2. stores the bound that it returns, if any: eight bytes, [`PackedStamp::to_bytes`], which replace the previous ones;
-/// 3. calls [`handle_written`](Self::handle_written) once the bound is durable. Until then the clock issues the stamps that
-///    are left below the old bound, then refuses with [`HybridNowError::PersistFirst`];
+/// 2. stores the bound that it returns, if any: eight bytes, [`PackedStamp::to_bytes`], which
+///    replace the previous ones;
+/// 3. calls [`handle_written`](Self::handle_written) once the bound is durable. Until then the
+///    clock issues the stamps that are left below the old bound, then refuses with
+///    [`HybridNowError::PersistFirst`];
 /// 4. passes the stored bound to [`restart`](Self::restart) after a restart.
 ///
 /// # Choosing `look_ahead`
 ///
-/// A new bound is due when less than half of `look_ahead` is left: with 200 ms, about ten times a second. After a restart,
-/// the first stamps can be ahead of the wall clock by `look_ahead`. Further quick restarts add at most a millisecond each.
-/// Other nodes accept stamps that are at most their `max_drift` ahead, so keep `look_ahead`, plus the largest difference
-/// between two wall clocks, below `max_drift`. To avoid stamps from the future, wait after a restart until the wall clock
-/// passes [`bound`](Self::bound).
+/// A new bound is due when less than half of `look_ahead` is left: with 200 ms, about ten times a
+/// second. After a restart, the first stamps can be ahead of the wall clock by `look_ahead`.
+/// Further quick restarts add at most a millisecond each. Other nodes accept stamps that are at
+/// most their `max_drift` ahead, so keep `look_ahead`, plus the largest difference between two wall
+/// clocks, below `max_drift`. To avoid stamps from the future, wait after a restart until the wall
+/// clock passes [`bound`](Self::bound).
 ///
 /// # If the wall clock jumps forward
 ///
-/// Stamps from the future need a bound that is as far ahead, so none is issued before that bound is stored. A driver that
-/// notices the jump, for example with [`ClockWatch`](crate::ClockWatch), can have the wall clock repaired instead of
-/// calling `poll_write`.
+/// Stamps from the future need a bound that is as far ahead, so none is issued before that bound is
+/// stored. A driver that notices the jump, for example with [`ClockWatch`](crate::ClockWatch), can
+/// have the wall clock repaired instead of calling `poll_write`.
 ///
-/// Once such a bound is stored, a restarted clock continues above it, and other nodes refuse its stamps until the wall
-/// clock catches up. Until then [`Overflow::CarryWithinDrift`] leaves the stamps of one millisecond, and
-/// [`Overflow::CarryAlways`] any number. The alternative is to join as a new node with a new id.
+/// Once such a bound is stored, a restarted clock continues above it, and other nodes refuse its
+/// stamps until the wall clock catches up. Until then [`Overflow::CarryWithinDrift`] leaves the
+/// stamps of one millisecond, and [`Overflow::CarryAlways`] any number. The alternative is to join
+/// as a new node with a new id.
 ///
 /// ```
 /// use core::time::Duration;
@@ -81,26 +86,28 @@ pub struct DurableHybridClock<const COUNTER_BITS: u32 = 16> {
 }
 
 impl DurableHybridClock {
-    /// Creates a clock of [`HybridStamp`](crate::HybridStamp)s for a node that has never stored a bound.
+    /// Creates a clock of [`HybridStamp`](crate::HybridStamp)s for a node that has never stored a
+    /// bound.
     ///
-    /// `max_drift` is as for [`HybridClock::new`](crate::HybridClock::new). `look_ahead` is rounded down to milliseconds,
-    /// and at least one.
+    /// `max_drift` is as for [`HybridClock::new`](crate::HybridClock::new). `look_ahead` is rounded
+    /// down to milliseconds, and at least one.
     pub fn new(max_drift: Duration, look_ahead: Duration) -> Self {
         Self::restart(PackedStamp::ZERO, max_drift, look_ahead)
     }
 }
 
 impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
-    /// Continues after a restart. `bound` is the one that was stored last, or [`PackedStamp::ZERO`] if there is none. Every
-    /// new stamp is larger than all earlier ones, whatever the wall clock shows.
+    /// Continues after a restart. `bound` is the one that was stored last, or [`PackedStamp::ZERO`]
+    /// if there is none. Every new stamp is larger than all earlier ones, whatever the wall clock
+    /// shows.
     pub fn restart(
         bound: PackedStamp<COUNTER_BITS>,
         max_drift: Duration,
         look_ahead: Duration,
     ) -> Self {
         Self {
-            // Not the stamp just below the bound: its counter is full, so the first stamp would have to carry, which
-            // is refused if the wall clock is far behind.
+            // Not the stamp just below the bound: its counter is full, so the first stamp would
+            // have to carry, which is refused if the wall clock is far behind.
             last: bound,
             rules: Rules::new(max_drift),
             look_ahead: LookAhead::new(look_ahead, bound),
@@ -117,7 +124,8 @@ impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
         self
     }
 
-    /// Like [`HybridClock::now`](crate::HybridClock::now), but only issues stamps below the durable bound.
+    /// Like [`HybridClock::now`](crate::HybridClock::now), but only issues stamps below the durable
+    /// bound.
     ///
     /// # Errors
     ///
@@ -135,12 +143,13 @@ impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
         Ok(next)
     }
 
-    /// Like [`HybridClock::receive`](crate::HybridClock::receive), but only issues stamps below the durable bound.
+    /// Like [`HybridClock::receive`](crate::HybridClock::receive), but only issues stamps below the
+    /// durable bound.
     ///
     /// # Errors
     ///
-    /// [`HybridReceiveError`]. The latest stamp is unchanged. After [`HybridReceiveError::PersistFirst`], store a new bound
-    /// and pass the message again.
+    /// [`HybridReceiveError`]. The latest stamp is unchanged. After
+    /// [`HybridReceiveError::PersistFirst`], store a new bound and pass the message again.
     pub fn receive(
         &mut self,
         from: NodeId,
@@ -157,12 +166,13 @@ impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
         Ok(next)
     }
 
-    /// The next bound to store, if one is due. It is larger than the stored one, which it replaces. Each bound is returned
-    /// once.
+    /// The next bound to store, if one is due. It is larger than the stored one, which it replaces.
+    /// Each bound is returned once.
     ///
-    /// A bound is due when less than half of the look-ahead is left above the latest stamp, above a refused stamp, or above
-    /// the wall clock. Because of the last rule, a clock that is polled while idle can be used at once. Stamps that are only
-    /// ahead because they continue from the bound of the previous run get one more millisecond at a time.
+    /// A bound is due when less than half of the look-ahead is left above the latest stamp, above a
+    /// refused stamp, or above the wall clock. Because of the last rule, a clock that is polled
+    /// while idle can be used at once. Stamps that are only ahead because they continue from the
+    /// bound of the previous run get one more millisecond at a time.
     #[must_use = "the clock stops at its old bound when the new one is not stored"]
     pub fn poll_write(&mut self, wall: WallTime) -> Option<PackedStamp<COUNTER_BITS>> {
         let reached = self.last.max(self.wanted);
@@ -177,7 +187,8 @@ impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
         self.asked = self.asked.max(bound);
     }
 
-    /// Reports that `bound` could not be stored. [`poll_write`](Self::poll_write) then returns a new one.
+    /// Reports that `bound` could not be stored. [`poll_write`](Self::poll_write) then returns a
+    /// new one.
     pub fn handle_write_failed(&mut self, bound: PackedStamp<COUNTER_BITS>) {
         if self.asked == bound {
             self.asked = self.bound;
@@ -336,8 +347,8 @@ mod tests {
     }
 
     proptest! {
-        /// For any wall clock, messages, failed writes and crashes, stamps grow, and each is below a bound that was durable
-        /// before.
+        /// For any wall clock, messages, failed writes and crashes, stamps grow, and each is below
+        /// a bound that was durable before.
         #[test]
         fn stamps_grow_across_crashes(
             ahead in 0..40_u64,

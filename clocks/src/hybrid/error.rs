@@ -23,7 +23,8 @@ use crate::{NodeId, WallTime};
 #[non_exhaustive]
 pub enum HybridNowError<const COUNTER_BITS: u32 = 16> {
     /// The counter is used up, and the next millisecond is further ahead of the wall clock than
-    /// [`Overflow`](crate::Overflow) allows. Either too many stamps were issued at once, or the wall clock was set back.
+    /// [`Overflow`](crate::Overflow) allows. Either too many stamps were issued at once, or the
+    /// wall clock was set back.
     #[error(
         "no hybrid stamp is left after {last}: the next would be {} ms ahead of the wall clock, and the limit is {} ms; \
          retry when the wall clock shows {ready_at}", .lead.as_millis(), .limit.as_millis()
@@ -35,10 +36,12 @@ pub enum HybridNowError<const COUNTER_BITS: u32 = 16> {
         lead: Duration,
         /// How far ahead it may be.
         limit: Duration,
-        /// The wall time from which stamps are issued again; [`WallTime::MAX`] after the largest stamp of all.
+        /// The wall time from which stamps are issued again; [`WallTime::MAX`] after the largest
+        /// stamp of all.
         ready_at: WallTime,
     },
-    /// The wall clock shows a date that does not fit a stamp with this counter size. Cannot happen with the default size.
+    /// The wall clock shows a date that does not fit a stamp with this counter size. Cannot happen
+    /// with the default size.
     #[error(
         "the wall clock shows {wall}, but hybrid stamps with {COUNTER_BITS} counter bits end at {limit}: check the wall \
          clock, or use fewer counter bits"
@@ -50,8 +53,8 @@ pub enum HybridNowError<const COUNTER_BITS: u32 = 16> {
         limit: WallTime,
     },
     /// The next stamp is not below the durable bound. Only clocks with a durable bound, such as
-    /// [`DurableHybridClock`](crate::DurableHybridClock), return this. Store the bound that `poll_write` returns, pass it to
-    /// `handle_written`, and retry.
+    /// [`DurableHybridClock`](crate::DurableHybridClock), return this. Store the bound that
+    /// `poll_write` returns, pass it to `handle_written`, and retry.
     #[error(
         "the next hybrid stamp is {needed}, but the durable bound is {bound}: store the bound that poll_write returns, \
          call handle_written, and retry"
@@ -88,8 +91,8 @@ pub enum HybridNowError<const COUNTER_BITS: u32 = 16> {
 pub enum HybridReceiveError<const COUNTER_BITS: u32 = 16> {
     /// The stamp is too far ahead of this node's wall clock, so one of the two clocks is wrong.
     ///
-    /// Drop the message **before** storing any part of it. A stored stamp from the future would come back after every
-    /// restart.
+    /// Drop the message **before** storing any part of it. A stored stamp from the future would
+    /// come back after every restart.
     #[error(
         "hybrid stamp {stamp} from {from} is {} ms ahead of the local wall clock, and the limit is {} ms: drop the \
          message, and check the clocks of both nodes", .ahead.as_millis(), .limit.as_millis()
@@ -118,7 +121,8 @@ pub enum HybridReceiveError<const COUNTER_BITS: u32 = 16> {
         lead: Duration,
         /// How far ahead it may be.
         limit: Duration,
-        /// The wall time from which the stamp can be received; [`WallTime::MAX`] after the largest stamp of all.
+        /// The wall time from which the stamp can be received; [`WallTime::MAX`] after the largest
+        /// stamp of all.
         ready_at: WallTime,
     },
     /// Like [`HybridNowError::OutOfRange`].

@@ -10,8 +10,8 @@ use crate::{NodeId, WallTime};
 
 /// One thread's handle of a [`ShardedHybridClock`].
 ///
-/// `C` is a reference to the clock: `&ShardedHybridClock`, or an `Arc` for threads that outlive the caller. Dropping the
-/// handle frees its part of the counter for another one.
+/// `C` is a reference to the clock: `&ShardedHybridClock`, or an `Arc` for threads that outlive the
+/// caller. Dropping the handle frees its part of the counter for another one.
 ///
 /// ```
 /// use core::time::Duration;
@@ -63,7 +63,8 @@ where
             });
         };
         Ok(Self {
-            // Read after taking the part: its previous handle published its last stamp before freeing it.
+            // Read after taking the part: its previous handle published its last stamp before
+            // freeing it.
             last: clock.floor(),
             share: Share::of(part, clock.parts),
             rules: clock.rules,
@@ -72,8 +73,8 @@ where
         })
     }
 
-    /// Like [`HybridClock::now`](crate::HybridClock::now). The result is above all stamps of this handle and above
-    /// [`ShardedHybridClock::floor`].
+    /// Like [`HybridClock::now`](crate::HybridClock::now). The result is above all stamps of this
+    /// handle and above [`ShardedHybridClock::floor`].
     ///
     /// # Errors
     ///
@@ -89,13 +90,13 @@ where
         Ok(self.last)
     }
 
-    /// Like [`HybridClock::receive`](crate::HybridClock::receive). After it returns, new stamps of all handles are above
-    /// `stamp`.
+    /// Like [`HybridClock::receive`](crate::HybridClock::receive). After it returns, new stamps of
+    /// all handles are above `stamp`.
     ///
     /// # Errors
     ///
-    /// [`HybridReceiveError`] if the stamp is too far ahead, or no stamp above it is left within the limit. The handle and
-    /// the clock are unchanged.
+    /// [`HybridReceiveError`] if the stamp is too far ahead, or no stamp above it is left within
+    /// the limit. The handle and the clock are unchanged.
     pub fn receive(
         &mut self,
         from: NodeId,
@@ -118,8 +119,9 @@ where
 
     /// Raises the new stamps of all handles above those that this one has issued.
     ///
-    /// Call it before you hand work to another thread whose stamps must be larger. It writes to memory that all handles
-    /// share, so it costs about as much as a stamp of an [`AtomicHybridClock`](crate::AtomicHybridClock).
+    /// Call it before you hand work to another thread whose stamps must be larger. It writes to
+    /// memory that all handles share, so it costs about as much as a stamp of an
+    /// [`AtomicHybridClock`](crate::AtomicHybridClock).
     pub fn publish(&self) {
         self.clock.raise_floor(self.last);
     }
@@ -246,8 +248,8 @@ mod tests {
             }
         }
 
-        /// For any wall clock and calls, stamps are distinct, grow for each handle, and are above all received and
-        /// published stamps.
+        /// For any wall clock and calls, stamps are distinct, grow for each handle, and are above
+        /// all received and published stamps.
         #[test]
         fn handles_keep_their_promises(
             handles in 1..5_usize,

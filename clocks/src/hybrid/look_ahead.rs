@@ -31,8 +31,8 @@ impl LookAhead {
 
     /// The next bound to store, or `None` while more than half of the look-ahead is left.
     ///
-    /// `reached` is the clock's latest stamp, and `asked` the last bound that was returned. The result is always above
-    /// both, so a stored bound never replaces a larger one.
+    /// `reached` is the clock's latest stamp, and `asked` the last bound that was returned. The
+    /// result is always above both, so a stored bound never replaces a larger one.
     pub(super) fn due<const COUNTER_BITS: u32>(
         self,
         reached: PackedStamp<COUNTER_BITS>,
@@ -42,8 +42,8 @@ impl LookAhead {
         // A date that does not fit a stamp is an error of the wall clock, and needs no bound.
         let wall = PackedStamp::<COUNTER_BITS>::new(wall.as_millis(), 0);
         let wall = wall.map_or(0, PackedStamp::millis);
-        // A clock continues from its old bound, which is a look-ahead too far. Another look-ahead from there would add up
-        // in a crash loop, so such stamps only get the next millisecond.
+        // A clock continues from its old bound, which is a look-ahead too far. Another look-ahead
+        // from there would add up in a crash loop, so such stamps only get the next millisecond.
         let is_by_restart = reached.millis() <= self.restarted_at.saturating_add(self.span);
         let from = if is_by_restart {
             wall

@@ -7,11 +7,13 @@ use crate::{Causality, NodeId, Relation};
 
 /// A hybrid stamp and the node that issued it: a total order without ties.
 ///
-/// Two nodes may issue the same [`HybridStamp`](crate::HybridStamp). The node breaks the tie, so all nodes agree which of
-/// two writes is the later one. It also reveals more about cause and effect: stamps of one node are in the order of their
-/// events, and equal stamps of different nodes belong to concurrent events.
+/// Two nodes may issue the same [`HybridStamp`](crate::HybridStamp). The node breaks the tie, so
+/// all nodes agree which of two writes is the later one. It also reveals more about cause and
+/// effect: stamps of one node are in the order of their events, and equal stamps of different nodes
+/// belong to concurrent events.
 ///
-/// The canonical encoding is the stamp and then the node, each in eight bytes, big-endian, so bytes sort like stamps.
+/// The canonical encoding is the stamp and then the node, each in eight bytes, big-endian, so bytes
+/// sort like stamps.
 ///
 /// ```
 /// use quorate_clocks::{Causality, HybridStamp, NodeId, NodeStamp, Relation};

@@ -14,23 +14,28 @@ pub(super) const MAX_HANDLES: u64 = 64 * WORDS as u64;
 
 /// A hybrid clock with a handle for each thread, for when one shared counter is too slow.
 ///
-/// Threads that share an [`AtomicHybridClock`](crate::AtomicHybridClock) take turns at its cache line, so more threads make
-/// it slower. Here each thread has a [`HybridHandle`](crate::HybridHandle) with its own part of the counter: with 16
-/// handles, the lowest 4 of the 16 bits name the handle, which leaves 4,096 stamps per millisecond to each. Handles write
-/// to shared memory only when they receive a message or [`publish`](crate::HybridHandle::publish).
+/// Threads that share an [`AtomicHybridClock`](crate::AtomicHybridClock) take turns at its cache
+/// line, so more threads make it slower. Here each thread has a
+/// [`HybridHandle`](crate::HybridHandle) with its own part of the counter: with 16 handles, the
+/// lowest 4 of the 16 bits name the handle, which leaves 4,096 stamps per millisecond to each.
+/// Handles write to shared memory only when they receive a message or
+/// [`publish`](crate::HybridHandle::publish).
 ///
 /// # Guarantees
 ///
 /// - All stamps of all handles are distinct.
-/// - The stamps of one handle grow. If a handle is dropped and another takes its part, they continue to grow.
+/// - The stamps of one handle grow. If a handle is dropped and another takes its part, they
+///   continue to grow.
 /// - After a handle receives a message, the new stamps of all handles are above the message.
-/// - After a handle calls `publish`, the new stamps of all handles are above those that it has issued.
+/// - After a handle calls `publish`, the new stamps of all handles are above those that it has
+///   issued.
 ///
 /// "After" is the order that threads see through a channel, a lock or a join.
 ///
-/// There is **no other** order between handles. If a thread hands work to another, the stamp of the second thread may be
-/// smaller than that of the first. To prevent this, publish before handing over, let the other thread receive the stamp, or
-/// use one [`AtomicHybridClock`](crate::AtomicHybridClock).
+/// There is **no other** order between handles. If a thread hands work to another, the stamp of the
+/// second thread may be smaller than that of the first. To prevent this, publish before handing
+/// over, let the other thread receive the stamp, or use one
+/// [`AtomicHybridClock`](crate::AtomicHybridClock).
 ///
 /// A clock made with [`restart`](Self::restart) also grows across crashes.
 ///
@@ -62,8 +67,8 @@ pub struct ShardedHybridClock<const COUNTER_BITS: u32 = 16> {
 
 /// The values that every handle reads for every stamp.
 ///
-/// They have a cache line of their own, and the neighbour that processors prefetch with it, so they stay in every thread's
-/// cache while they do not change.
+/// They have a cache line of their own, and the neighbour that processors prefetch with it, so they
+/// stay in every thread's cache while they do not change.
 #[derive(Debug)]
 #[repr(align(128))]
 struct Shared<const COUNTER_BITS: u32> {
@@ -74,15 +79,17 @@ struct Shared<const COUNTER_BITS: u32> {
 }
 
 impl ShardedHybridClock {
-    /// Creates a clock of [`HybridStamp`](crate::HybridStamp)s. The number of `handles` is rounded up to a power of two
-    /// between 1 and 256. `max_drift` is as for [`HybridClock::new`](crate::HybridClock::new).
+    /// Creates a clock of [`HybridStamp`](crate::HybridStamp)s. The number of `handles` is rounded
+    /// up to a power of two between 1 and 256. `max_drift` is as for
+    /// [`HybridClock::new`](crate::HybridClock::new).
     pub fn new(max_drift: Duration, handles: usize) -> Self {
         Self::resume(PackedStamp::ZERO, max_drift, handles)
     }
 }
 
 impl<const COUNTER_BITS: u32> ShardedHybridClock<COUNTER_BITS> {
-    /// Like [`HybridClock::resume`](crate::HybridClock::resume). There are at most as many handles as counter values.
+    /// Like [`HybridClock::resume`](crate::HybridClock::resume). There are at most as many handles
+    /// as counter values.
     pub fn resume(last: PackedStamp<COUNTER_BITS>, max_drift: Duration, handles: usize) -> Self {
         Self::between(
             last,
@@ -92,11 +99,12 @@ impl<const COUNTER_BITS: u32> ShardedHybridClock<COUNTER_BITS> {
         )
     }
 
-    /// Like [`DurableHybridClock::restart`](crate::DurableHybridClock::restart): stamps also grow across crashes. On the
-    /// first start, pass [`PackedStamp::ZERO`] as the bound.
+    /// Like [`DurableHybridClock::restart`](crate::DurableHybridClock::restart): stamps also grow
+    /// across crashes. On the first start, pass [`PackedStamp::ZERO`] as the bound.
     ///
-    /// Handles only issue stamps below the durable bound, and [`poll_write`](Self::poll_write) returns the next bound to
-    /// store. Clocks from [`new`](ShardedHybridClock::new) and [`resume`](Self::resume) have no bound.
+    /// Handles only issue stamps below the durable bound, and [`poll_write`](Self::poll_write)
+    /// returns the next bound to store. Clocks from [`new`](ShardedHybridClock::new) and
+    /// [`resume`](Self::resume) have no bound.
     pub fn restart(
         bound: PackedStamp<COUNTER_BITS>,
         max_drift: Duration,
@@ -126,7 +134,8 @@ impl<const COUNTER_BITS: u32> ShardedHybridClock<COUNTER_BITS> {
         }
     }
 
-    /// Like [`HybridClock::with_overflow`](crate::HybridClock::with_overflow), for each handle's part of the counter.
+    /// Like [`HybridClock::with_overflow`](crate::HybridClock::with_overflow), for each handle's
+    /// part of the counter.
     #[must_use]
     pub fn with_overflow(mut self, overflow: Overflow) -> Self {
         self.rules = self.rules.with_overflow(overflow);
@@ -143,16 +152,16 @@ impl<const COUNTER_BITS: u32> ShardedHybridClock<COUNTER_BITS> {
         self.rules.max_drift()
     }
 
-    /// A lower limit for all new stamps: every received message and every published stamp is at most this. Handles may have
-    /// issued larger stamps.
+    /// A lower limit for all new stamps: every received message and every published stamp is at
+    /// most this. Handles may have issued larger stamps.
     #[inline]
     pub fn floor(&self) -> PackedStamp<COUNTER_BITS> {
         PackedStamp::from_u64(self.shared.floor.load(Ordering::Acquire))
     }
 
-    /// Like [`DurableHybridClock::poll_write`](crate::DurableHybridClock::poll_write). A bound is due when less than half of
-    /// the look-ahead is left above the wall clock, the floor, or a refused stamp. Returns `None` for a clock without a
-    /// bound.
+    /// Like [`DurableHybridClock::poll_write`](crate::DurableHybridClock::poll_write). A bound is
+    /// due when less than half of the look-ahead is left above the wall clock, the floor, or a
+    /// refused stamp. Returns `None` for a clock without a bound.
     #[must_use = "the clock stops at its old bound when the new one is not stored"]
     pub fn poll_write(&self, wall: WallTime) -> Option<PackedStamp<COUNTER_BITS>> {
         self.shared.bound.poll_write(self.floor(), wall)
@@ -163,7 +172,8 @@ impl<const COUNTER_BITS: u32> ShardedHybridClock<COUNTER_BITS> {
         self.shared.bound.handle_written(bound);
     }
 
-    /// Like [`DurableHybridClock::handle_write_failed`](crate::DurableHybridClock::handle_write_failed).
+    /// Like
+    /// [`DurableHybridClock::handle_write_failed`](crate::DurableHybridClock::handle_write_failed).
     pub fn handle_write_failed(&self, bound: PackedStamp<COUNTER_BITS>) {
         self.shared.bound.handle_write_failed(bound);
     }

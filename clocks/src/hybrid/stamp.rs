@@ -5,14 +5,16 @@ use core::str::FromStr;
 
 use crate::{Causality, Relation, WallTime};
 
-/// A hybrid stamp with 48 bits of milliseconds and 16 bits of counter. This is the right size for most programs.
+/// A hybrid stamp with 48 bits of milliseconds and 16 bits of counter. This is the right size for
+/// most programs.
 pub type HybridStamp = PackedStamp<16>;
 
 /// The time of an event on a hybrid logical clock: milliseconds of wall time and a counter.
 ///
-/// A stamp is one number: the lower `COUNTER_BITS` count the events of a millisecond, and the upper bits are milliseconds
-/// since 1970. If one event can have influenced another, its stamp is smaller. Two nodes may issue the same stamp for
-/// unrelated events; if ties matter, use [`NodeStamp`](crate::NodeStamp).
+/// A stamp is one number: the lower `COUNTER_BITS` count the events of a millisecond, and the upper
+/// bits are milliseconds since 1970. If one event can have influenced another, its stamp is
+/// smaller. Two nodes may issue the same stamp for unrelated events; if ties matter, use
+/// [`NodeStamp`](crate::NodeStamp).
 ///
 /// | `COUNTER_BITS` | stamps per millisecond | last year |
 /// |---|---|---|
@@ -21,15 +23,17 @@ pub type HybridStamp = PackedStamp<16>;
 /// | 20 | 1,048,576 | 2527 |
 /// | 22, the maximum | 4,194,304 | 2109 |
 ///
-/// Fewer than 1 or more than 22 bits do not compile. The counter size is part of the type, so stamps of different sizes
-/// cannot be compared by mistake. All parts of a system must use the same size.
+/// Fewer than 1 or more than 22 bits do not compile. The counter size is part of the type, so
+/// stamps of different sizes cannot be compared by mistake. All parts of a system must use the same
+/// size.
 ///
 /// The canonical encoding is the number in eight bytes, big-endian, so bytes sort like stamps.
 ///
 /// # In JSON
 ///
-/// With the feature `serde`, a stamp is a number. It is above 2⁵³, so JavaScript rounds it, and a stamp that a browser sends
-/// back can be earlier than the one it got. For such JSON use the text forms of the module `text`.
+/// With the feature `serde`, a stamp is a number. It is above 2⁵³, so JavaScript rounds it, and a
+/// stamp that a browser sends back can be earlier than the one it got. For such JSON use the text
+/// forms of the module `text`.
 ///
 /// # In SQL
 ///
@@ -87,7 +91,8 @@ impl<const COUNTER_BITS: u32> PackedStamp<COUNTER_BITS> {
     /// The largest number of milliseconds since 1970.
     pub const MAX_MILLIS: u64 = u64::MAX >> COUNTER_BITS;
 
-    /// Creates a stamp from milliseconds since 1970 and a counter. Returns `None` if one of them does not fit.
+    /// Creates a stamp from milliseconds since 1970 and a counter. Returns `None` if one of them
+    /// does not fit.
     pub const fn new(millis: u64, counter: u32) -> Option<Self> {
         if millis > Self::MAX_MILLIS || counter > Self::MAX_COUNTER {
             return None;
@@ -115,8 +120,8 @@ impl<const COUNTER_BITS: u32> PackedStamp<COUNTER_BITS> {
         self.0.to_be_bytes()
     }
 
-    /// Milliseconds since 1970: the largest wall time that the event knew of, or later if full counters have carried into
-    /// it.
+    /// Milliseconds since 1970: the largest wall time that the event knew of, or later if full
+    /// counters have carried into it.
     pub const fn millis(self) -> u64 {
         self.0 >> COUNTER_BITS
     }
@@ -133,8 +138,8 @@ impl<const COUNTER_BITS: u32> PackedStamp<COUNTER_BITS> {
     }
 }
 
-/// Always `None`: without the node, a smaller stamp may belong to a cause or to an unrelated event. Use
-/// [`NodeStamp`](crate::NodeStamp) to learn more.
+/// Always `None`: without the node, a smaller stamp may belong to a cause or to an unrelated event.
+/// Use [`NodeStamp`](crate::NodeStamp) to learn more.
 impl<const COUNTER_BITS: u32> Causality for PackedStamp<COUNTER_BITS> {
     fn relate(&self, _: &Self) -> Option<Relation> {
         None

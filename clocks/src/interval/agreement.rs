@@ -3,17 +3,20 @@
 use super::TimeInterval;
 
 impl TimeInterval {
-    /// The smallest interval that is sure to contain the true time if at most `faulty` of the intervals are wrong.
+    /// The smallest interval that is sure to contain the true time if at most `faulty` of the
+    /// intervals are wrong.
     ///
-    /// The true time lies in all correct intervals, so in at least `intervals.len() - faulty`. The result spans all points
-    /// that lie in that many: the function M of Marzullo ("Tolerating Failures of Continuous-Valued Sensors", ACM TOCS 8(4),
-    /// 1990), on which the selection of NTP is based (RFC 5905, §11.2.1).
+    /// The true time lies in all correct intervals, so in at least `intervals.len() - faulty`. The
+    /// result spans all points that lie in that many: the function M of Marzullo ("Tolerating
+    /// Failures of Continuous-Valued Sensors", ACM TOCS 8(4), 1990), on which the selection of NTP
+    /// is based (RFC 5905, §11.2.1).
     ///
-    /// If fewer than a third may be faulty, the result is at most as wide as the widest correct interval. If fewer than
-    /// half, it is at most as wide as the two widest correct ones together. Otherwise there is no limit.
+    /// If fewer than a third may be faulty, the result is at most as wide as the widest correct
+    /// interval. If fewer than half, it is at most as wide as the two widest correct ones together.
+    /// Otherwise there is no limit.
     ///
-    /// Returns `None` if no point lies in enough intervals, which means that more than `faulty` are wrong, or if there are
-    /// at most `faulty` intervals.
+    /// Returns `None` if no point lies in enough intervals, which means that more than `faulty` are
+    /// wrong, or if there are at most `faulty` intervals.
     ///
     /// Takes quadratic time, so limit the number of intervals if others choose it.
     ///
@@ -44,7 +47,8 @@ impl TimeInterval {
             .checked_sub(faulty)
             .filter(|enough| *enough > 0)?;
         let agreed = |date| intervals.iter().filter(|of| of.contains(date)).count() >= enough;
-        // The number of intervals that contain a point only changes where an interval begins or ends.
+        // The number of intervals that contain a point only changes where an interval begins or
+        // ends.
         let begins = intervals.iter().map(|interval| interval.earliest());
         let ends = intervals.iter().map(|interval| interval.latest());
         let earliest = begins.filter(|date| agreed(*date)).min()?;

@@ -5,23 +5,26 @@ use core::time::Duration;
 use super::{DriftRate, TimeInterval};
 use crate::{Instant, WallTime};
 
-/// A clock that returns an interval which contains the true time, in the manner of Google's TrueTime (Corbett et al.,
-/// "Spanner: Google's Globally-Distributed Database", OSDI 2012, §3).
+/// A clock that returns an interval which contains the true time, in the manner of Google's
+/// TrueTime (Corbett et al., "Spanner: Google's Globally-Distributed Database", OSDI 2012, §3).
 ///
-/// A time daemon or a `TimeSynchroniser` passes the current time interval to [`synchronise`](Self::synchronise)
-/// now and then. In between, the clock counts on with the machine's monotonic clock, and the interval grows by the
-/// [`DriftRate`]. Its answers are right if:
+/// A time daemon or a `TimeSynchroniser` passes the current time interval to
+/// [`synchronise`](Self::synchronise) now and then. In between, the clock counts on with the
+/// machine's monotonic clock, and the interval grows by the [`DriftRate`]. Its answers are right
+/// if:
 ///
 /// - the intervals that it was told were right;
 /// - the monotonic clock drifts by at most the drift rate, and **counts suspended time**, as
-///   [`SystemClock`](crate#features) does on Linux. Otherwise the clock is an hour off after an hour of sleep;
-/// - the monotonic clock has a fine resolution. If it ticks every 15 ms, widen the intervals that you pass by 15 ms on both
-///   sides.
+///   [`SystemClock`](crate#features) does on Linux. Otherwise the clock is an hour off after an
+///   hour of sleep;
+/// - the monotonic clock has a fine resolution. If it ticks every 15 ms, widen the intervals that
+///   you pass by 15 ms on both sides.
 ///
-/// If a new interval contradicts the clock, one of these does not hold, and `synchronise` fails with [`Disagreement`].
+/// If a new interval contradicts the clock, one of these does not hold, and `synchronise` fails
+/// with [`Disagreement`].
 ///
-/// Without new intervals, the clock is **free running**: right, but less exact every second. When its error exceeds the
-/// configured maximum, it is **unsynchronised** and returns an error.
+/// Without new intervals, the clock is **free running**: right, but less exact every second. When
+/// its error exceeds the configured maximum, it is **unsynchronised** and returns an error.
 ///
 /// ```
 /// use core::time::Duration;
@@ -66,9 +69,11 @@ pub enum ClockStatus {
 }
 
 impl IntervalClock {
-    /// Creates a clock that does not know the time yet. `drift` limits how wrong the speed of the monotonic clock is.
+    /// Creates a clock that does not know the time yet. `drift` limits how wrong the speed of the
+    /// monotonic clock is.
     ///
-    /// By default, the clock is free running after 60 seconds without synchronisation, and its error is unlimited.
+    /// By default, the clock is free running after 60 seconds without synchronisation, and its
+    /// error is unlimited.
     pub const fn new(drift: DriftRate) -> Self {
         Self {
             drift,
@@ -78,15 +83,16 @@ impl IntervalClock {
         }
     }
 
-    /// Sets after how much time without synchronisation the clock is free running. Default: 60 seconds.
+    /// Sets after how much time without synchronisation the clock is free running. Default: 60
+    /// seconds.
     #[must_use]
     pub const fn with_free_running_after(mut self, after: Duration) -> Self {
         self.free_running_after = after;
         self
     }
 
-    /// Sets the maximum error, which is half the width of the interval. Beyond it, [`now`](Self::now) fails. Default:
-    /// unlimited.
+    /// Sets the maximum error, which is half the width of the interval. Beyond it,
+    /// [`now`](Self::now) fails. Default: unlimited.
     #[must_use]
     pub const fn with_max_error(mut self, max_error: Duration) -> Self {
         self.max_error = max_error;
@@ -95,19 +101,20 @@ impl IntervalClock {
 
     /// Tells the clock that the true time was within `interval` at the instant `at`.
     ///
-    /// The clock keeps the intersection with what it already knows, so its interval never becomes wider, and `earliest`
-    /// never goes back. `at` may be earlier than in the last call.
+    /// The clock keeps the intersection with what it already knows, so its interval never becomes
+    /// wider, and `earliest` never goes back. `at` may be earlier than in the last call.
     ///
     /// # Errors
     ///
-    /// [`Disagreement`] if the two exclude each other. The clock is unchanged. Find out which is wrong; if it is this clock,
-    /// call [`step`](Self::step).
+    /// [`Disagreement`] if the two exclude each other. The clock is unchanged. Find out which is
+    /// wrong; if it is this clock, call [`step`](Self::step).
     pub fn synchronise(&mut self, at: Instant, interval: TimeInterval) -> Result<(), Disagreement> {
         let Some((last, known)) = self.known else {
             self.step(at, interval);
             return Ok(());
         };
-        // Compare at the later instant. Carrying an interval back and forward would widen it by the drift twice.
+        // Compare at the later instant. Carrying an interval back and forward would widen it by the
+        // drift twice.
         let later = last.max(at);
         let ours = self.carry(known, last, later);
         let Some(both) = ours.intersect(self.carry(interval, at, later)) else {
@@ -155,8 +162,9 @@ impl IntervalClock {
         }
     }
 
-    /// The first instant at which `earliest` is later than `date`, if the clock is not synchronised again until then.
-    /// Returns `None` if the clock was never synchronised, or if `date` is [`WallTime::MAX`].
+    /// The first instant at which `earliest` is later than `date`, if the clock is not synchronised
+    /// again until then. Returns `None` if the clock was never synchronised, or if `date` is
+    /// [`WallTime::MAX`].
     pub fn past(&self, date: WallTime) -> Option<Instant> {
         let (at, known) = self.known.filter(|_| date < WallTime::MAX)?;
         if known.earliest() > date {
@@ -212,7 +220,8 @@ pub enum NotSynchronised {
 
 /// An interval clock was told a time that contradicts what it knows. The clock is unchanged.
 ///
-/// Either this time is wrong, or an earlier one, or the monotonic clock drifts by more than its [`DriftRate`].
+/// Either this time is wrong, or an earlier one, or the monotonic clock drifts by more than its
+/// [`DriftRate`].
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq, thiserror::Error)]
 #[error(
     "the clock disagrees with a time source by {:?}: at {at} the source says {theirs}, and the clock {ours}; the source \

@@ -5,12 +5,14 @@ use crate::{Instant, WallTime};
 
 /// Waits until a timestamp is in the past on every correct clock: Spanner's commit wait.
 ///
-/// Stamp a write with the end of the current interval, and show it to nobody before that date is past. Then every write that
-/// starts after this one became visible gets a larger stamp, even without a message between the two (Corbett et al. 2012,
-/// §4.2.1, "Commit Wait"). The wait takes about twice the clock's error.
+/// Stamp a write with the end of the current interval, and show it to nobody before that date is
+/// past. Then every write that starts after this one became visible gets a larger stamp, even
+/// without a message between the two (Corbett et al. 2012, §4.2.1, "Commit Wait"). The wait takes
+/// about twice the clock's error.
 ///
-/// This is a state machine without I/O. Call [`poll`](Self::poll) at the instant that it returns, and after each
-/// synchronisation of the clock. The wait does not end while the clock is unsynchronised.
+/// This is a state machine without I/O. Call [`poll`](Self::poll) at the instant that it returns,
+/// and after each synchronisation of the clock. The wait does not end while the clock is
+/// unsynchronised.
 ///
 /// ```
 /// use core::time::Duration;

@@ -3,13 +3,15 @@
 use core::fmt;
 use core::time::Duration;
 
-/// A limit on how wrong the speed of a monotonic clock is, in parts per billion of the time that it counts.
+/// A limit on how wrong the speed of a monotonic clock is, in parts per billion of the time that it
+/// counts.
 ///
-/// Crystals are off by 20 to 50 parts per million, more when hot or cold. Google assumes 200 for TrueTime (Corbett et al.,
-/// OSDI 2012, §3), and ClockBound 50 by default. The rate must be below 100 %.
+/// Crystals are off by 20 to 50 parts per million, more when hot or cold. Google assumes 200 for
+/// TrueTime (Corbett et al., OSDI 2012, §3), and ClockBound 50 by default. The rate must be below
+/// 100 %.
 ///
-/// Data sheets relate the error to true time. For a slow clock, that is a little less than the error relative to what it
-/// counts, so round up.
+/// Data sheets relate the error to true time. For a slow clock, that is a little less than the
+/// error relative to what it counts, so round up.
 ///
 /// ```
 /// use core::time::Duration;
@@ -56,7 +58,8 @@ impl DriftRate {
         from_nanos(off)
     }
 
-    /// How long the clock must run, by its own count, until `passed` of true time has certainly passed.
+    /// How long the clock must run, by its own count, until `passed` of true time has certainly
+    /// passed.
     pub(super) fn until_certain(self, passed: Duration) -> Duration {
         let certain = u128::from(BILLION - self.ppb);
         from_nanos((passed.as_nanos() * u128::from(BILLION)).div_ceil(certain))

@@ -1,6 +1,7 @@
 //! Clocks that know how wrong they can be, and return intervals that contain the true time.
 //!
-//! [`IntervalClock`] returns the current [`TimeInterval`], and [`CommitWait`] waits until a timestamp is certainly past.
+//! [`IntervalClock`] returns the current [`TimeInterval`], and [`CommitWait`] waits until a
+//! timestamp is certainly past.
 
 mod agreement;
 mod clock;

@@ -7,8 +7,8 @@ use crate::{Causality, Relation, WallTime};
 
 /// A date with its possible error: the true date is between `earliest` and `latest`.
 ///
-/// Intervals that do not overlap are certainly in order. If they overlap, the order is unknown and comparisons return
-/// `None`. There is no `<`.
+/// Intervals that do not overlap are certainly in order. If they overlap, the order is unknown and
+/// comparisons return `None`. There is no `<`.
 ///
 /// ```
 /// use core::time::Duration;
@@ -25,8 +25,8 @@ use crate::{Causality, Relation, WallTime};
 ///
 /// # Bytes
 ///
-/// `earliest` and then `latest`, each as nanoseconds since 1970 in eight bytes, big-endian. Decoding fails if the interval
-/// ends before it begins.
+/// `earliest` and then `latest`, each as nanoseconds since 1970 in eight bytes, big-endian.
+/// Decoding fails if the interval ends before it begins.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(
@@ -92,8 +92,8 @@ impl TimeInterval {
         self.earliest <= date && date <= self.latest
     }
 
-    /// Whether this interval is certainly earlier (`Some(true)`) or later (`Some(false)`) than the other. `None` if they
-    /// overlap, even in a single point.
+    /// Whether this interval is certainly earlier (`Some(true)`) or later (`Some(false)`) than the
+    /// other. `None` if they overlap, even in a single point.
     #[must_use]
     pub fn definitely_before(self, other: Self) -> Option<bool> {
         if self.latest < other.earliest {
@@ -111,9 +111,9 @@ impl TimeInterval {
 
     /// The smallest interval that contains this one and `date`.
     ///
-    /// A hybrid clock can be ahead of the local wall clock after it received a stamp from a node that is ahead. To compare
-    /// such a stamp with this interval, widen the interval up to the stamp (as YugabyteDB's `HybridClock::NowWithError`
-    /// does).
+    /// A hybrid clock can be ahead of the local wall clock after it received a stamp from a node
+    /// that is ahead. To compare such a stamp with this interval, widen the interval up to the
+    /// stamp (as YugabyteDB's `HybridClock::NowWithError` does).
     ///
     /// ```
     /// use core::time::Duration;

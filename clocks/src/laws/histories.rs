@@ -16,7 +16,8 @@ pub trait Subject {
     /// Stamps an event on a process. The stamp may later be received by any process.
     fn event(&mut self, process: usize) -> Self::Stamp;
 
-    /// Stamps the arrival of a message on a process. A process can receive its own messages, and messages can arrive twice.
+    /// Stamps the arrival of a message on a process. A process can receive its own messages, and
+    /// messages can arrive twice.
     fn receive(&mut self, process: usize, stamp: &Self::Stamp) -> Self::Stamp;
 }
 
@@ -95,7 +96,8 @@ struct Event<S> {
 }
 
 impl<S> Event<S> {
-    /// One event happened before another if it is among its causes (Lamport 1978, definition of "happened before").
+    /// One event happened before another if it is among its causes (Lamport 1978, definition of
+    /// "happened before").
     fn relation(&self, other: &Self) -> Relation {
         if self.number == other.number {
             return Relation::Equal;

@@ -6,8 +6,9 @@ use core::fmt::Debug;
 use super::Broken;
 use crate::{Causality, Relation};
 
-/// Checks on all triples of `samples` that `merge` returns the least upper bound: it is commutative, associative and
-/// idempotent, and its result includes both arguments and nothing else.
+/// Checks on all triples of `samples` that `merge` returns the least upper bound: it is
+/// commutative, associative and idempotent, and its result includes both arguments and nothing
+/// else.
 ///
 /// Takes cubic time, so use about a hundred samples.
 ///

@@ -1,10 +1,13 @@
-//! Checks for your own clocks: run them to find out whether a clock keeps the laws of cause and effect.
+//! Checks for your own clocks: run them to find out whether a clock keeps the laws of cause and
+//! effect.
 //!
-//! A clock that breaks a law can pass every handwritten test and still lose updates in production, for example if two stamps
-//! are each after the other, or if the result of a merge depends on the order.
+//! A clock that breaks a law can pass every handwritten test and still lose updates in production,
+//! for example if two stamps are each after the other, or if the result of a merge depends on the
+//! order.
 //!
 //! - [`check_relation`]: `relate` is reflexive, antisymmetric and transitive.
-//! - [`check_merge`]: merging returns the least upper bound, so it is commutative, associative and idempotent.
+//! - [`check_merge`]: merging returns the least upper bound, so it is commutative, associative and
+//!   idempotent.
 //! - [`check_histories`]: in random histories, the stamps agree with the true causes of each event.
 //!
 //! ```

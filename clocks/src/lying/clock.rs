@@ -9,10 +9,11 @@ use crate::{DriftRate, Instant, WallTime};
 
 /// The monotonic and the wall clock of a simulated machine, with the errors of real clocks.
 ///
-/// A [`ManualClock`](crate::ManualClock) shows what a test sets. A lying clock shows what a machine would show at a true date,
-/// after all [faults](ClockFault) that happened to it. It also knows [how far off](Self::worst_wall_error) its wall clock has
-/// been, and [which drift rate](Self::kept) its monotonic clock has kept. So a test can check whether the assumptions of the
-/// tested code were true.
+/// A [`ManualClock`](crate::ManualClock) shows what a test sets. A lying clock shows what a machine
+/// would show at a true date, after all [faults](ClockFault) that happened to it. It also knows
+/// [how far off](Self::worst_wall_error) its wall clock has been, and [which drift
+/// rate](Self::kept) its monotonic clock has kept. So a test can check whether the assumptions of
+/// the tested code were true.
 ///
 /// ```
 /// use core::time::Duration;
@@ -64,7 +65,8 @@ pub struct ClockReading {
 }
 
 impl LyingClock {
-    /// Creates correct clocks for a machine that starts at a true date. The monotonic clock starts at its origin.
+    /// Creates correct clocks for a machine that starts at a true date. The monotonic clock starts
+    /// at its origin.
     pub const fn new(truth: WallTime) -> Self {
         Self {
             monotonic: Hand::new(truth.as_nanos(), 0),
@@ -75,31 +77,32 @@ impl LyingClock {
         }
     }
 
-    /// Sets the monotonic clock. Use different values for different machines, so that a test notices code that compares their
-    /// instants.
+    /// Sets the monotonic clock. Use different values for different machines, so that a test
+    /// notices code that compares their instants.
     #[must_use]
     pub fn with_now(mut self, truth: WallTime, now: Instant) -> Self {
         self.monotonic.set(truth.as_nanos(), now.as_nanos());
         self
     }
 
-    /// Sets the resolution of both clocks: they show multiples of it, rounded down. Default and minimum: 1 ns. Some systems tick
-    /// every 15 ms.
+    /// Sets the resolution of both clocks: they show multiples of it, rounded down. Default and
+    /// minimum: 1 ns. Some systems tick every 15 ms.
     #[must_use]
     pub fn with_resolution(mut self, resolution: Duration) -> Self {
         self.resolution = nanos(resolution).max(1);
         self
     }
 
-    /// Adds a time daemon that limits the error of the wall clock, whatever happens. A fault that would cause a larger error
-    /// causes exactly this one. Default: no limit.
+    /// Adds a time daemon that limits the error of the wall clock, whatever happens. A fault that
+    /// would cause a larger error causes exactly this one. Default: no limit.
     #[must_use]
     pub const fn with_wall_within(mut self, error: Duration) -> Self {
         self.wall_within = error;
         self
     }
 
-    /// Applies a fault at a true date. A date before the last fault counts as the date of that fault.
+    /// Applies a fault at a true date. A date before the last fault counts as the date of that
+    /// fault.
     pub fn strike(&mut self, truth: WallTime, fault: ClockFault) {
         self.worst = self.worst.max(self.wall_error(truth));
         let at = truth.as_nanos();
@@ -142,7 +145,8 @@ impl LyingClock {
         wall.since(truth).saturating_add(truth.since(wall))
     }
 
-    /// The largest error of the wall clock up to a true date, plus its resolution. Includes moments when it was not read.
+    /// The largest error of the wall clock up to a true date, plus its resolution. Includes moments
+    /// when it was not read.
     pub fn worst_wall_error(&self, truth: WallTime) -> Duration {
         // The error changes linearly between two faults, so it is largest at one of them.
         let worst = self.worst.max(self.wall_error(truth));
@@ -151,14 +155,15 @@ impl LyingClock {
             .min(self.wall_within)
     }
 
-    /// The smallest drift rate that the monotonic clock has kept up to a true date, over every time span.
+    /// The smallest drift rate that the monotonic clock has kept up to a true date, over every time
+    /// span.
     ///
-    /// An [`IntervalClock`](crate::IntervalClock) with this rate or a higher one is right, if its inputs allow for the
-    /// [resolution](Self::resolution). Returns `None` if no rate below 100 % is enough, because the clock stopped, jumped, or
-    /// ran at half speed or less.
+    /// An [`IntervalClock`](crate::IntervalClock) with this rate or a higher one is right, if its
+    /// inputs allow for the [resolution](Self::resolution). Returns `None` if no rate below 100 %
+    /// is enough, because the clock stopped, jumped, or ran at half speed or less.
     ///
-    /// The rate is relative to the time that the clock counts. A clock that is 10 % slow counts nine seconds in ten, so it is
-    /// off by more than 11 % of what it counts.
+    /// The rate is relative to the time that the clock counts. A clock that is 10 % slow counts
+    /// nine seconds in ten, so it is off by more than 11 % of what it counts.
     ///
     /// ```
     /// use quorate_clocks::{ClockFault, DriftRate, LyingClock, WallTime};
@@ -171,7 +176,8 @@ impl LyingClock {
         DriftRate::from_ppb(self.monotonic.kept(truth.as_nanos())?)
     }
 
-    /// The resolution of both clocks. A measured time span can be off by this much, in addition to the drift.
+    /// The resolution of both clocks. A measured time span can be off by this much, in addition to
+    /// the drift.
     pub const fn resolution(&self) -> Duration {
         Duration::from_nanos(self.resolution)
     }

@@ -10,14 +10,18 @@ use crate::{NodeId, SplitMix64, WallTime};
 
 /// The clocks of several simulated machines, and the true time, which none of them knows.
 ///
-/// Use it to test code that reads clocks. On a developer's machine the clocks are fine, but in production they are skewed,
-/// drift, jump and stop. Here a script or a seed determines such faults, and the test can compare the code's claims with the
-/// [`truth`](Self::truth).
+/// Use it to test code that reads clocks. On a developer's machine the clocks are fine, but in
+/// production they are skewed, drift, jump and stop. Here a script or a seed determines such
+/// faults, and the test can compare the code's claims with the [`truth`](Self::truth).
 ///
-/// - [`new`](Self::new) creates correct clocks, and [`seeded`](Self::seeded) clocks with random [faults](ClockMischief).
-/// - [`advance`](Self::advance) moves the true time, and [`read`](Self::read) returns what a machine sees.
-/// - [`schedule`](Self::schedule) and [`strike`](Self::strike) apply a [fault](ClockFault) at a true date or immediately.
-/// - [`clock`](Self::clock) returns the [`LyingClock`] of a machine, which knows how wrong it has been.
+/// - [`new`](Self::new) creates correct clocks, and [`seeded`](Self::seeded) clocks with random
+///   [faults](ClockMischief).
+/// - [`advance`](Self::advance) moves the true time, and [`read`](Self::read) returns what a
+///   machine sees.
+/// - [`schedule`](Self::schedule) and [`strike`](Self::strike) apply a [fault](ClockFault) at a
+///   true date or immediately.
+/// - [`clock`](Self::clock) returns the [`LyingClock`] of a machine, which knows how wrong it has
+///   been.
 ///
 /// Readings depend only on the seed, the calls and the true time, and not on the size of the steps.
 ///
@@ -107,10 +111,11 @@ impl LyingClocks {
         }
     }
 
-    /// Creates machines whose clocks have random faults. Each machine has its own random numbers, so adding one does not change
-    /// the others, and its own monotonic origin.
+    /// Creates machines whose clocks have random faults. Each machine has its own random numbers,
+    /// so adding one does not change the others, and its own monotonic origin.
     ///
-    /// Run a test with many seeds, and check the claims of the code whenever its assumptions were true:
+    /// Run a test with many seeds, and check the claims of the code whenever its assumptions were
+    /// true:
     ///
     /// ```
     /// use core::time::Duration;
@@ -161,7 +166,8 @@ impl LyingClocks {
         clocks
     }
 
-    /// Adds a machine with this clock, or replaces the one with the same id. Only scheduled faults happen to it.
+    /// Adds a machine with this clock, or replaces the one with the same id. Only scheduled faults
+    /// happen to it.
     pub fn insert(&mut self, node: NodeId, clock: LyingClock) {
         self.machines.insert(
             node,
@@ -193,8 +199,8 @@ impl LyingClocks {
         machines.map(|(node, machine)| (*node, &machine.clock))
     }
 
-    /// An upper limit for the largest difference between any two wall clocks up to this moment: ε in Kulkarni et al. (OPODIS
-    /// 2014). At most twice the largest error.
+    /// An upper limit for the largest difference between any two wall clocks up to this moment: ε
+    /// in Kulkarni et al. (OPODIS 2014). At most twice the largest error.
     ///
     /// ```
     /// use core::time::Duration;
@@ -216,7 +222,8 @@ impl LyingClocks {
         first.saturating_add(second)
     }
 
-    /// Applies a fault to a machine's clock immediately. Returns false if the machine does not exist.
+    /// Applies a fault to a machine's clock immediately. Returns false if the machine does not
+    /// exist.
     pub fn strike(&mut self, node: NodeId, fault: ClockFault) -> bool {
         let machine = self.machines.get_mut(&node);
         machine.is_some_and(|machine| {
@@ -225,15 +232,16 @@ impl LyingClocks {
         })
     }
 
-    /// Applies a fault at a true date, or with the next [`advance`](Self::advance) if that is past. Ignored if the machine does
-    /// not exist.
+    /// Applies a fault at a true date, or with the next [`advance`](Self::advance) if that is past.
+    /// Ignored if the machine does not exist.
     pub fn schedule(&mut self, at: WallTime, node: NodeId, fault: ClockFault) {
         let at = at.max(self.truth);
         self.script.insert((at, self.scheduled), (node, fault));
         self.scheduled = self.scheduled.saturating_add(1);
     }
 
-    /// Moves the true time forward, at most to [`WallTime::MAX`]. Returns the faults that happened, in order.
+    /// Moves the true time forward, at most to [`WallTime::MAX`]. Returns the faults that happened,
+    /// in order.
     ///
     /// The cost depends on the number of faults, not on the time span.
     pub fn advance(&mut self, by: Duration) -> Vec<StruckFault> {

@@ -29,7 +29,8 @@ use core::time::Duration;
 pub enum ClockFault {
     /// Both clocks run too fast, or too slow if `ppb` is negative.
     Drift {
-        /// The error in parts per billion of true time. At -1,000,000,000 and below, the clocks stop.
+        /// The error in parts per billion of true time. At -1,000,000,000 and below, the clocks
+        /// stop.
         ppb: i32,
     },
     /// The wall clock is set forward.

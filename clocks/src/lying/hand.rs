@@ -3,8 +3,8 @@
 /// One in parts per billion.
 const BILLION: i64 = 1_000_000_000;
 
-/// A clock that counts nanoseconds at a constant speed between two faults. What it shows does not depend on how often it is
-/// read.
+/// A clock that counts nanoseconds at a constant speed between two faults. What it shows does not
+/// depend on how often it is read.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Hand {
     /// The true time of the last fault.
@@ -35,7 +35,8 @@ impl Hand {
         }
     }
 
-    /// What the clock shows at a true time. An earlier time than that of the last fault counts as that.
+    /// What the clock shows at a true time. An earlier time than that of the last fault counts as
+    /// that.
     pub(super) fn shows(&self, at: u64) -> u64 {
         match self.missed {
             Some(_) => self.shown,
@@ -72,15 +73,16 @@ impl Hand {
         self.jumped |= missed > 0;
     }
 
-    /// The largest speed error that the clock ever had, in parts per billion of what it counts, rounded up. `None` if it
-    /// stopped or jumped, or if the number does not fit.
+    /// The largest speed error that the clock ever had, in parts per billion of what it counts,
+    /// rounded up. `None` if it stopped or jumped, or if the number does not fit.
     pub(super) fn kept(&self, at: u64) -> Option<u32> {
         let mut settled = self.clone();
         settled.settle(at);
         let (least, most) = settled.gained;
         let off = |gained: i64| {
             let counted = u64::try_from(BILLION + gained).ok()?;
-            // A slow clock counts less than true time, so its error is a larger part of what it counts.
+            // A slow clock counts less than true time, so its error is a larger part of what it
+            // counts.
             let off = u128::from(gained.unsigned_abs()) * u128::from(BILLION.unsigned_abs());
             let off = (counted > 0).then(|| off.div_ceil(u128::from(counted)))?;
             u32::try_from(off).ok()

@@ -6,7 +6,8 @@ use super::{ClockFault, Hands, LyingClock};
 use crate::instant::nanos;
 use crate::{DriftRate, Instant, SplitMix64, WallTime};
 
-/// Which random faults the clocks of [`LyingClocks::seeded`](crate::LyingClocks::seeded) have. By default, none.
+/// Which random faults the clocks of [`LyingClocks::seeded`](crate::LyingClocks::seeded) have. By
+/// default, none.
 ///
 /// ```
 /// use core::time::Duration;
@@ -54,7 +55,8 @@ impl ClockMischief {
         }
     }
 
-    /// Sets the average time between two faults of a clock. Default: 10 seconds. At least a microsecond.
+    /// Sets the average time between two faults of a clock. Default: 10 seconds. At least a
+    /// microsecond.
     #[must_use]
     pub fn with_every(mut self, every: Duration) -> Self {
         self.every = every.max(Duration::from_micros(1));
@@ -68,7 +70,8 @@ impl ClockMischief {
         self
     }
 
-    /// Lets the speeds change within this drift rate. They are often exactly at its limit. Default: no drift.
+    /// Lets the speeds change within this drift rate. They are often exactly at its limit.
+    /// Default: no drift.
     #[must_use]
     pub const fn with_drift(mut self, drift: DriftRate) -> Self {
         self.drift = drift;
@@ -82,15 +85,16 @@ impl ClockMischief {
         self
     }
 
-    /// Lets these clocks stop together for up to this long. Then each one continues from where it stopped, or catches up.
-    /// Default: no stops.
+    /// Lets these clocks stop together for up to this long. Then each one continues from where it
+    /// stopped, or catches up. Default: no stops.
     #[must_use]
     pub const fn with_freezes(mut self, hands: Hands, freezes: Duration) -> Self {
         self.freezes = Some((hands, freezes));
         self
     }
 
-    /// Limits the error of the wall clocks, like [`LyingClock::with_wall_within`]. Default: no limit.
+    /// Limits the error of the wall clocks, like [`LyingClock::with_wall_within`]. Default: no
+    /// limit.
     #[must_use]
     pub const fn with_wall_within(mut self, error: Duration) -> Self {
         self.wall_within = error;
@@ -110,7 +114,8 @@ impl ClockMischief {
 pub(super) struct RandomFaults {
     mischief: ClockMischief,
     random: SplitMix64,
-    /// The date of the next event, and the faults that end a freeze then. Without any, the event starts a random fault.
+    /// The date of the next event, and the faults that end a freeze then. Without any, the event
+    /// starts a random fault.
     next: Option<(WallTime, [Option<ClockFault>; 2])>,
 }
 
@@ -197,7 +202,8 @@ impl RandomFaults {
         }
     }
 
-    /// Chooses the date of the next fault. There is none if no faults are configured, or after the last date.
+    /// Chooses the date of the next fault. There is none if no faults are configured, or after the
+    /// last date.
     fn wait(&mut self, from: WallTime) {
         let mean = self.mischief.every;
         let wait = self

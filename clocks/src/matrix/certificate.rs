@@ -6,13 +6,14 @@ use crate::{Actor, Dot, VersionVector};
 
 /// Proof that every member of a group has seen all events of a version vector.
 ///
-/// A replica can only forget something safely if nobody needs it any more: a tombstone once no replica can send the deleted
-/// value, a message once everybody has it. Age and size are no proof: stores that pruned their version vectors that way
-/// brought deleted values back. So functions that forget demand this certificate, and only a
-/// [`MatrixClock`](crate::MatrixClock) creates it. It cannot be decoded from bytes: record the vectors that others send in a
-/// matrix clock instead.
+/// A replica can only forget something safely if nobody needs it any more: a tombstone once no
+/// replica can send the deleted value, a message once everybody has it. Age and size are no proof:
+/// stores that pruned their version vectors that way brought deleted values back. So functions that
+/// forget demand this certificate, and only a [`MatrixClock`](crate::MatrixClock) creates it. It
+/// cannot be decoded from bytes: record the vectors that others send in a matrix clock instead.
 ///
-/// A certificate stays true, because the matrix clock only lets members join that have seen at least as much.
+/// A certificate stays true, because the matrix clock only lets members join that have seen at
+/// least as much.
 ///
 /// ```
 /// use quorate_clocks::{Actor, Dot, Incarnation, MatrixClock, NodeId, VersionVector};
@@ -61,7 +62,8 @@ impl StabilityCertificate {
         &self.stable
     }
 
-    /// The removed members whose events have all been seen by all members, and how many events each had.
+    /// The removed members whose events have all been seen by all members, and how many events each
+    /// had.
     pub const fn gone(&self) -> &VersionVector {
         &self.gone
     }

@@ -7,27 +7,31 @@ use crate::{Actor, Causality, Dot, Relation, VersionVector};
 
 /// Tracks what each member of a group has seen: a version vector for every member.
 ///
-/// Use it to find out what can be forgotten, such as tombstones, log entries and sent messages. An event is
-/// [stable](Self::stable) when all members have seen it, and a [`certificate`](Self::certificate) proves it.
+/// Use it to find out what can be forgotten, such as tombstones, log entries and sent messages. An
+/// event is [stable](Self::stable) when all members have seen it, and a
+/// [`certificate`](Self::certificate) proves it.
 ///
-/// Each member sends its own version vector to the others now and then, and they [`record`](Self::record) it. Members can
-/// also exchange whole matrices and [`merge`](Self::merge) them.
+/// Each member sends its own version vector to the others now and then, and they
+/// [`record`](Self::record) it. Members can also exchange whole matrices and [`merge`](Self::merge)
+/// them.
 ///
 /// # Silent members
 ///
-/// **One silent member stops everything**: no new event becomes stable until it sends its vector or is
-/// [removed](Self::remove). There is no timeout, because silence does not prove that a member has failed. Let an operator or
-/// a consensus group decide. Removing a member needs its *final row*, which counts all of its events that any other member
-/// has seen. Its later vectors are refused.
+/// **One silent member stops everything**: no new event becomes stable until it sends its vector or
+/// is [removed](Self::remove). There is no timeout, because silence does not prove that a member
+/// has failed. Let an operator or a consensus group decide. Removing a member needs its *final
+/// row*, which counts all of its events that any other member has seen. Its later vectors are
+/// refused.
 ///
-/// A member that [joins](Self::join) must have seen at least all stable events, usually from a snapshot. So stable events
-/// stay stable, except those of [forgotten](Self::forget) members, and certificates stay true.
+/// A member that [joins](Self::join) must have seen at least all stable events, usually from a
+/// snapshot. So stable events stay stable, except those of [forgotten](Self::forget) members, and
+/// certificates stay true.
 ///
 /// Members must be trusted: a false vector can make an event stable too early.
 ///
-/// Based on Wuu and Bernstein, "Efficient Solutions to the Replicated Log and Dictionary Problems" (PODC 1984, §3, the
-/// two-dimensional time table) and Sarin and Lynch, "Discarding Obsolete Information in a Replicated Database System" (IEEE
-/// TSE 1987), who add members that leave.
+/// Based on Wuu and Bernstein, "Efficient Solutions to the Replicated Log and Dictionary Problems"
+/// (PODC 1984, §3, the two-dimensional time table) and Sarin and Lynch, "Discarding Obsolete
+/// Information in a Replicated Database System" (IEEE TSE 1987), who add members that leave.
 ///
 /// ```
 /// use quorate_clocks::{Actor, Incarnation, MatrixClock, NodeId, VersionVector};
@@ -60,9 +64,10 @@ use crate::{Actor, Causality, Dot, Relation, VersionVector};
 /// | number of removed members | LEB128 |
 /// | each removed member, ascending | node, incarnation and final event count, each as LEB128 |
 ///
-/// Rows only have entries for members and removed members. There are at most [`MAX_MEMBERS`](Self::MAX_MEMBERS) of each.
-// Members and removed members are in ascending order and disjoint. The entry of a removed member is at most its final event
-// count.
+/// Rows only have entries for members and removed members. There are at most
+/// [`MAX_MEMBERS`](Self::MAX_MEMBERS) of each.
+// Members and removed members are in ascending order and disjoint. The entry of a removed member is
+// at most its final event count.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(
@@ -101,12 +106,13 @@ impl MatrixClock {
 
     /// Records that a member has seen these events. Returns whether any of them are new.
     ///
-    /// Events of actors that were never members are ignored. Once such an actor joins, record the vector again.
+    /// Events of actors that were never members are ignored. Once such an actor joins, record the
+    /// vector again.
     ///
     /// # Errors
     ///
-    /// [`MatrixRecordError`] if the actor is not a member, or has seen an event of a removed member that does not count.
-    /// Nothing is changed.
+    /// [`MatrixRecordError`] if the actor is not a member, or has seen an event of a removed member
+    /// that does not count. Nothing is changed.
     pub fn record(
         &mut self,
         member: Actor,
@@ -125,13 +131,15 @@ impl MatrixClock {
         Ok(new)
     }
 
-    /// Records everything that another matrix knows about the members of this one. Returns how many rows changed.
+    /// Records everything that another matrix knows about the members of this one. Returns how many
+    /// rows changed.
     ///
     /// Rows of actors that are not members here are ignored.
     ///
     /// # Errors
     ///
-    /// [`MatrixRecordError`] if a member has seen an event of a removed member that does not count. Nothing is changed.
+    /// [`MatrixRecordError`] if a member has seen an event of a removed member that does not count.
+    /// Nothing is changed.
     pub fn merge(&mut self, other: &Self) -> Result<usize, MatrixRecordError> {
         let common = || other.rows().filter(|(member, _)| self.is_member(*member));
         for (member, seen) in common() {
@@ -148,12 +156,13 @@ impl MatrixClock {
 
     /// Adds a member that starts from a snapshot. `start` is the version vector of the snapshot.
     ///
-    /// Take the snapshot from a member as late as possible. If events have become stable since, take a newer one.
+    /// Take the snapshot from a member as late as possible. If events have become stable since,
+    /// take a newer one.
     ///
     /// # Errors
     ///
-    /// [`MatrixJoinError`] if the actor is or was a member, if there are too many members, or if `start` lacks stable events
-    /// or includes events that do not count. Nothing is changed.
+    /// [`MatrixJoinError`] if the actor is or was a member, if there are too many members, or if
+    /// `start` lacks stable events or includes events that do not count. Nothing is changed.
     pub fn join(&mut self, member: Actor, start: &VersionVector) -> Result<(), MatrixJoinError> {
         let Err(place) = self.place(member) else {
             return Err(MatrixJoinError::AlreadyMember { member });
@@ -195,13 +204,14 @@ impl MatrixClock {
 
     /// Removes a member, so that stable events no longer depend on it.
     ///
-    /// `final_row` says how many of its events count. The group must agree on it. No other member may have seen more of its
-    /// events, and one member must have seen them all. Later vectors of the removed member are refused.
+    /// `final_row` says how many of its events count. The group must agree on it. No other member
+    /// may have seen more of its events, and one member must have seen them all. Later vectors of
+    /// the removed member are refused.
     ///
     /// # Errors
     ///
-    /// [`MatrixRemoveError`] if the actor is not a member or is the only one, if another member has seen more of its events,
-    /// or if too many removed members are remembered. Nothing is changed.
+    /// [`MatrixRemoveError`] if the actor is not a member or is the only one, if another member has
+    /// seen more of its events, or if too many removed members are remembered. Nothing is changed.
     pub fn remove(
         &mut self,
         member: Actor,
@@ -241,8 +251,9 @@ impl MatrixClock {
 
     /// Forgets the removed members whose events are all stable. Returns how many.
     ///
-    /// Their vectors are still refused, like those of strangers. But they could join again, which must not happen: only
-    /// their next life may. If you prune version vectors, [retire](crate::Retired::retire) these members first.
+    /// Their vectors are still refused, like those of strangers. But they could join again, which
+    /// must not happen: only their next life may. If you prune version vectors,
+    /// [retire](crate::Retired::retire) these members first.
     pub fn forget(&mut self, proof: &StabilityCertificate) -> usize {
         let before = self.removed.len();
         self.removed
@@ -338,7 +349,8 @@ impl MatrixClock {
         Some(self.removed_place(removed).ok()?.1)
     }
 
-    /// Records that a member has seen one more event. The event's actor must be or have been a member.
+    /// Records that a member has seen one more event. The event's actor must be or have been a
+    /// member.
     pub(crate) fn raise(&mut self, member: Actor, dot: Dot) {
         if let Some(row) = self.row_mut(member) {
             row.observe(dot);
@@ -417,7 +429,8 @@ impl MatrixClock {
     }
 }
 
-/// Known if both matrices have the same members and removed members. `After` means that no row is behind the other's.
+/// Known if both matrices have the same members and removed members. `After` means that no row is
+/// behind the other's.
 impl Causality for MatrixClock {
     fn relate(&self, other: &Self) -> Option<Relation> {
         if !self.members().eq(other.members()) || self.removed != other.removed {

@@ -1,4 +1,5 @@
-//! Matrix clocks: they track what every member of a group has seen, and prove what can be forgotten.
+//! Matrix clocks: they track what every member of a group has seen, and prove what can be
+//! forgotten.
 
 mod certificate;
 mod clock;

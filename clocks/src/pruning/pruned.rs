@@ -8,18 +8,19 @@ use crate::{Causality, Relation, VersionVector};
 
 /// A version vector without the entries of [`Retired`](super::Retired) actors.
 ///
-/// It includes all events of the retired actors, except those that it lists as lacking, so pruning loses nothing. Vectors
-/// that were pruned with the same table compare exactly. If the tables differ, `relate` returns `None`:
-/// [restore](super::Retired::restore) both first. Pruned and plain vectors have different types, so they cannot be compared
-/// by mistake.
+/// It includes all events of the retired actors, except those that it lists as lacking, so pruning
+/// loses nothing. Vectors that were pruned with the same table compare exactly. If the tables
+/// differ, `relate` returns `None`: [restore](super::Retired::restore) both first. Pruned and plain
+/// vectors have different types, so they cannot be compared by mistake.
 ///
 /// See [`Retired`](super::Retired) for an example.
 ///
 /// # Bytes
 ///
-/// The name of the table in eight bytes, big-endian, then two [`VersionVector`]s: the events of the other actors, and the
-/// number of lacking events of each retired actor. Decoding fails if an actor is in both vectors, or if there are lacking
-/// events but the table is empty, which has the name zero.
+/// The name of the table in eight bytes, big-endian, then two [`VersionVector`]s: the events of the
+/// other actors, and the number of lacking events of each retired actor. Decoding fails if an actor
+/// is in both vectors, or if there are lacking events but the table is empty, which has the name
+/// zero.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(try_from = "Parts"))]
@@ -75,7 +76,8 @@ impl PrunedVector {
         self.left.len() + self.lacking.len()
     }
 
-    /// Whether there are no entries. The vector then includes exactly the events of the retired actors.
+    /// Whether there are no entries. The vector then includes exactly the events of the retired
+    /// actors.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -99,7 +101,8 @@ impl PrunedVector {
         self.lacking.encode(out);
     }
 
-    /// Decodes a vector. See [Bytes](Self#bytes). [`Retired::restore`](super::Retired::restore) checks it against the table.
+    /// Decodes a vector. See [Bytes](Self#bytes). [`Retired::restore`](super::Retired::restore)
+    /// checks it against the table.
     ///
     /// # Errors
     ///

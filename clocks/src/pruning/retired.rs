@@ -7,20 +7,22 @@ use crate::codec::{Reader, put_varint};
 use crate::wire::{DecodeError, finish, read_count};
 use crate::{Actor, Dot, StabilityCertificate, VersionVector};
 
-/// The actors that have left for good and whose events everybody has seen. Version vectors can omit them.
+/// The actors that have left for good and whose events everybody has seen. Version vectors can omit
+/// them.
 ///
-/// A version vector has an entry for every actor that ever wrote. Stores that dropped old or small entries to save space
-/// brought deleted values back, and took old values for new ones (riak_core #613, riak_kv #283). Dropping an entry is safe
-/// only if all agree on what a missing one means. This table is that agreement: a missing entry of a retired actor means
-/// *all* its events. Only a [`StabilityCertificate`] can retire actors, and each [`PrunedVector`] names its table.
+/// A version vector has an entry for every actor that ever wrote. Stores that dropped old or small
+/// entries to save space brought deleted values back, and took old values for new ones (riak_core
+/// #613, riak_kv #283). Dropping an entry is safe only if all agree on what a missing one means.
+/// This table is that agreement: a missing entry of a retired actor means *all* its events. Only a
+/// [`StabilityCertificate`] can retire actors, and each [`PrunedVector`] names its table.
 ///
 /// The order of retirement matters, because only vectors with equal tables can be compared. Use
-/// [`retire_in_order`](Self::retire_in_order) with the order in which the group removed its members, which is the same
-/// everywhere. Then every member can [restore](Self::restore) the vectors that others pruned, including those of earlier
-/// tables.
+/// [`retire_in_order`](Self::retire_in_order) with the order in which the group removed its
+/// members, which is the same everywhere. Then every member can [restore](Self::restore) the
+/// vectors that others pruned, including those of earlier tables.
 ///
-/// Tables are identified by a 64-bit hash of their actors. It does not protect against members who choose actors to make two
-/// hashes equal.
+/// Tables are identified by a 64-bit hash of their actors. It does not protect against members who
+/// choose actors to make two hashes equal.
 ///
 /// ```
 /// use quorate_clocks::{
@@ -51,8 +53,9 @@ use crate::{Actor, Dot, StabilityCertificate, VersionVector};
 ///
 /// # Bytes
 ///
-/// The number of retired actors, then for each, **in the order of retirement**: node, incarnation and number of events. All
-/// numbers are LEB128. Load these bytes only from your own disk or from a trusted member, like a snapshot.
+/// The number of retired actors, then for each, **in the order of retirement**: node, incarnation
+/// and number of events. All numbers are LEB128. Load these bytes only from your own disk or from a
+/// trusted member, like a snapshot.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(try_from = "Vec<Dot>", into = "Vec<Dot>"))]
@@ -72,16 +75,17 @@ impl Retired {
         }
     }
 
-    /// Retires all actors that have left according to the certificate, in ascending order. Returns how many are new.
+    /// Retires all actors that have left according to the certificate, in ascending order. Returns
+    /// how many are new.
     ///
-    /// Use this if only one node prunes, or if all nodes get the same certificates. Otherwise the order depends on when each
-    /// node looks, the tables differ, and pruned vectors cannot be compared: use
-    /// [`retire_in_order`](Self::retire_in_order).
+    /// Use this if only one node prunes, or if all nodes get the same certificates. Otherwise the
+    /// order depends on when each node looks, the tables differ, and pruned vectors cannot be
+    /// compared: use [`retire_in_order`](Self::retire_in_order).
     ///
     /// # Errors
     ///
-    /// [`RetireError`] if an earlier certificate had another event count for an actor, so it is from another group. The
-    /// table is unchanged.
+    /// [`RetireError`] if an earlier certificate had another event count for an actor, so it is
+    /// from another group. The table is unchanged.
     pub fn retire(&mut self, proof: &StabilityCertificate) -> Result<usize, RetireError> {
         for (actor, last) in proof.gone().iter() {
             let known = self.last.get(actor);
@@ -96,12 +100,12 @@ impl Retired {
         Ok(self.order.len() - before)
     }
 
-    /// Retires the actors that have left according to the certificate, in the order of `removals`. Stops at the first
-    /// removal that is not covered yet. Returns how many are new.
+    /// Retires the actors that have left according to the certificate, in the order of `removals`.
+    /// Stops at the first removal that is not covered yet. Returns how many are new.
     ///
-    /// `removals` is the group's log of removals: each names a member and its final event count. All nodes have the same
-    /// log, so their tables are equal whenever they look. You can omit actors that are in the table already. Members
-    /// without events need no entry, and get none.
+    /// `removals` is the group's log of removals: each names a member and its final event count.
+    /// All nodes have the same log, so their tables are equal whenever they look. You can omit
+    /// actors that are in the table already. Members without events need no entry, and get none.
     ///
     /// ```
     /// use quorate_clocks::{Actor, Dot, Incarnation, MatrixClock, NodeId, Retired, VersionVector};
@@ -121,7 +125,8 @@ impl Retired {
     ///
     /// # Errors
     ///
-    /// [`RetireError`] if the table or the certificate has another event count for an actor. The table is unchanged.
+    /// [`RetireError`] if the table or the certificate has another event count for an actor. The
+    /// table is unchanged.
     pub fn retire_in_order(
         &mut self,
         proof: &StabilityCertificate,
@@ -217,7 +222,8 @@ impl Retired {
         &self.last
     }
 
-    /// The name of the table: a hash of its actors in their order. The empty table has the name zero.
+    /// The name of the table: a hash of its actors in their order. The empty table has the name
+    /// zero.
     pub fn name(&self) -> u64 {
         self.order.last().map_or(0, |(_, name)| *name)
     }
@@ -296,7 +302,8 @@ impl From<Retired> for Vec<Dot> {
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RetireError {
-    /// Two certificates, or a certificate and the log of removals, have different event counts for an actor.
+    /// Two certificates, or a certificate and the log of removals, have different event counts for
+    /// an actor.
     #[error(
         "cannot retire {actor}: it has {last} events according to one source and {known} according to another; use \
          certificates and removals of one group only"
@@ -315,7 +322,8 @@ pub enum RetireError {
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PruneError {
-    /// The vector has more events of a retired actor than that actor had, so a process still uses its identity.
+    /// The vector has more events of a retired actor than that actor had, so a process still uses
+    /// its identity.
     #[error(
         "{actor} retired after {last} events, but the vector has {seen}: the process that still uses this identity must \
          continue as a new incarnation"

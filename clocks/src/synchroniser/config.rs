@@ -35,11 +35,13 @@ impl TimeSyncConfig {
     /// The maximum number of sources.
     pub const MAX_SOURCES: usize = 64;
 
-    /// Creates a configuration with these defaults: ask all sources every 8 seconds, assume that fewer than half of them are
-    /// wrong, and forget a source's answers after 10 minutes of silence.
+    /// Creates a configuration with these defaults: ask all sources every 8 seconds, assume that
+    /// fewer than half of them are wrong, and forget a source's answers after 10 minutes of
+    /// silence.
     ///
-    /// `drift` limits how wrong the speed of any clock is, here and at the sources. `seed` determines the nonces of the
-    /// requests: use a different one after each start, so that answers to an earlier process are ignored.
+    /// `drift` limits how wrong the speed of any clock is, here and at the sources. `seed`
+    /// determines the nonces of the requests: use a different one after each start, so that answers
+    /// to an earlier process are ignored.
     ///
     /// # Errors
     ///
@@ -77,7 +79,8 @@ impl TimeSyncConfig {
 
     /// Sets the time between two requests to a source. Default: 8 seconds. At least a millisecond.
     ///
-    /// Choose more than the round-trip time: each request replaces the one before, whose answer is then ignored.
+    /// Choose more than the round-trip time: each request replaces the one before, whose answer is
+    /// then ignored.
     #[must_use]
     pub fn with_period(mut self, period: Duration) -> Self {
         self.period = period.max(Duration::from_millis(1));
@@ -100,16 +103,16 @@ impl TimeSyncConfig {
         Ok(self)
     }
 
-    /// Sets after how much silence a source's answers are forgotten. Default: 10 minutes. Use several
-    /// [periods](Self::with_period), because answers can be lost.
+    /// Sets after how much silence a source's answers are forgotten. Default: 10 minutes. Use
+    /// several [periods](Self::with_period), because answers can be lost.
     #[must_use]
     pub const fn with_forget_after(mut self, after: Duration) -> Self {
         self.forget_after = after;
         self
     }
 
-    /// Lets the clock jump to the sources' time after they contradict it in `rounds` consecutive rounds. By default it never
-    /// jumps, and only reports the disagreement.
+    /// Lets the clock jump to the sources' time after they contradict it in `rounds` consecutive
+    /// rounds. By default it never jumps, and only reports the disagreement.
     #[must_use]
     pub const fn with_step_after(mut self, rounds: u32) -> Self {
         self.step_after = Some(rounds);

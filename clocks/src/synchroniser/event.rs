@@ -29,14 +29,16 @@ pub enum TimeEvent {
         /// The time that the others agree on.
         agreed: TimeInterval,
     },
-    /// A source contradicts its own earlier answers: its clock was set, or drifts by more than the limit.
+    /// A source contradicts its own earlier answers: its clock was set, or drifts by more than the
+    /// limit.
     Inconsistent {
         /// The source.
         source: NodeId,
         /// The earlier and the new time.
         disagreement: Disagreement,
     },
-    /// More sources are wrong than configured, so they do not agree on any time. Reported once, until they agree again.
+    /// More sources are wrong than configured, so they do not agree on any time. Reported once,
+    /// until they agree again.
     NoAgreement {
         /// The number of sources that answered.
         answered: usize,

@@ -11,34 +11,38 @@ use crate::{Disagreement, Instant, IntervalClock, NodeId, NotSynchronised, TimeI
 
 /// Keeps an [`IntervalClock`] synchronised by asking several sources, some of which may be wrong.
 ///
-/// NTP returns a date and an error estimate that most programs ignore. This returns an interval that contains the true time,
-/// provided that at most `faulty` sources are wrong and no clock drifts by more than the limit. Lost, late, duplicated and
-/// reordered messages only make the interval wider.
+/// NTP returns a date and an error estimate that most programs ignore. This returns an interval
+/// that contains the true time, provided that at most `faulty` sources are wrong and no clock
+/// drifts by more than the limit. Lost, late, duplicated and reordered messages only make the
+/// interval wider.
 ///
-/// The answers of each source are intersected, and the results of all sources combined with [`TimeInterval::agreement`], so
-/// that a wrong minority does no harm. An [event](TimeEvent) names each source that contradicts the others or itself.
+/// The answers of each source are intersected, and the results of all sources combined with
+/// [`TimeInterval::agreement`], so that a wrong minority does no harm. An [event](TimeEvent) names
+/// each source that contradicts the others or itself.
 ///
 /// # Driving it
 ///
 /// This is a state machine without I/O. Its driver:
 ///
-/// - calls [`handle_timeout`](Self::handle_timeout) at the instant that [`poll_timeout`](Self::poll_timeout) returns;
+/// - calls [`handle_timeout`](Self::handle_timeout) at the instant that
+///   [`poll_timeout`](Self::poll_timeout) returns;
 /// - sends the messages from [`poll_transmit`](Self::poll_transmit), over any network;
-/// - passes received messages to [`handle_message`](Self::handle_message), and reports [`poll_event`](Self::poll_event).
+/// - passes received messages to [`handle_message`](Self::handle_message), and reports
+///   [`poll_event`](Self::poll_event).
 ///
-/// `now` is the machine's monotonic clock. It must count suspended time and have a fine resolution: the interval can be
-/// wrong by one tick.
+/// `now` is the machine's monotonic clock. It must count suspended time and have a fine resolution:
+/// the interval can be wrong by one tick.
 ///
 /// # Security
 ///
-/// Nonces match answers to requests, but do not stop forgers, because each reveals the next. A source that can forge the
-/// sender's address could answer for others and become a majority. If that matters, use a transport that authenticates the
-/// sender.
+/// Nonces match answers to requests, but do not stop forgers, because each reveals the next. A
+/// source that can forge the sender's address could answer for others and become a majority. If
+/// that matters, use a transport that authenticates the sender.
 ///
 /// # Chains
 ///
-/// It also answers requests from its own clock. Answers include the error, so chains of machines work. But two machines that
-/// synchronise with each other are not independent sources.
+/// It also answers requests from its own clock. Answers include the error, so chains of machines
+/// work. But two machines that synchronise with each other are not independent sources.
 ///
 /// ```
 /// use core::time::Duration;
@@ -76,23 +80,24 @@ pub struct TimeSynchroniser {
     next_round: Instant,
     /// Whether the sources agreed on no time in the last round.
     disagree: bool,
-    /// Whether the sources contradicted our clock in this round, and the number of consecutive rounds before it in which they
-    /// did.
+    /// Whether the sources contradicted our clock in this round, and the number of consecutive
+    /// rounds before it in which they did.
     contradicted: (bool, u32),
     out: VecDeque<(NodeId, TimeMessage)>,
     events: VecDeque<TimeEvent>,
 }
 
-/// Maximum number of queued messages, and of queued events. When it is reached, new messages are dropped, like messages that
-/// the network loses, and so are the oldest events.
+/// Maximum number of queued messages, and of queued events. When it is reached, new messages are
+/// dropped, like messages that the network loses, and so are the oldest events.
 const MAX_QUEUED: usize = 4 * TimeSyncConfig::MAX_SOURCES;
 
-/// Maximum number of queued messages at which requests of others are still answered. The rest of the queue is reserved for
-/// our own requests.
+/// Maximum number of queued messages at which requests of others are still answered. The rest of
+/// the queue is reserved for our own requests.
 const MAX_QUEUED_TO_ANSWER: usize = MAX_QUEUED / 2;
 
 impl TimeSynchroniser {
-    /// Creates a synchroniser that asks all sources at the first [`handle_timeout`](Self::handle_timeout).
+    /// Creates a synchroniser that asks all sources at the first
+    /// [`handle_timeout`](Self::handle_timeout).
     pub fn new(config: TimeSyncConfig) -> Self {
         let sources = config.sources.iter();
         let free_running = config.period.saturating_mul(4);

@@ -11,8 +11,8 @@ use crate::{TimeInterval, WallTime};
 ///
 /// # Bytes
 ///
-/// 33 bytes, with big-endian numbers. A request is as long as its answer, so an attacker cannot use a source to amplify
-/// traffic to a victim.
+/// 33 bytes, with big-endian numbers. A request is as long as its answer, so an attacker cannot use
+/// a source to amplify traffic to a victim.
 ///
 /// | Bytes | Request | Response |
 /// |---|---|---|
@@ -43,11 +43,12 @@ pub enum TimeMessage {
     Response {
         /// The nonce of the request.
         nonce: u64,
-        /// The interval that contained the true time at a moment after the request arrived and before the response left. An
-        /// interval from before the request would mislead the receiver.
+        /// The interval that contained the true time at a moment after the request arrived and
+        /// before the response left. An interval from before the request would mislead the
+        /// receiver.
         sent: TimeInterval,
-        /// How long the source had held the request at that moment, at least: NTP's third timestamp minus the second. Zero
-        /// is always correct.
+        /// How long the source had held the request at that moment, at least: NTP's third timestamp
+        /// minus the second. Zero is always correct.
         held: Duration,
     },
 }

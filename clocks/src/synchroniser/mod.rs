@@ -1,4 +1,5 @@
-//! Synchronises a clock with several time sources, some of which may be wrong, and keeps track of the possible error.
+//! Synchronises a clock with several time sources, some of which may be wrong, and keeps track of
+//! the possible error.
 //!
 //! Start with [`TimeSynchroniser`].
 

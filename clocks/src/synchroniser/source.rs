@@ -33,11 +33,12 @@ impl Source {
         self.request = Some((nonce, now));
     }
 
-    /// Handles an answer. Returns `None` if it does not match the open request, and an error if it contradicts earlier
-    /// answers.
+    /// Handles an answer. Returns `None` if it does not match the open request, and an error if it
+    /// contradicts earlier answers.
     ///
-    /// The answer may be new, and is at most as old as the whole exchange minus the time that the source held the request
-    /// (Cristian, "Probabilistic Clock Synchronization", Distributed Computing 1989, §3).
+    /// The answer may be new, and is at most as old as the whole exchange minus the time that the
+    /// source held the request (Cristian, "Probabilistic Clock Synchronization", Distributed
+    /// Computing 1989, §3).
     pub(super) fn handle_answer(
         &mut self,
         nonce: u64,
@@ -70,7 +71,8 @@ impl Source {
         self.clock.now(now).ok()
     }
 
-    /// Forgets the answers of a source that was silent for too long. Returns whether there were any.
+    /// Forgets the answers of a source that was silent for too long. Returns whether there were
+    /// any.
     pub(super) fn forget(&mut self, after: Duration, now: Instant) -> bool {
         let silent = self.last_answer.is_some_and(|at| now.since(at) > after);
         if silent {

@@ -6,9 +6,10 @@ use super::step::{Leaf, width};
 
 /// Somebody knows events of our id that we do not know. Nothing was changed.
 ///
-/// Only the owner of an id counts events in it. So either our stamp is **older than what we have sent**, for example after a
-/// restart from a backup, or the id has a second owner, or the event is forged. If we continued with this stamp, others would
-/// ignore our new events as known ones. Drop the stamp, and ask a member for a [new id](crate::TreeStamp::fork).
+/// Only the owner of an id counts events in it. So either our stamp is **older than what we have
+/// sent**, for example after a restart from a backup, or the id has a second owner, or the event is
+/// forged. If we continued with this stamp, others would ignore our new events as known ones. Drop
+/// the stamp, and ask a member for a [new id](crate::TreeStamp::fork).
 ///
 /// ```
 /// use quorate_clocks::{TreeReceiveError, TreeStamp};
@@ -65,8 +66,8 @@ pub enum TreeReceiveError {
 
 /// The count of a stamp is at its maximum. The stamp is unchanged.
 ///
-/// At one event per microsecond, counting that far takes four thousand years. So the stamp, or one that was joined with it,
-/// was decoded from forged bytes.
+/// At one event per microsecond, counting that far takes four thousand years. So the stamp, or one
+/// that was joined with it, was decoded from forged bytes.
 ///
 /// ```
 /// use quorate_clocks::TreeStamp;

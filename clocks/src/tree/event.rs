@@ -8,12 +8,13 @@ use crate::{Causality, Relation};
 
 /// All events that somebody knows at some moment. Send it with messages, and store it with values.
 ///
-/// Get it from [`TreeStamp::peek`](crate::TreeStamp::peek) or [`send`](crate::TreeStamp::send). Compare it with others, or
-/// pass it to [`receive`](crate::TreeStamp::receive). It has no id, so it can be copied, and **it cannot count events**. A
-/// copy that counted would make different events look the same, and that does not compile.
+/// Get it from [`TreeStamp::peek`](crate::TreeStamp::peek) or [`send`](crate::TreeStamp::send).
+/// Compare it with others, or pass it to [`receive`](crate::TreeStamp::receive). It has no id, so
+/// it can be copied, and **it cannot count events**. A copy that counted would make different
+/// events look the same, and that does not compile.
 ///
-/// It is stored as the list of the tree's leaves, eight bytes each. Up to eight leaves need no heap, which is enough for
-/// eight members that were forked and not joined.
+/// It is stored as the list of the tree's leaves, eight bytes each. Up to eight leaves need no
+/// heap, which is enough for eight members that were forked and not joined.
 ///
 /// ```
 /// use quorate_clocks::{Relation, TreeEvent, TreeStamp};
@@ -37,12 +38,14 @@ use crate::{Causality, Relation};
 ///
 /// # Bytes
 ///
-/// First the shape of the tree in preorder, one bit for each node: 1 for an inner node, 0 for a leaf. The highest bit of a
-/// byte comes first, and the last byte is filled with zeros. Then the smallest height of all leaves, and, if there are
-/// several leaves, how much higher each one is, from left to right. The heights are LEB128.
+/// First the shape of the tree in preorder, one bit for each node: 1 for an inner node, 0 for a
+/// leaf. The highest bit of a byte comes first, and the last byte is filled with zeros. Then the
+/// smallest height of all leaves, and, if there are several leaves, how much higher each one is,
+/// from left to right. The heights are LEB128.
 ///
-/// Each value has one encoding. Decoding fails if two sibling leaves have the same height, if no leaf has the smallest
-/// height, or if the tree is deeper than [`TreeStamp::MAX_DEPTH`](crate::TreeStamp::MAX_DEPTH).
+/// Each value has one encoding. Decoding fails if two sibling leaves have the same height, if no
+/// leaf has the smallest height, or if the tree is deeper than
+/// [`TreeStamp::MAX_DEPTH`](crate::TreeStamp::MAX_DEPTH).
 #[derive(Clone, Eq, Hash, PartialEq)]
 pub struct TreeEvent {
     leaves: Small<Leaf, 8>,
@@ -94,7 +97,8 @@ impl TreeEvent {
         self.relation(other).includes()
     }
 
-    /// Adds what the other knows. Returns whether anything was new. Allocates only if the result has more than eight leaves.
+    /// Adds what the other knows. Returns whether anything was new. Allocates only if the result
+    /// has more than eight leaves.
     ///
     /// This is `join` of event trees in the paper (section 5.3.3).
     pub fn merge(&mut self, other: &Self) -> bool {
@@ -122,7 +126,8 @@ impl TreeEvent {
         normal.finish()
     }
 
-    /// Splits the interval into parts on which both functions are constant. Returns the depth of each part and both heights.
+    /// Splits the interval into parts on which both functions are constant. Returns the depth of
+    /// each part and both heights.
     pub(super) fn overlaps<'a>(&'a self, other: &'a Self) -> Overlaps<'a> {
         Overlaps::new(self.leaves(), other.leaves())
     }
@@ -134,7 +139,8 @@ impl TreeEvent {
         )
     }
 
-    /// Replaces `count` leaves. The new ones must cover the same part of the interval and keep the tree normalised.
+    /// Replaces `count` leaves. The new ones must cover the same part of the interval and keep the
+    /// tree normalised.
     pub(super) fn replace(&mut self, from: usize, count: usize, new: &[Leaf]) {
         match (new, self.leaves.as_mut_slice().get_mut(from)) {
             ([leaf], Some(place)) if count == 1 => *place = *leaf,
@@ -239,7 +245,8 @@ impl Iterator for Overlaps<'_> {
     }
 }
 
-/// The notation of the paper: a number for a leaf, and `(n, l, r)` for two halves that are raised by `n`.
+/// The notation of the paper: a number for a leaf, and `(n, l, r)` for two halves that are raised
+/// by `n`.
 impl fmt::Display for TreeEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_half(f, self.leaves(), 0, 0)

@@ -5,8 +5,8 @@ use core::fmt;
 use super::step::Part;
 use crate::small::Small;
 
-/// The parts that a stamp owns, at least one. They are disjoint, in order, and never two halves of the same part, so each
-/// id has one representation.
+/// The parts that a stamp owns, at least one. They are disjoint, in order, and never two halves of
+/// the same part, so each id has one representation.
 #[derive(Clone, Eq, Hash, PartialEq)]
 pub(super) struct Id {
     parts: Small<Part, 4>,
@@ -50,11 +50,12 @@ impl Id {
         depths.max().unwrap_or(0)
     }
 
-    /// `split` of the paper (section 5.3.2): several parts are divided where the id's tree first branches, and a single part
-    /// is halved. Returns `None` if that part is the smallest possible.
+    /// `split` of the paper (section 5.3.2): several parts are divided where the id's tree first
+    /// branches, and a single part is halved. Returns `None` if that part is the smallest possible.
     pub(super) fn split(&self) -> Option<(Self, Self)> {
         let (first, last) = (self.parts().first()?, self.parts().last()?);
-        // The highest bit in which the starts differ is the depth at which the paths to the parts separate.
+        // The highest bit in which the starts differ is the depth at which the paths to the parts
+        // separate.
         let differ = first.start() ^ last.start();
         if differ == 0 {
             let (left, right) = first.halves()?;

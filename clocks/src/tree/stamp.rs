@@ -10,14 +10,15 @@ use super::{TreeAmnesia, TreeEvent, TreeExhausted, TreeReceiveError};
 
 /// A clock for systems whose members come and go, without names for them.
 ///
-/// For a version vector, somebody must give each node an identity, and the entry stays forever. Here, a new member asks any
-/// existing one, which **forks** its stamp and gives half of its id away. Before a member leaves, another one **joins** its
-/// stamp and takes over its id. The clock is as exact as a version vector: for any two events, it is certain whether one
-/// happened before the other (Almeida, Baquero, Fonte, "Interval Tree Clocks", OPODIS 2008, section 4).
+/// For a version vector, somebody must give each node an identity, and the entry stays forever.
+/// Here, a new member asks any existing one, which **forks** its stamp and gives half of its id
+/// away. Before a member leaves, another one **joins** its stamp and takes over its id. The clock
+/// is as exact as a version vector: for any two events, it is certain whether one happened before
+/// the other (Almeida, Baquero, Fonte, "Interval Tree Clocks", OPODIS 2008, section 4).
 ///
-/// Each id must have **one owner**. If two nodes count with the same id, their events look the same and updates are lost. So
-/// a stamp can be moved but not copied, and `fork` and `join` consume it. To send or store what a stamp knows, use a
-/// [`TreeEvent`], which has no id.
+/// Each id must have **one owner**. If two nodes count with the same id, their events look the same
+/// and updates are lost. So a stamp can be moved but not copied, and `fork` and `join` consume it.
+/// To send or store what a stamp knows, use a [`TreeEvent`], which has no id.
 ///
 /// ```
 /// use quorate_clocks::{Relation, TreeStamp};
@@ -56,26 +57,28 @@ use super::{TreeAmnesia, TreeEvent, TreeExhausted, TreeReceiveError};
 ///
 /// # Depth
 ///
-/// Forking a stamp with one part halves that part, at most [`MAX_DEPTH`](Self::MAX_DEPTH) times. So ask different members
-/// for new ids, best those with the smallest [`depth`](Self::depth). If all members fork, a thousand of them are ten levels
-/// deep; if one member makes all ids, it fails after 127. Join the stamps of members that leave, because a lost id stays in
-/// the events of all members forever.
+/// Forking a stamp with one part halves that part, at most [`MAX_DEPTH`](Self::MAX_DEPTH) times. So
+/// ask different members for new ids, best those with the smallest [`depth`](Self::depth). If all
+/// members fork, a thousand of them are ten levels deep; if one member makes all ids, it fails
+/// after 127. Join the stamps of members that leave, because a lost id stays in the events of all
+/// members forever.
 ///
 /// # Bytes
 ///
-/// First the id, then the event, encoded like a [`TreeEvent`]. The id is its tree in preorder: 1 for an inner node, 00 for a
-/// part that is not owned, 01 for one that is. The highest bit of a byte comes first, and the last byte is filled with
-/// zeros. Each value has one encoding.
+/// First the id, then the event, encoded like a [`TreeEvent`]. The id is its tree in preorder: 1
+/// for an inner node, 00 for a part that is not owned, 01 for one that is. The highest bit of a
+/// byte comes first, and the last byte is filled with zeros. Each value has one encoding.
 ///
-/// Encoding copies the id, so decode the bytes only once: after a restart, or to hand the id over to another node. The bytes
-/// must not be older than the last event that was sent. If they are, the first message that knows more is
-/// [refused](TreeAmnesia).
+/// Encoding copies the id, so decode the bytes only once: after a restart, or to hand the id over
+/// to another node. The bytes must not be older than the last event that was sent. If they are, the
+/// first message that knows more is [refused](TreeAmnesia).
 ///
 /// # Trust
 ///
-/// Members must be trusted. A malicious one can count events for others, which then [believe](TreeAmnesia) that they lost
-/// their state. It can send large events, so limit the length of what you decode. To use up the counts of others it needs
-/// tens of millions of messages, unless they join an id for which it has counted.
+/// Members must be trusted. A malicious one can count events for others, which then
+/// [believe](TreeAmnesia) that they lost their state. It can send large events, so limit the length
+/// of what you decode. To use up the counts of others it needs tens of millions of messages, unless
+/// they join an id for which it has counted.
 #[derive(Eq, Hash, PartialEq)]
 pub struct TreeStamp {
     id: Id,
@@ -86,8 +89,8 @@ impl TreeStamp {
     /// How often the interval can be halved. Decoding refuses deeper trees.
     pub const MAX_DEPTH: u32 = MAX_DEPTH;
 
-    /// Creates the first stamp of a system. It owns everything and knows no events. All other stamps must be forked from it:
-    /// a second seed would be a second owner.
+    /// Creates the first stamp of a system. It owns everything and knows no events. All other
+    /// stamps must be forked from it: a second seed would be a second owner.
     pub fn seed() -> Self {
         Self::new(Id::whole(), TreeEvent::new())
     }
@@ -104,7 +107,8 @@ impl TreeStamp {
     ///
     /// # Errors
     ///
-    /// [`TreeForkError`], which returns the stamp, if its only part was halved [`MAX_DEPTH`](Self::MAX_DEPTH) times.
+    /// [`TreeForkError`], which returns the stamp, if its only part was halved
+    /// [`MAX_DEPTH`](Self::MAX_DEPTH) times.
     pub fn fork(self) -> Result<(Self, Self), TreeForkError> {
         match self.id.split() {
             Some((left, right)) => {
@@ -121,8 +125,8 @@ impl TreeStamp {
     ///
     /// # Errors
     ///
-    /// [`TreeJoinError`], which returns both stamps, if their ids overlap. One of them is then a copy, or was restored from
-    /// bytes that are older than a fork.
+    /// [`TreeJoinError`], which returns both stamps, if their ids overlap. One of them is then a
+    /// copy, or was restored from bytes that are older than a fork.
     pub fn join(self, other: Self) -> Result<Self, TreeJoinError> {
         match self.id.sum(&other.id) {
             Some(id) => {
@@ -169,8 +173,8 @@ impl TreeStamp {
     ///
     /// # Errors
     ///
-    /// [`TreeReceiveError`] if the sender knows more of our events than we do, or the count is at its maximum. The stamp is
-    /// unchanged.
+    /// [`TreeReceiveError`] if the sender knows more of our events than we do, or the count is at
+    /// its maximum. The stamp is unchanged.
     pub fn receive(&mut self, message: &TreeEvent) -> Result<(), TreeReceiveError> {
         if self.event.includes(message) {
             return Ok(self.event()?);
@@ -182,8 +186,8 @@ impl TreeStamp {
         Ok(())
     }
 
-    /// Learns what somebody else knows, without counting an event. Returns whether anything was new. Use it for a replica
-    /// that takes over a value and writes nothing.
+    /// Learns what somebody else knows, without counting an event. Returns whether anything was
+    /// new. Use it for a replica that takes over a value and writes nothing.
     ///
     /// # Errors
     ///
@@ -198,7 +202,8 @@ impl TreeStamp {
         self.id.depth()
     }
 
-    /// The number of separate parts of the id. It is above one after joining a stamp that was not the other half.
+    /// The number of separate parts of the id. It is above one after joining a stamp that was not
+    /// the other half.
     pub fn part_count(&self) -> usize {
         self.id.parts().len()
     }

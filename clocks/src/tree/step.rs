@@ -22,8 +22,8 @@ pub(super) const fn widest_at(position: u128) -> u32 {
 
 /// A leaf of an event tree: the height of the function on one part of the interval.
 ///
-/// The height is the sum along the path to the leaf in the paper's notation. A leaf begins where the one before it ends.
-/// Leaves of the same depth compare like their heights.
+/// The height is the sum along the path to the leaf in the paper's notation. A leaf begins where
+/// the one before it ends. Leaves of the same depth compare like their heights.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub(super) struct Leaf(u64);
 
@@ -59,8 +59,8 @@ impl Leaf {
         (self.0 ^ other.0) & MAX_DEPTH as u64
     }
 
-    /// Whether `self` and `next` are sibling leaves of the same height, which a normalised tree joins. `next` begins at
-    /// `start`.
+    /// Whether `self` and `next` are sibling leaves of the same height, which a normalised tree
+    /// joins. `next` begins at `start`.
     pub(super) const fn is_twin_of(self, next: Self, start: u128) -> bool {
         self.0 == next.0 && start & next.width() != 0
     }
@@ -71,8 +71,8 @@ impl Leaf {
     }
 }
 
-/// A part of the interval, as its number in the infinite tree of halves. The whole interval is 1, and the halves of `n` are
-/// `2n` and `2n + 1`.
+/// A part of the interval, as its number in the infinite tree of halves. The whole interval is 1,
+/// and the halves of `n` are `2n` and `2n + 1`.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Part(u128);
 

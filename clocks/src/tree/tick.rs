@@ -1,7 +1,7 @@
 //! Counts an event: `fill` and `grow` of the paper (section 5.3.4).
 //!
-//! An event may raise the function anywhere within the id. To keep the tree small, it levels uneven leaves within the id if
-//! there are any. Otherwise it raises the part that adds the fewest nodes.
+//! An event may raise the function anywhere within the id. To keep the tree small, it levels uneven
+//! leaves within the id if there are any. Otherwise it raises the part that adds the fewest nodes.
 
 use super::id::Id;
 use super::step::{Leaf, Part};
@@ -51,12 +51,13 @@ struct Level {
 enum Found {
     /// One leaf covers the part, so there is nothing to level.
     Level(Level),
-    /// Several leaves cover the part, or one that is lower than its sibling. A leaf of height `to` can replace them.
+    /// Several leaves cover the part, or one that is lower than its sibling. A leaf of height `to`
+    /// can replace them.
     Fill { from: usize, count: usize, to: u64 },
 }
 
-/// How far a part may be raised to the height of its sibling. Honest members never differ that much. Without the limit, one
-/// forged event could use up our counts.
+/// How far a part may be raised to the height of its sibling. Honest members never differ that
+/// much. Without the limit, one forged event could use up our counts.
 const MAX_FILL: u64 = 1 << 32;
 
 fn look_up(event: &TreeEvent, part: Part) -> Found {
@@ -120,8 +121,8 @@ fn fill(event: &mut TreeEvent, part: Part, from: usize, count: usize, to: u64) {
     *event = TreeEvent::from_leaves(event.leaves().iter().copied());
 }
 
-/// Levels all parts of an id, the deepest first, because the height of a part depends on its siblings, which are at least as
-/// deep. Returns whether anything changed.
+/// Levels all parts of an id, the deepest first, because the height of a part depends on its
+/// siblings, which are at least as deep. Returns whether anything changed.
 fn fill_all(id: &Id, event: &mut TreeEvent) -> bool {
     let mut order: Small<Part, 4> = Small::from_slice(id.parts());
     order

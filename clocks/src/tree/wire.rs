@@ -91,14 +91,16 @@ impl TreeEvent {
 }
 
 impl TreeStamp {
-    /// Encodes the stamp. See [Bytes](Self#bytes). This copies the id, so decode the result only once.
+    /// Encodes the stamp. See [Bytes](Self#bytes). This copies the id, so decode the result only
+    /// once.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.encode(&mut out);
         out
     }
 
-    /// Appends the encoded stamp. See [Bytes](Self#bytes). This copies the id, so decode the result only once.
+    /// Appends the encoded stamp. See [Bytes](Self#bytes). This copies the id, so decode the result
+    /// only once.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let mut bits = PutBits::new(out);
         let mut owned = self.id().parts().iter().copied().peekable();
@@ -127,7 +129,8 @@ impl TreeStamp {
         self.history().encode(out);
     }
 
-    /// Decodes a stamp. See [Bytes](Self#bytes). Decode the same bytes only once, because each stamp must have one owner.
+    /// Decodes a stamp. See [Bytes](Self#bytes). Decode the same bytes only once, because each
+    /// stamp must have one owner.
     ///
     /// # Errors
     ///
@@ -202,7 +205,8 @@ const HALVES_OF_ONE_KIND: DecodeError = DecodeError::NotCanonical {
     what: "two sibling leaves are equal and could be one",
 };
 
-/// Reads the shape of a tree without recursion. The end of a leaf determines the depth of the next node.
+/// Reads the shape of a tree without recursion. The end of a leaf determines the depth of the next
+/// node.
 struct Shape {
     /// Where the last leaf begins.
     start: u128,

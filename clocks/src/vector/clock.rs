@@ -5,8 +5,9 @@ use crate::Actor;
 
 /// The vector clock of one process (Fidge 1988, Mattern 1989).
 ///
-/// Call [`tick`](Self::tick) for each event, send the [`vector`](Self::vector) with every message, and pass received vectors
-/// to [`receive`](Self::receive). The vectors of two events then tell with certainty whether one happened before the other.
+/// Call [`tick`](Self::tick) for each event, send the [`vector`](Self::vector) with every message,
+/// and pass received vectors to [`receive`](Self::receive). The vectors of two events then tell
+/// with certainty whether one happened before the other.
 ///
 /// The clock detects when others know more of its own events than it does: see [`Amnesia`].
 ///
@@ -31,13 +32,14 @@ pub struct VectorClock {
 }
 
 impl VectorClock {
-    /// Creates a clock that has seen no events. After a restart, use it with the [next life](Actor::next_life) of the actor,
-    /// or call [`resume`](Self::resume).
+    /// Creates a clock that has seen no events. After a restart, use it with the [next
+    /// life](Actor::next_life) of the actor, or call [`resume`](Self::resume).
     pub fn new(actor: Actor) -> Self {
         Self::resume(actor, VersionVector::new())
     }
 
-    /// Continues after a restart. `vector` must include every event that others can know of, so store it before sending it.
+    /// Continues after a restart. `vector` must include every event that others can know of, so
+    /// store it before sending it.
     pub const fn resume(actor: Actor, vector: VersionVector) -> Self {
         Self { actor, vector }
     }
@@ -65,8 +67,8 @@ impl VectorClock {
     ///
     /// # Errors
     ///
-    /// [`VectorReceiveError`] if the sender knows more of our events than we do, or the counter is at its maximum. The clock
-    /// is unchanged.
+    /// [`VectorReceiveError`] if the sender knows more of our events than we do, or the counter is
+    /// at its maximum. The clock is unchanged.
     pub fn receive(&mut self, seen: &VersionVector) -> Result<Dot, VectorReceiveError> {
         let ours = self.vector.get(self.actor);
         Amnesia::check(self.actor, ours, seen.get(self.actor))
@@ -77,11 +79,13 @@ impl VectorClock {
         Ok(dot)
     }
 
-    /// Adds events that another replica has seen, without counting an event. Use it to synchronise state.
+    /// Adds events that another replica has seen, without counting an event. Use it to synchronise
+    /// state.
     ///
     /// # Errors
     ///
-    /// [`Amnesia`] if the other replica knows more of our events than we do. The clock is unchanged.
+    /// [`Amnesia`] if the other replica knows more of our events than we do. The clock is
+    /// unchanged.
     pub fn merge(&mut self, seen: &VersionVector) -> Result<(), Amnesia> {
         let ours = self.vector.get(self.actor);
         Amnesia::check(self.actor, ours, seen.get(self.actor))?;

@@ -10,16 +10,16 @@ use crate::{Causality, Relation};
 
 /// A set of events that may have gaps, unlike a [`VersionVector`].
 ///
-/// A version vector can only say "the first five events of an actor". If the fifth event arrives before the fourth, this set
-/// stores it as a run of its own, and joins the runs when the fourth arrives. Without gaps, the set is as small as a version
-/// vector.
+/// A version vector can only say "the first five events of an actor". If the fifth event arrives
+/// before the fourth, this set stores it as a run of its own, and joins the runs when the fourth
+/// arrives. Without gaps, the set is as small as a version vector.
 ///
-/// Each gap takes memory, and senders determine how many there are. So watch [`run_count`](Self::run_count), and request the
-/// [missing](Self::gaps) events.
+/// Each gap takes memory, and senders determine how many there are. So watch
+/// [`run_count`](Self::run_count), and request the [missing](Self::gaps) events.
 ///
-/// This is the version vector with exceptions of Malkhi and Terry, "Concise Version Vectors in WinFS" (Distributed Computing
-/// 20(3), 2007), and the causal context of Almeida, Shoker, Baquero, "Delta State Replicated Data Types" (JPDC 111, 2018,
-/// §7.2).
+/// This is the version vector with exceptions of Malkhi and Terry, "Concise Version Vectors in
+/// WinFS" (Distributed Computing 20(3), 2007), and the causal context of Almeida, Shoker, Baquero,
+/// "Delta State Replicated Data Types" (JPDC 111, 2018, §7.2).
 ///
 /// ```
 /// use quorate_clocks::{Actor, CausalContext, Dot, Incarnation, NodeId};
@@ -42,7 +42,8 @@ use crate::{Causality, Relation};
 ///
 /// # Bytes
 ///
-/// The number of runs as LEB128, then each run as a [`DotRange`], in ascending order. Adjacent runs must be joined.
+/// The number of runs as LEB128, then each run as a [`DotRange`], in ascending order. Adjacent runs
+/// must be joined.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(
@@ -133,7 +134,8 @@ impl CausalContext {
         })
     }
 
-    /// The largest version vector whose events are all in the set: those before the first gap of each actor.
+    /// The largest version vector whose events are all in the set: those before the first gap of
+    /// each actor.
     pub fn floor(&self) -> VersionVector {
         let runs = self.runs().filter(|run| run.first() == 1);
         runs.map(|run| Dot::new(run.actor(), run.last())).collect()

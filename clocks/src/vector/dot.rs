@@ -11,8 +11,8 @@ use crate::{Actor, Causality, Relation};
 ///
 /// Counters begin at one. Zero stands for "no event", which every vector contains.
 ///
-/// `Ord` compares the actor and then the counter, for use in maps. It says nothing about cause and effect;
-/// [`relate`](Causality::relate) does.
+/// `Ord` compares the actor and then the counter, for use in maps. It says nothing about cause and
+/// effect; [`relate`](Causality::relate) does.
 ///
 /// Encoded as node, incarnation and counter, each as LEB128.
 ///

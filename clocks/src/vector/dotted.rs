@@ -7,19 +7,21 @@ use crate::{Actor, Causality, Relation};
 
 /// The concurrent values of one key in a replicated store: a dotted version vector set.
 ///
-/// A client reads a key, gets its values and their [`context`](Self::context), and sends the context back with its write.
-/// The write replaces the values that the client has read, and leaves those that it has not read.
+/// A client reads a key, gets its values and their [`context`](Self::context), and sends the
+/// context back with its write. The write replaces the values that the client has read, and leaves
+/// those that it has not read.
 ///
-/// A plain version vector cannot tell these apart if several clients write through one server: each write looks concurrent
-/// to the next, and the values pile up. Here each value has its own [`Dot`], so two clients that read and write in turns
-/// never see more than two values.
+/// A plain version vector cannot tell these apart if several clients write through one server: each
+/// write looks concurrent to the next, and the values pile up. Here each value has its own [`Dot`],
+/// so two clients that read and write in turns never see more than two values.
 ///
-/// A deletion replaces values without adding one. The set remembers that they were replaced, so a replica that was away
-/// cannot bring them back.
+/// A deletion replaces values without adding one. The set remembers that they were replaced, so a
+/// replica that was away cannot bring them back.
 ///
-/// R. Preguiça, C. Baquero, P. S. Almeida, V. Fonte, R. Gonçalves, "Dotted Version Vectors: Logical Clocks for Optimistic
-/// Replication" (arXiv 1011.5808, 2010), in the compact form of Almeida, Baquero, Gonçalves, Preguiça, Fonte, "Scalable and
-/// Accurate Causality Tracking for Eventually Consistent Stores" (DAIS 2014, §5).
+/// R. Preguiça, C. Baquero, P. S. Almeida, V. Fonte, R. Gonçalves, "Dotted Version Vectors: Logical
+/// Clocks for Optimistic Replication" (arXiv 1011.5808, 2010), in the compact form of Almeida,
+/// Baquero, Gonçalves, Preguiça, Fonte, "Scalable and Accurate Causality Tracking for Eventually
+/// Consistent Stores" (DAIS 2014, §5).
 ///
 /// ```
 /// use quorate_clocks::{Actor, DottedSet, Incarnation, NodeId};
@@ -46,17 +48,19 @@ use crate::{Actor, Causality, Relation};
 ///
 /// # Clients must be trusted
 ///
-/// A context says which values to replace. A client that makes one up can delete values of every server, even future ones,
-/// and use up the counters. [`put`](Self::put) and [`delete`](Self::delete) only detect invented events of their own server.
-/// If clients are not trusted, keep the contexts on the server, or authenticate their canonical
+/// A context says which values to replace. A client that makes one up can delete values of every
+/// server, even future ones, and use up the counters. [`put`](Self::put) and
+/// [`delete`](Self::delete) only detect invented events of their own server. If clients are not
+/// trusted, keep the contexts on the server, or authenticate their canonical
 /// [bytes](VersionVector#bytes).
 ///
 /// # Forgetting a deleted key
 ///
-/// If you drop the set of a deleted key, its counters are lost. When the same actor creates the key again, it counts from
-/// one, and a replica that was away takes the new values for old, deleted ones. Riak lost data this way (riak_kv, pull
-/// request 1094). To prevent this, create missing keys as a **new life** of the actor ([`Actor::next_life`]), or drop a set
-/// only once a [`StabilityCertificate`](crate::StabilityCertificate) covers it.
+/// If you drop the set of a deleted key, its counters are lost. When the same actor creates the key
+/// again, it counts from one, and a replica that was away takes the new values for old, deleted
+/// ones. Riak lost data this way (riak_kv, pull request 1094). To prevent this, create missing keys
+/// as a **new life** of the actor ([`Actor::next_life`]), or drop a set only once a
+/// [`StabilityCertificate`](crate::StabilityCertificate) covers it.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(
@@ -76,8 +80,8 @@ pub struct DottedSet<V> {
 }
 
 /// The events of one actor. The latest ones have values, and the older ones were replaced.
-// There is no gap between the two, because the context of a write is a version vector: it includes an actor's events up to
-// some counter, so it always replaces the oldest values.
+// There is no gap between the two, because the context of a write is a version vector: it includes
+// an actor's events up to some counter, so it always replaces the oldest values.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct History<V> {
     pub(super) actor: Actor,
@@ -125,7 +129,8 @@ impl<V> DottedSet<V> {
         }
     }
 
-    /// The context of a client that reads the current values. The client sends it back with its write.
+    /// The context of a client that reads the current values. The client sends it back with its
+    /// write.
     pub fn context(&self) -> VersionVector {
         let dots = self.histories.iter();
         dots.map(|history| Dot::new(history.actor, history.counter))
@@ -157,12 +162,13 @@ impl<V> DottedSet<V> {
             .all(|history| history.alive.is_empty())
     }
 
-    /// Writes a value and replaces those that the client has seen. `actor` is the server, not the client.
+    /// Writes a value and replaces those that the client has seen. `actor` is the server, not the
+    /// client.
     ///
     /// # Errors
     ///
-    /// [`DottedPutError`], which returns the value, if the client has seen more events of `actor` than this set knows, or if
-    /// the counter of `actor` is at its maximum. The set is unchanged.
+    /// [`DottedPutError`], which returns the value, if the client has seen more events of `actor`
+    /// than this set knows, or if the counter of `actor` is at its maximum. The set is unchanged.
     pub fn put(
         &mut self,
         seen: &VersionVector,
@@ -188,7 +194,8 @@ impl<V> DottedSet<V> {
     ///
     /// # Errors
     ///
-    /// [`Amnesia`] if the client has seen more events of `actor` than this set knows. The set is unchanged.
+    /// [`Amnesia`] if the client has seen more events of `actor` than this set knows. The set is
+    /// unchanged.
     pub fn delete(&mut self, seen: &VersionVector, actor: Actor) -> Result<(), Amnesia> {
         Amnesia::check(actor, self.known(actor), seen.get(actor))?;
         self.replace(seen);
@@ -209,14 +216,17 @@ impl<V> DottedSet<V> {
         }
     }
 
-    /// The relation to another state of the key: `After` if this one includes everything in the other.
+    /// The relation to another state of the key: `After` if this one includes everything in the
+    /// other.
     ///
-    /// It compares events, not values, so it is meaningless if the same event has different values ([`SkewedDots`]).
+    /// It compares events, not values, so it is meaningless if the same event has different values
+    /// ([`SkewedDots`]).
     pub fn relation(&self, other: &Self) -> Relation {
         Relation::from_surplus(!other.includes(self), !self.includes(other))
     }
 
-    /// Whether this set knows all events of the other, and that all values that were replaced there are replaced.
+    /// Whether this set knows all events of the other, and that all values that were replaced there
+    /// are replaced.
     fn includes(&self, other: &Self) -> bool {
         let mut mine = self.histories.iter().peekable();
         other.histories.iter().all(|theirs| {
@@ -239,8 +249,8 @@ impl<V> DottedSet<V> {
         }
     }
 
-    /// The histories of these actors, which must be in ascending order. Creates missing ones, whose counters the caller must
-    /// raise.
+    /// The histories of these actors, which must be in ascending order. Creates missing ones, whose
+    /// counters the caller must raise.
     ///
     /// Takes one pass, because other nodes choose how many actors there are.
     fn histories_of(
@@ -293,14 +303,16 @@ impl<V> DottedSet<V> {
 }
 
 impl<V: Clone + PartialEq> DottedSet<V> {
-    /// Merges the state of another replica: keeps the values that neither replica knows to be replaced.
+    /// Merges the state of another replica: keeps the values that neither replica knows to be
+    /// replaced.
     ///
-    /// This is commutative, associative and idempotent. Replicas that have exchanged all their states are equal, whatever
-    /// the order.
+    /// This is commutative, associative and idempotent. Replicas that have exchanged all their
+    /// states are equal, whatever the order.
     ///
     /// # Errors
     ///
-    /// [`SkewedDots`] if the replicas have different values for the same event. The set is unchanged.
+    /// [`SkewedDots`] if the replicas have different values for the same event. The set is
+    /// unchanged.
     pub fn sync(&mut self, other: &Self) -> Result<(), SkewedDots> {
         for theirs in &other.histories {
             let Ok(at) = self.place(theirs.actor) else {
@@ -343,7 +355,8 @@ impl<V> Causality for DottedSet<V> {
     }
 }
 
-/// A value cannot be written to a [`DottedSet`]. The set is unchanged, and the error returns the value.
+/// A value cannot be written to a [`DottedSet`]. The set is unchanged, and the error returns the
+/// value.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
@@ -373,10 +386,11 @@ impl<V> DottedPutError<V> {
     }
 }
 
-/// Two replicas have different values for the same event. Nothing was merged, because one of the values would be lost.
+/// Two replicas have different values for the same event. Nothing was merged, because one of the
+/// values would be lost.
 ///
-/// Either two replicas use the same identity, or one lost its state and did not begin a new life. Give one of them a new
-/// [`Incarnation`](crate::Incarnation), and write its values again.
+/// Either two replicas use the same identity, or one lost its state and did not begin a new life.
+/// Give one of them a new [`Incarnation`](crate::Incarnation), and write its values again.
 ///
 /// ```
 /// use quorate_clocks::{Actor, DottedSet, Incarnation, NodeId, VersionVector};

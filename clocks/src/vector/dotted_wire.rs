@@ -39,7 +39,8 @@ impl<V: AsRef<[u8]>> DottedSet<V> {
 }
 
 impl<'a> DottedSet<&'a [u8]> {
-    /// Decodes a set. See [Bytes](DottedSet#bytes). The values borrow from `bytes`; [`map`](DottedSet::map) converts them.
+    /// Decodes a set. See [Bytes](DottedSet#bytes). The values borrow from `bytes`;
+    /// [`map`](DottedSet::map) converts them.
     ///
     /// # Errors
     ///

@@ -41,7 +41,8 @@ pub enum Applied {
     Known,
 }
 
-/// An event cannot be applied yet, because earlier events of its actor are missing. The vector is unchanged.
+/// An event cannot be applied yet, because earlier events of its actor are missing. The vector is
+/// unchanged.
 ///
 /// ```
 /// use quorate_clocks::{Actor, Dot, Incarnation, NodeId, VersionVector};
@@ -67,9 +68,9 @@ impl Gap {
 
 /// Somebody knows more of our events than we do. Nothing was changed.
 ///
-/// Either we lost our state, or another process uses our identity. If we continued to count, new events would get the names
-/// of old ones, and others would ignore them as duplicates. Continue as the [next life](Actor::next_life), which has its own
-/// counter.
+/// Either we lost our state, or another process uses our identity. If we continued to count, new
+/// events would get the names of old ones, and others would ignore them as duplicates. Continue as
+/// the [next life](Actor::next_life), which has its own counter.
 ///
 /// ```
 /// use quorate_clocks::{Actor, Incarnation, NodeId, VectorClock};

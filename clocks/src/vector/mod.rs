@@ -1,12 +1,14 @@
-//! Version vectors, and what is built on them: they tell newer, older and conflicting versions apart with certainty.
+//! Version vectors, and what is built on them: they tell newer, older and conflicting versions
+//! apart with certainty.
 //!
-//! - [`VersionVector`] compares versions of a replicated value, and [`VectorClock`] counts the events of a process.
+//! - [`VersionVector`] compares versions of a replicated value, and [`VectorClock`] counts the
+//!   events of a process.
 //! - [`DottedSet`] holds the concurrent values of a key.
 //! - [`CausalContext`] is a set of events with gaps.
 //!
-//! D. S. Parker et al., "Detection of Mutual Inconsistency in Distributed Systems" (IEEE TSE 1983); C. Fidge, "Timestamps in
-//! Message-Passing Systems That Preserve the Partial Ordering" (ACSC 1988); F. Mattern, "Virtual Time and Global States of
-//! Distributed Systems" (1989).
+//! D. S. Parker et al., "Detection of Mutual Inconsistency in Distributed Systems" (IEEE TSE 1983);
+//! C. Fidge, "Timestamps in Message-Passing Systems That Preserve the Partial Ordering" (ACSC
+//! 1988); F. Mattern, "Virtual Time and Global States of Distributed Systems" (1989).
 
 mod clock;
 mod context;

@@ -20,7 +20,8 @@ use crate::{Actor, Dot};
 /// assert_eq!(range.to_bytes(), [3, 1, 4, 2]);
 /// assert_eq!(DotRange::from_bytes(&[3, 1, 4, 2]), Ok(range));
 /// ```
-// `Ord` compares the fields in this order, so the ranges of an actor are next to each other, the earliest first.
+// `Ord` compares the fields in this order, so the ranges of an actor are next to each other, the
+// earliest first.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(try_from = "Parts", into = "Parts"))]
@@ -31,7 +32,8 @@ pub struct DotRange {
 }
 
 impl DotRange {
-    /// The events from `first` to `last`, inclusive. Returns `None` if the range is empty or begins at zero.
+    /// The events from `first` to `last`, inclusive. Returns `None` if the range is empty or begins
+    /// at zero.
     pub const fn new(actor: Actor, first: u64, last: u64) -> Option<Self> {
         if first == 0 || first > last {
             return None;

@@ -8,19 +8,22 @@ use super::{Applied, CounterExhausted, Dot, DotRange, Gap};
 use crate::small::Small;
 use crate::{Actor, Causality, Incarnation, NodeId, Relation};
 
-/// Counts the events of each actor that went into a version. Tells newer versions from conflicting ones.
+/// Counts the events of each actor that went into a version. Tells newer versions from conflicting
+/// ones.
 ///
-/// Suppose that two replicas change the same record. With timestamps, the later change wins and the other one is lost, even
-/// if its author never saw the later one. With version vectors, a version is newer if its vector includes the other. If each
-/// vector has events that the other lacks, the versions are **concurrent**, and you can [merge](Self::merge) them.
+/// Suppose that two replicas change the same record. With timestamps, the later change wins and the
+/// other one is lost, even if its author never saw the later one. With version vectors, a version
+/// is newer if its vector includes the other. If each vector has events that the other lacks, the
+/// versions are **concurrent**, and you can [merge](Self::merge) them.
 ///
-/// The answer is always right. The price is an entry for every actor that ever wrote; no stamp of fixed size can be exact
-/// (Charron-Bost, "Concerning the size of logical clocks", 1991).
+/// The answer is always right. The price is an entry for every actor that ever wrote; no stamp of
+/// fixed size can be exact (Charron-Bost, "Concerning the size of logical clocks", 1991).
 ///
-/// Zero counters are not stored, so vectors with the same events are equal, and have the same hash and bytes. There is no
-/// `PartialOrd`, because `!(a <= b)` would not mean that `a` is newer.
+/// Zero counters are not stored, so vectors with the same events are equal, and have the same hash
+/// and bytes. There is no `PartialOrd`, because `!(a <= b)` would not mean that `a` is newer.
 ///
-/// Up to eight entries are stored inline. Comparing and merging take one pass, and only merging new actors can allocate.
+/// Up to eight entries are stored inline. Comparing and merging take one pass, and only merging new
+/// actors can allocate.
 ///
 /// ```
 /// use quorate_clocks::{Actor, Incarnation, NodeId, Relation, VersionVector};
@@ -45,8 +48,8 @@ use crate::{Actor, Causality, Incarnation, NodeId, Relation};
 ///
 /// # Bytes
 ///
-/// The number of entries, then for each, in ascending order: node, incarnation and counter. All numbers are LEB128.
-/// Counters of zero, duplicates and entries out of order are invalid.
+/// The number of entries, then for each, in ascending order: node, incarnation and counter. All
+/// numbers are LEB128. Counters of zero, duplicates and entries out of order are invalid.
 #[derive(Clone)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(try_from = "Vec<Dot>", into = "Vec<Dot>"))]
@@ -235,7 +238,8 @@ impl FromIterator<Dot> for VersionVector {
 /// Takes events in any order, in the time to sort them.
 impl Extend<Dot> for VersionVector {
     fn extend<I: IntoIterator<Item = Dot>>(&mut self, dots: I) {
-        // New actors far from the end are collected, because inserting each one would move all entries after it.
+        // New actors far from the end are collected, because inserting each one would move all
+        // entries after it.
         let mut early = Vec::new();
         for dot in dots {
             match self.place(dot.actor) {

@@ -10,7 +10,8 @@ use crate::Relation;
 /// Plain numbers, so that whole vectors can be compared as memory.
 pub(super) type Entry = [u64; 3];
 
-/// Visits the actors of both sides in ascending order, with both counters. A missing counter is zero.
+/// Visits the actors of both sides in ascending order, with both counters. A missing counter is
+/// zero.
 #[inline]
 pub(super) fn walk<B>(
     mut a: &[Entry],
@@ -40,8 +41,8 @@ pub(super) fn walk<B>(
 /// Vectors mostly have the same actors and mostly equal counters, so the loop is fastest for these.
 #[inline]
 pub(super) fn relation(a: &[Entry], b: &[Entry]) -> Relation {
-    // For many entries, first check the most common answer with one comparison of memory. For few entries, that call takes
-    // longer than the loop.
+    // For many entries, first check the most common answer with one comparison of memory. For few
+    // entries, that call takes longer than the loop.
     if a.len() >= 8 && equal(a, b) {
         return Relation::Equal;
     }
@@ -66,7 +67,8 @@ pub(super) fn relation(a: &[Entry], b: &[Entry]) -> Relation {
     relation_of_rest(known, rest(a, same), rest(b, same))
 }
 
-/// Compares the entries from the first difference in actors on. `known` is the relation of all entries before.
+/// Compares the entries from the first difference in actors on. `known` is the relation of all
+/// entries before.
 fn relation_of_rest(known: Relation, a: &[Entry], b: &[Entry]) -> Relation {
     let (mut first, mut second) = (known == Relation::After, known == Relation::Before);
     let conflict = walk(a, b, |_, x, y| {

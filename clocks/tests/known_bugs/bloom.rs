@@ -96,8 +96,8 @@ fn trap_40_what_is_certain_is_so_and_the_rate_of_mistakes_is_within_the_claim() 
     }
 }
 
-/// Checks that the chance is useful, because always answering 1 would be correct too. Two processes continue from a common
-/// past, and one is ahead.
+/// Checks that the chance is useful, because always answering 1 would be correct too. Two processes
+/// continue from a common past, and one is ahead.
 #[test]
 fn trap_40_the_claim_is_as_large_as_the_rate_and_not_larger() {
     const TRIALS: u32 = 20_000;
@@ -113,7 +113,8 @@ fn trap_40_the_claim_is_as_large_as_the_rate_and_not_larger() {
             for _ in 0..trial % 50 {
                 shared = cid.tick().unwrap();
             }
-            // Both know the same events, then Bob gets ahead. The last event is not in its own filter.
+            // Both know the same events, then Bob gets ahead. The last event is not in its own
+            // filter.
             let behind = ann.receive(&shared).unwrap();
             bob.receive(&shared).unwrap();
             for _ in 1..ahead {

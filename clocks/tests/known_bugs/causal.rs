@@ -62,7 +62,8 @@ fn trap_37_an_event_is_stable_only_when_every_row_has_it() {
         assert_eq!(matrix.is_stable(dot), stable);
     }
     assert!(matrix.certificate().covers(dot));
-    // Rows are compared entry by entry. It is not enough that every member has seen two events of somebody.
+    // Rows are compared entry by entry. It is not enough that every member has seen two events of
+    // somebody.
     for (member, seen) in [(A, [(A, 1), (B, 2)]), (B, [(A, 2), (B, 1)])] {
         matrix.record(member, &vector(seen)).expect("a member");
     }

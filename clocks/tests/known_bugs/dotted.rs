@@ -15,8 +15,8 @@ fn values<V: Clone>(set: &DottedSet<V>) -> Vec<V> {
     set.values().cloned().collect()
 }
 
-/// With one version vector for each value, every write by a client that has not seen the latest one looks concurrent to all
-/// earlier writes, and the values pile up (riak_test #383).
+/// With one version vector for each value, every write by a client that has not seen the latest one
+/// looks concurrent to all earlier writes, and the values pile up (riak_test #383).
 #[test]
 fn trap_30_two_interleaved_writers_never_make_more_than_two_values() {
     let mut key = DottedSet::new();
@@ -57,7 +57,8 @@ fn trap_31_a_write_replaces_what_it_saw_and_nothing_else() {
     assert_eq!(values(&key), [4], "a full one replaces all");
 }
 
-/// Two nodes with the same id wrote different values with the same actor and counter (riak_kv #814).
+/// Two nodes with the same id wrote different values with the same actor and counter (riak_kv
+/// #814).
 #[test]
 fn trap_32_sync_is_idempotent_and_commutative_and_refuses_skewed_dots() {
     let nothing = VersionVector::new();
@@ -109,8 +110,9 @@ fn trap_33_what_was_deleted_does_not_come_back() {
     assert_eq!(values(&key), ["new"]);
 }
 
-/// A key was deleted and created again with the first counter, after one replica had dropped its tombstone. The tombstone
-/// of another replica then deleted the new value (riak_kv #1094, "doomstone").
+/// A key was deleted and created again with the first counter, after one replica had dropped its
+/// tombstone. The tombstone of another replica then deleted the new value (riak_kv #1094,
+/// "doomstone").
 #[test]
 fn trap_33_a_key_created_again_is_not_covered_by_its_old_tombstone() {
     let mut tombstone = DottedSet::new();

@@ -57,8 +57,8 @@ proptest! {
     }
 }
 
-/// An implementation ignored the counter of the message, so the next stamp could equal or precede the received one
-/// (calimero-network/core #2662).
+/// An implementation ignored the counter of the message, so the next stamp could equal or precede
+/// the received one (calimero-network/core #2662).
 #[test]
 fn trap_02_a_receipt_is_above_the_message_and_the_clock_in_all_four_cases() {
     let cases = [
@@ -129,8 +129,9 @@ fn trap_06_messages_at_the_bound_cannot_ratchet_the_clock_past_it() {
     assert_eq!(clock.now(pt(1_101)), Ok(stamp(1_101, 0)));
 }
 
-/// A stamp that one node accepts at its limit can be too far ahead for the next node, whose wall clock is behind. Each node
-/// keeps its own limit. The error contains both numbers, and the stamp is accepted later.
+/// A stamp that one node accepts at its limit can be too far ahead for the next node, whose wall
+/// clock is behind. Each node keeps its own limit. The error contains both numbers, and the stamp
+/// is accepted later.
 #[test]
 fn trap_07_poison_is_not_relayed_past_the_bound_of_the_next_node() {
     let (mut ann, mut bob) = (at(1_000, 0), at(900, 0));
@@ -259,8 +260,8 @@ fn trap_10_the_largest_number_from_the_wire_is_refused_before_any_sum() {
     }
 }
 
-/// At a million stamps a second, a 16-bit counter is full after 65 ms, and an hour takes 55,000 counters. The test is
-/// scaled down: one stamp per millisecond, and 64 stamps per counter.
+/// At a million stamps a second, a 16-bit counter is full after 65 ms, and an hour takes 55,000
+/// counters. The test is scaled down: one stamp per millisecond, and 64 stamps per counter.
 #[test]
 fn trap_11_an_hour_set_back_at_full_rate() {
     let start = PackedStamp::<6>::new(2 * HOUR, 0).expect("it fits");
@@ -276,8 +277,8 @@ fn trap_11_an_hour_set_back_at_full_rate() {
     let lead = always.lead(pt(2 * HOUR)).as_millis();
     assert_eq!(u64::try_from(lead).unwrap(), HOUR / 64);
 
-    // With a limited carry, only the rest of one counter is left. Then the error says how far the clock is ahead, and when
-    // to retry.
+    // With a limited carry, only the rest of one counter is left. Then the error says how far the
+    // clock is ahead, and when to retry.
     let mut bounded = clock;
     for _ in 1..64 {
         bounded.now(pt(HOUR)).unwrap();
@@ -323,8 +324,8 @@ fn trap_11_a_lead_is_one_event_for_each_crossing() {
     );
 }
 
-/// CockroachDB #23214. Stamps that were issued a day ahead cannot be revoked. After a restart, the clock continues above
-/// them immediately.
+/// CockroachDB #23214. Stamps that were issued a day ahead cannot be revoked. After a restart, the
+/// clock continues above them immediately.
 #[test]
 fn trap_12_a_restart_after_a_day_forward_and_back_does_not_hang() {
     let ahead = Duration::from_millis(200);
@@ -572,7 +573,8 @@ fn trap_16_threads_on_one_clock_get_distinct_stamps_that_grow() {
                 let mut issued = Vec::with_capacity(EACH);
                 start.wait();
                 for step in 0..EACH as u64 {
-                    // When a thread stamps, its wall time may be old, and may be earlier than the last one.
+                    // When a thread stamps, its wall time may be old, and may be earlier than the
+                    // last one.
                     let wall = pt(1_000 + (step * 7 + seed) % 13);
                     let message = clock.last();
                     let next = if seed == 0 {
@@ -599,7 +601,8 @@ fn trap_16_threads_on_one_clock_get_distinct_stamps_that_grow() {
     assert_eq!(stamps.len(), 3 * EACH);
 }
 
-/// The same with one handle per thread. After one handle receives a stamp, the stamps of all handles are above it.
+/// The same with one handle per thread. After one handle receives a stamp, the stamps of all
+/// handles are above it.
 #[test]
 #[allow(
     clippy::disallowed_methods,
@@ -693,7 +696,8 @@ fn trap_17_a_stamp_with_our_id_that_we_never_issued_is_told() {
         })
     );
 
-    // After a crash, others send our own stamps back. They must not look like those of a duplicate node.
+    // After a crash, others send our own stamps back. They must not look like those of a duplicate
+    // node.
     let mut before = DurableHybridClock::new(BOUND, BOUND);
     let disk = before.poll_write(pt(1_000)).unwrap();
     before.handle_written(disk);
@@ -702,8 +706,8 @@ fn trap_17_a_stamp_with_our_id_that_we_never_issued_is_told() {
     assert_eq!(watch.handle_remote(ours, after.last()), None);
 }
 
-/// After one overflow, stamps stayed ahead of the time forever (cpython #138862), or the counter was never reset
-/// (gofrs/uuid #253).
+/// After one overflow, stamps stayed ahead of the time forever (cpython #138862), or the counter
+/// was never reset (gofrs/uuid #253).
 #[test]
 fn trap_41_the_counter_starts_again_with_each_tick_and_a_carry_ends_when_time_catches_up() {
     let mut clock = at(10, 40_000);

@@ -21,8 +21,8 @@ fn interval(earliest: u64, latest: u64) -> TimeInterval {
 
 const MILLI: Duration = Duration::from_millis(1);
 
-/// An interval is certainly before another if it ends before the other begins. If they overlap or touch, the order is
-/// unknown, and no `bool` pretends otherwise.
+/// An interval is certainly before another if it ends before the other begins. If they overlap or
+/// touch, the order is unknown, and no `bool` pretends otherwise.
 #[test]
 fn trap_19_intervals_that_overlap_are_in_no_order() {
     let cases = [
@@ -112,7 +112,8 @@ fn trap_19_commit_wait_never_ends_on_a_clock_that_is_not_synchronised() {
     assert_eq!(wait.poll(&clock, at(50_000)), CommitProgress::Past);
 }
 
-/// If a hybrid stamp is ahead of the wall clock, its error is `stamp - (wall - error)` (YugabyteDB).
+/// If a hybrid stamp is ahead of the wall clock, its error is `stamp - (wall - error)`
+/// (YugabyteDB).
 #[test]
 fn trap_20_a_leading_hybrid_stamp_widens_the_interval() {
     let error = 3 * MILLI;

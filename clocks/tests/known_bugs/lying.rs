@@ -19,7 +19,8 @@ fn nodes() -> impl Iterator<Item = NodeId> {
     (1..=COUNT).map(NodeId)
 }
 
-/// Clocks that drift, are skewed and are set, and a time daemon that keeps the wall clocks within `error`.
+/// Clocks that drift, are skewed and are set, and a time daemon that keeps the wall clocks within
+/// `error`.
 fn disciplined(error: Duration) -> ClockMischief {
     ClockMischief::new()
         .with_every(40 * MILLI)
@@ -37,9 +38,9 @@ fn lead(event: &Event) -> Duration {
     event.stamp.wall().since(event.wall)
 }
 
-/// If every wall clock is within half of a bound of the true time, every stamp is at most half of the bound ahead of the
-/// true time, and at most the bound ahead of the node's own clock. A clock with this bound as `max_drift` refuses no stamp
-/// (Kulkarni et al. 2014, Corollary 1).
+/// If every wall clock is within half of a bound of the true time, every stamp is at most half of
+/// the bound ahead of the true time, and at most the bound ahead of the node's own clock. A clock
+/// with this bound as `max_drift` refuses no stamp (Kulkarni et al. 2014, Corollary 1).
 #[test]
 fn trap_03_no_stamp_leads_by_more_than_the_clocks_are_apart() {
     let error = 20 * MILLI;
@@ -79,8 +80,8 @@ fn trap_03_the_lead_is_bounded_by_the_skew_that_there_was() {
     }
 }
 
-/// The millisecond of a stamp comes from the wall clock of its node or of a node that it heard of (Theorem 3). Its counter
-/// is at most the number of causes in that millisecond (Corollary 2).
+/// The millisecond of a stamp comes from the wall clock of its node or of a node that it heard of
+/// (Theorem 3). Its counter is at most the number of causes in that millisecond (Corollary 2).
 #[test]
 fn trap_03_stamps_show_a_wall_clock_and_counters_count_causes() {
     let mut largest = 0;
@@ -103,8 +104,9 @@ fn trap_03_stamps_show_a_wall_clock_and_counters_count_causes() {
     assert!(largest > 20, "counters were not at work: {largest}");
 }
 
-/// If a node's wall clock ticks between any two of its events, no counter is above `N (ε + 1)`, with ε in ticks (Corollary
-/// 3). This does not hold if the clock is set back, which the paper excludes.
+/// If a node's wall clock ticks between any two of its events, no counter is above `N (ε + 1)`,
+/// with ε in ticks (Corollary 3). This does not hold if the clock is set back, which the paper
+/// excludes.
 #[test]
 fn trap_03_the_counter_is_bounded_by_nodes_and_skew() {
     let error = 8 * MILLI;
@@ -128,9 +130,9 @@ fn trap_03_the_counter_is_bounded_by_nodes_and_skew() {
     assert!(largest >= 8, "counters were not at work: {largest}");
 }
 
-/// If every event takes `δ` of true time, no counter is above `(ε + 1 tick) / δ`, for any number of nodes, and even if
-/// clocks are set back. The reason is that the first and the last event of a chain in one millisecond are at most as far
-/// apart as the wall clocks.
+/// If every event takes `δ` of true time, no counter is above `(ε + 1 tick) / δ`, for any number of
+/// nodes, and even if clocks are set back. The reason is that the first and the last event of a
+/// chain in one millisecond are at most as far apart as the wall clocks.
 #[test]
 fn trap_03_the_counter_is_bounded_by_skew_and_delay() {
     let (error, delay) = (20 * MILLI, 2 * MILLI);
@@ -151,7 +153,8 @@ fn trap_03_the_counter_is_bounded_by_skew_and_delay() {
     assert!(largest > bound / 2, "{largest} of {bound}");
 }
 
-/// A node with a wrong clock cannot drag the others along: they refuse its stamps, and their own bound limits the effect.
+/// A node with a wrong clock cannot drag the others along: they refuse its stamps, and their own
+/// bound limits the effect.
 #[test]
 fn trap_03_one_clock_that_breaks_the_assumption_moves_the_others_by_no_more_than_they_allow() {
     let error = 20 * MILLI;
@@ -169,7 +172,8 @@ fn trap_03_one_clock_that_breaks_the_assumption_moves_the_others_by_no_more_than
             assert!(event.stamp.wall() <= event.truth.saturating_add(error * 3));
         }
         refused += world.refused;
-        // Stamps within the bound are accepted, and stamps beyond the bound plus the errors of the others are refused.
+        // Stamps within the bound are accepted, and stamps beyond the bound plus the errors of the
+        // others are refused.
         assert!(world.refused == 0 || ahead > error);
         assert!(world.refused > 0 || ahead <= error * 3, "seed {seed}");
     }

@@ -48,7 +48,8 @@ fn vectors() -> impl Strategy<Value = VersionVector> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
-    /// Pruning must not change the relation. It may become unknown, and restoring the vectors then gives the answer.
+    /// Pruning must not change the relation. It may become unknown, and restoring the vectors then
+    /// gives the answer.
     #[test]
     fn trap_28_pruning_never_makes_an_order_that_was_not_there(a in vectors(), b in vectors()) {
         let tables = tables();

@@ -18,8 +18,8 @@ fn trap_14_a_suspend_is_no_jump_if_the_monotonic_clock_counts_it() {
     machine.advance(night);
     assert_eq!(watch.handle_time(machine.now(), machine.wall()), None);
 
-    // If the monotonic clock does not count the sleep, the same night looks like a jump. So does a wall clock that is set
-    // while the machine sleeps.
+    // If the monotonic clock does not count the sleep, the same night looks like a jump. So does a
+    // wall clock that is set while the machine sleeps.
     let slept = machine.wall().saturating_add(night);
     let jump = watch.handle_time(machine.now(), slept);
     assert!(matches!(jump, Some(ClockEvent::WallWentForward { by, .. }) if by == night));
@@ -30,8 +30,8 @@ fn trap_14_a_suspend_is_no_jump_if_the_monotonic_clock_counts_it() {
     assert!(matches!(jump, Some(ClockEvent::WallWentForward { by, .. }) if by == 2 * night));
 }
 
-/// Fails to compile if `$left` can be compared with, subtracted from, or converted from `$right`, because the name would
-/// then be ambiguous.
+/// Fails to compile if `$left` can be compared with, subtracted from, or converted from `$right`,
+/// because the name would then be ambiguous.
 macro_rules! assert_apart {
     ($left:ty, $right:ty) => {{
         trait Apart<Marker> {
@@ -50,8 +50,8 @@ macro_rules! assert_apart {
     }};
 }
 
-/// The compiler distinguishes monotonic and wall time, and stamps of different counter sizes. The documentation of
-/// `WallTime`, `Instant` and `PackedStamp` has examples that do not compile.
+/// The compiler distinguishes monotonic and wall time, and stamps of different counter sizes. The
+/// documentation of `WallTime`, `Instant` and `PackedStamp` has examples that do not compile.
 #[test]
 fn trap_18_clocks_of_different_epochs_and_units_do_not_mix() {
     assert_apart!(Instant, WallTime);

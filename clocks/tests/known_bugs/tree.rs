@@ -9,8 +9,8 @@ fn fork(stamp: TreeStamp) -> (TreeStamp, TreeStamp) {
     stamp.fork().expect("not that deep")
 }
 
-/// The paper's comparison is only right for normalised trees, so a leaf and a node that represent the same function must be
-/// the same value.
+/// The paper's comparison is only right for normalised trees, so a leaf and a node that represent
+/// the same function must be the same value.
 #[test]
 fn trap_34_trees_are_kept_in_normal_form_and_others_are_refused() {
     // Two halves that are raised by one are the same as the whole, raised by one.
@@ -54,9 +54,9 @@ fn trap_34_trees_are_kept_in_normal_form_and_others_are_refused() {
     }
 }
 
-/// Joining an id with one that was forked from it fails with a missing clause (bitwalker/swarm #141). The crate `itc` 0.1.3
-/// panics there, and also if a stamp without an id counts an event, which does not compile here: see the example of
-/// `TreeEvent`.
+/// Joining an id with one that was forked from it fails with a missing clause (bitwalker/swarm
+/// #141). The crate `itc` 0.1.3 panics there, and also if a stamp without an id counts an event,
+/// which does not compile here: see the example of `TreeEvent`.
 #[test]
 fn trap_35_a_join_undoes_a_fork_and_overlapping_ids_are_an_error() {
     let mut stamp = TreeStamp::seed();
@@ -119,7 +119,8 @@ fn trap_36_forks_that_never_join_end_at_a_depth_and_not_in_a_stack_overflow() {
         deepest.to_bytes().len()
     );
 
-    // The deepest tree that bytes can describe. Recursion over eight million levels would overflow any stack.
+    // The deepest tree that bytes can describe. Recursion over eight million levels would overflow
+    // any stack.
     let is_too_deep = |error| matches!(error, DecodeError::TooLarge { limit: 127, .. });
     let ones = vec![0xFF; 1 << 20];
     assert!(TreeEvent::from_bytes(&ones).is_err_and(is_too_deep));
@@ -171,7 +172,8 @@ fn trap_36_ten_thousand_forks_and_joins_leave_the_size_bounded() {
     assert!(last.to_bytes().len() < 8);
 }
 
-/// Riak #679 with trees: a replica that lost its disk continues with an old stamp, and its new events look like known ones.
+/// Riak #679 with trees: a replica that lost its disk continues with an old stamp, and its new
+/// events look like known ones.
 #[test]
 fn trap_27_a_stamp_that_is_older_than_what_it_let_out_is_told() {
     let (ann, mut bob) = fork(TreeStamp::seed());
@@ -200,8 +202,8 @@ fn trap_27_a_stamp_that_is_older_than_what_it_let_out_is_told() {
     assert!(cid.receive(&news).is_ok() && cid.receive(&lost).is_ok());
 }
 
-/// After an event, a part is raised to the height of its sibling, to keep the tree small. A forged height must not spread
-/// to the parts of others that way.
+/// After an event, a part is raised to the height of its sibling, to keep the tree small. A forged
+/// height must not spread to the parts of others that way.
 #[test]
 fn forged_heights_do_not_use_up_the_counts_of_others() {
     // Zero in the left half, and the maximum height in the right half.

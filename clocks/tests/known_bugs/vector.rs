@@ -26,7 +26,8 @@ fn hash(value: &impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// In `crdts` 7.3.2, a clock with a zero entry is greater than the empty clock, and the empty clock is greater than it.
+/// In `crdts` 7.3.2, a clock with a zero entry is greater than the empty clock, and the empty clock
+/// is greater than it.
 #[test]
 fn trap_23_missing_is_zero_in_equality_order_hash_and_bytes() {
     let (zero, empty) = (vector(&[(1, 0)]), VersionVector::new());
@@ -60,7 +61,8 @@ fn trap_23_missing_is_zero_in_equality_order_hash_and_bytes() {
 }
 
 fn small_vector() -> impl Strategy<Value = VersionVector> {
-    // Few actors and small numbers make all relations common. Up to twelve actors cover inline and heap storage.
+    // Few actors and small numbers make all relations common. Up to twelve actors cover inline and
+    // heap storage.
     prop_oneof![
         prop::collection::vec((1..4_u64, 0..3_u64), 0..4),
         prop::collection::vec((1..13_u64, 0..3_u64), 0..12),
@@ -226,8 +228,8 @@ fn trap_26_a_full_counter_is_an_error_and_so_is_a_larger_number_on_the_wire() {
     );
 }
 
-/// A replica that lost its disk and counted from one again lost its writes silently (riak_kv #679). So did two replicas
-/// with the same id (OpenRiak riak_kv #47).
+/// A replica that lost its disk and counted from one again lost its writes silently (riak_kv #679).
+/// So did two replicas with the same id (OpenRiak riak_kv #47).
 #[test]
 fn trap_27_a_lost_disk_is_noticed_and_a_new_life_counts_for_itself() {
     let node = actor(1);

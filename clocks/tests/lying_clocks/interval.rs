@@ -1,4 +1,5 @@
-//! Interval clocks on faulty machine clocks. They must be right while their assumptions hold, and notice when they do not.
+//! Interval clocks on faulty machine clocks. They must be right while their assumptions hold, and
+//! notice when they do not.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -107,7 +108,8 @@ fn the_true_time_is_inside_whatever_the_date_is() {
     }
 }
 
-/// If the assumptions are violated, the clock can be wrong. An exact source then causes a disagreement, and only then.
+/// If the assumptions are violated, the clock can be wrong. An exact source then causes a
+/// disagreement, and only then.
 #[test]
 fn violated_assumptions_are_reported_as_a_disagreement() {
     let (mut wrong, mut right) = (0, 0);
@@ -142,7 +144,8 @@ fn violated_assumptions_are_reported_as_a_disagreement() {
     assert!(wrong > 500 && right > 500, "{wrong} wrong, {right} right");
 }
 
-/// A clock that ticks every 15 ms can be 15 ms behind, so the source's intervals must be wider by that.
+/// A clock that ticks every 15 ms can be 15 ms behind, so the source's intervals must be wider by
+/// that.
 #[test]
 fn a_coarse_clock_is_right_if_its_inputs_allow_for_its_resolution() {
     let step = 15 * MILLI;
@@ -164,7 +167,8 @@ fn a_coarse_clock_is_right_if_its_inputs_allow_for_its_resolution() {
     assert!(!outside(step));
 }
 
-/// The drift rate is relative to what the clock counts, not to true time: a clock that is 10 % slow needs more than 10 %.
+/// The drift rate is relative to what the clock counts, not to true time: a clock that is 10 % slow
+/// needs more than 10 %.
 #[test]
 fn the_drift_rate_is_relative_to_the_counted_time() {
     let mut clock = LyingClock::new(NOON);
@@ -180,7 +184,8 @@ fn the_drift_rate_is_relative_to_the_counted_time() {
     assert!(contains(clock.kept(later).unwrap()));
 }
 
-/// A machine sleeps for an hour. The interval is only right if the monotonic clock counts that hour.
+/// A machine sleeps for an hour. The interval is only right if the monotonic clock counts that
+/// hour.
 #[test]
 fn a_suspend_that_is_not_counted_makes_the_interval_wrong() {
     let [counts, does_not] = [NodeId(1), NodeId(2)];
@@ -220,7 +225,8 @@ struct Shown {
     shown: WallTime,
 }
 
-/// Runs transactions on all machines. Each is stamped when it begins, and becomes visible when `done` says so.
+/// Runs transactions on all machines. Each is stamped when it begins, and becomes visible when
+/// `done` says so.
 fn commits(
     mischief: &ClockMischief,
     seed: u64,
@@ -260,7 +266,8 @@ fn commits(
     shown
 }
 
-/// Counts the pairs whose stamps contradict what an observer saw: one transaction became visible before the other began.
+/// Counts the pairs whose stamps contradict what an observer saw: one transaction became visible
+/// before the other began.
 fn disordered(shown: &[Shown]) -> usize {
     let after = |first: &Shown| {
         let later = shown.iter().filter(|second| second.begun > first.shown);
@@ -269,8 +276,9 @@ fn disordered(shown: &[Shown]) -> usize {
     shown.iter().map(after).sum()
 }
 
-/// External consistency (Corbett et al. 2012, §4.1.2): a transaction that begins after another became visible has the
-/// larger stamp, even without a message between them. This needs both the wait and the interval.
+/// External consistency (Corbett et al. 2012, §4.1.2): a transaction that begins after another
+/// became visible has the larger stamp, even without a message between them. This needs both the
+/// wait and the interval.
 #[test]
 fn commit_wait_orders_as_an_observer_with_a_true_clock_does() {
     let latest = |world: &World, node| world.now(node).latest();
@@ -306,7 +314,8 @@ fn commit_wait_orders_as_an_observer_with_a_true_clock_does() {
     assert!((0..20).map(broken).sum::<usize>() > 0);
 }
 
-/// A hybrid stamp may be ahead of the interval. After `covering`, the interval contains both the stamp and the true time.
+/// A hybrid stamp may be ahead of the interval. After `covering`, the interval contains both the
+/// stamp and the true time.
 #[test]
 fn an_interval_can_cover_a_stamp_that_is_ahead() {
     let error = 30 * MILLI;

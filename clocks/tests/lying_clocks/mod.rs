@@ -1,4 +1,5 @@
-//! What the clocks guarantee on faulty machine clocks. For hybrid clocks, see `tests/known_bugs/lying.rs`.
+//! What the clocks guarantee on faulty machine clocks. For hybrid clocks, see
+//! `tests/known_bugs/lying.rs`.
 
 pub(crate) mod hybrid;
 mod interval;

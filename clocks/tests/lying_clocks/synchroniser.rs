@@ -1,5 +1,5 @@
-//! Time synchronisers on faulty machine clocks. Machines ask sources, some of which are wrong, and other machines ask them,
-//! over a bad network.
+//! Time synchronisers on faulty machine clocks. Machines ask sources, some of which are wrong, and
+//! other machines ask them, over a bad network.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -190,7 +190,8 @@ fn all_machines_hold_the_true_time_while_a_minority_of_sources_lies() {
         }
     }
     widths.sort();
-    // The interval is also narrow: at most the sources' errors, a round trip, and the drift since then.
+    // The interval is also narrow: at most the sources' errors, a round trip, and the drift since
+    // then.
     assert!(
         widths[widths.len() / 2] < MILLI * 8,
         "{:?}",
@@ -216,8 +217,9 @@ fn a_majority_of_sources_that_lie_is_believed() {
     assert!(lost.count() > 6);
 }
 
-/// A machine is paused for a minute, and its monotonic clock does not notice. Its time is wrong until the sources
-/// contradict it, and right again after two rounds. Machines that asked it are protected by the other machines.
+/// A machine is paused for a minute, and its monotonic clock does not notice. Its time is wrong
+/// until the sources contradict it, and right again after two rounds. Machines that asked it are
+/// protected by the other machines.
 #[test]
 fn a_machine_that_was_paused_notices_and_recovers() {
     for seed in 0..15 {

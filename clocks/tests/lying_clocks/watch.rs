@@ -1,4 +1,5 @@
-//! The clock watch on faulty machine clocks: it reports every jump above the threshold, and no other.
+//! The clock watch on faulty machine clocks: it reports every jump above the threshold, and no
+//! other.
 
 use std::time::Duration;
 
@@ -18,8 +19,8 @@ fn watch(clocks: &LyingClocks, watch: &mut ClockWatch) -> Option<ClockEvent> {
     watch.handle_time(reading.now, reading.wall)
 }
 
-/// Even with a bad crystal, the watch reports each jump of the wall clock above the threshold with its size, and none
-/// below.
+/// Even with a bad crystal, the watch reports each jump of the wall clock above the threshold with
+/// its size, and none below.
 #[test]
 fn only_jumps_above_the_threshold_are_reported() {
     let (mut told, mut silent) = (0, 0);
@@ -69,8 +70,8 @@ fn only_jumps_above_the_threshold_are_reported() {
     assert!(told > 50 && silent > 50, "{told} told, {silent} not");
 }
 
-/// A machine that slept has no jump if both clocks counted the sleep, or neither. If only the wall clock did, the jump is
-/// as long as the sleep.
+/// A machine that slept has no jump if both clocks counted the sleep, or neither. If only the wall
+/// clock did, the jump is as long as the sleep.
 #[test]
 fn a_suspend_is_a_jump_only_if_the_two_clocks_disagree_on_it() {
     let ends: [(&[ClockFault], Option<Duration>); 3] = [

@@ -1,6 +1,7 @@
-//! Checks causal broadcast over a network that loses, duplicates and reorders messages. For each message, the test keeps
-//! the set of all messages that its sender had delivered before: its causal history (Schwarz and Mattern 1994). A member
-//! must deliver each message exactly once, and after its history.
+//! Checks causal broadcast over a network that loses, duplicates and reorders messages. For each
+//! message, the test keeps the set of all messages that its sender had delivered before: its causal
+//! history (Schwarz and Mattern 1994). A member must deliver each message exactly once, and after
+//! its history.
 #![cfg(not(loom))]
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -124,7 +124,8 @@ fn a_member_cannot_end_before_messages_that_others_depend_on() {
         last: 1,
     });
     assert_eq!(a.leave(C, 1), behind);
-    // This is also refused if the sender that depends on the message has left, but its message counts.
+    // This is also refused if the sender that depends on the message has left, but its message
+    // counts.
     a.leave(B, 1).expect("there are others");
     assert_eq!(a.leave(C, 1), behind);
     assert_eq!(a.leave(C, 2), Ok(0));
@@ -236,7 +237,8 @@ fn acknowledgements_of_unknown_actors_are_ignored() {
     }
 }
 
-/// Members agree on what they hold, not on what they have delivered, because they may deliver it meanwhile.
+/// Members agree on what they hold, not on what they have delivered, because they may deliver it
+/// meanwhile.
 #[test]
 fn a_member_delivers_at_most_the_messages_that_it_reported_as_held() {
     let [mut a, mut b, _] = group(BroadcastLimits::default());

@@ -1,4 +1,5 @@
-//! Compares dotted version vector sets with a simple model, and limits their cost for very large inputs.
+//! Compares dotted version vector sets with a simple model, and limits their cost for very large
+//! inputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -66,8 +67,8 @@ impl Model {
     }
 }
 
-/// A state as it can be decoded: for each actor, a number of events, some of which have values. The event determines its
-/// value, as it does if no two replicas share an identity.
+/// A state as it can be decoded: for each actor, a number of events, some of which have values. The
+/// event determines its value, as it does if no two replicas share an identity.
 fn decoded() -> impl Strategy<Value = DottedSet<u64>> {
     prop::collection::btree_map(1..5_u64, (1..7_u8, 0..4_u8), 0..4).prop_map(|histories| {
         let mut bytes = vec![histories.len() as u8];
@@ -142,7 +143,8 @@ proptest! {
 /// Generous for one pass over the inputs, and far too short for quadratic time.
 const LINEAR: Duration = Duration::from_secs(10);
 
-/// The processor time that this thread has used. Unlike wall time, it does not grow while other programs have the processor.
+/// The processor time that this thread has used. Unlike wall time, it does not grow while other
+/// programs have the processor.
 #[cfg(any(target_os = "linux", target_os = "macos"))]
 fn processor_time() -> Duration {
     let used = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);

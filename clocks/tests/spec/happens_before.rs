@@ -1,6 +1,7 @@
-//! Compares the clocks with the true order of events. For each event, the test keeps the set of all events that can have
-//! influenced it: the earlier events of its node and, for an arrival, the history of the message. Event a happened before
-//! event b exactly if a is in the history of b (Lamport 1978, definition of "->").
+//! Compares the clocks with the true order of events. For each event, the test keeps the set of all
+//! events that can have influenced it: the earlier events of its node and, for an arrival, the
+//! history of the message. Event a happened before event b exactly if a is in the history of b
+//! (Lamport 1978, definition of "->").
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -40,8 +41,8 @@ struct Event<S> {
     history: BTreeSet<usize>,
 }
 
-/// Runs the steps. `stamp` returns the stamp of each event, from its number, its node and the stamp of the message that
-/// arrives.
+/// Runs the steps. `stamp` returns the stamp of each event, from its number, its node and the stamp
+/// of the message that arrives.
 fn run<S: Copy>(
     steps: &[Step],
     mut stamp: impl FnMut(usize, usize, Option<(usize, S)>) -> S,
@@ -120,8 +121,8 @@ proptest! {
         prop_assert_eq!(distinct.len(), events.len());
     }
 
-    /// Here the nodes are handles of one clock. After one handle receives a message, the stamps of all handles are above
-    /// it.
+    /// Here the nodes are handles of one clock. After one handle receives a message, the stamps of
+    /// all handles are above it.
     #[test]
     fn stamps_of_handles_respect_cause_and_are_unique(
         steps in steps(),
@@ -145,9 +146,10 @@ proptest! {
         prop_assert_eq!(distinct.len(), events.len());
     }
 
-    /// Kulkarni et al. 2014, Section 3: if all wall clocks are within `skew` of the true time, a stamp is never behind its
-    /// own wall clock (Theorem 2), and at most twice `skew` ahead of it (Corollary 1), so a clock with this limit refuses
-    /// no message. The counter is at most the number of causes in the same millisecond (Corollary 2).
+    /// Kulkarni et al. 2014, Section 3: if all wall clocks are within `skew` of the true time, a
+    /// stamp is never behind its own wall clock (Theorem 2), and at most twice `skew` ahead of it
+    /// (Corollary 1), so a clock with this limit refuses no message. The counter is at most the
+    /// number of causes in the same millisecond (Corollary 2).
     #[test]
     fn hybrid_stamps_stay_within_the_skew_of_the_wall_clocks(
         steps in steps(),

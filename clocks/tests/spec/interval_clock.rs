@@ -47,8 +47,8 @@ fn drift() -> DriftRate {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// While the assumptions hold, the interval contains the true time, `earliest` never goes back, new intervals cause no
-    /// disagreement, and a commit wait ends only when its stamp is past.
+    /// While the assumptions hold, the interval contains the true time, `earliest` never goes back,
+    /// new intervals cause no disagreement, and a commit wait ends only when its stamp is past.
     #[test]
     fn the_true_time_is_always_inside(
         steps in prop::collection::vec(
@@ -78,7 +78,8 @@ proptest! {
                 }
                 CommitProgress::Waiting { until } => {
                     prop_assert!(until > now);
-                    // Without new intervals, the stamp is past at this instant, and not a moment earlier.
+                    // Without new intervals, the stamp is past at this instant, and not a moment
+                    // earlier.
                     prop_assert_eq!(wait.clone().poll(&clock, until), CommitProgress::Past);
                     let sooner = until.saturating_sub(Duration::from_nanos(3));
                     if sooner > now {
@@ -90,7 +91,8 @@ proptest! {
         }
     }
 
-    /// If the monotonic clock drifts by more than its rate, an exact source reveals it, and the clock does not change.
+    /// If the monotonic clock drifts by more than its rate, an exact source reveals it, and the
+    /// clock does not change.
     #[test]
     fn too_much_drift_is_a_disagreement(seconds in 10..1_000_u64) {
         let mut clock = IntervalClock::new(DriftRate::from_ppm(10).unwrap());
@@ -183,7 +185,8 @@ proptest! {
     }
 }
 
-/// One wrong interval among three can make the result wider than each correct one. Among four it cannot.
+/// One wrong interval among three can make the result wider than each correct one. Among four it
+/// cannot.
 #[test]
 fn a_third_of_liars_can_widen_an_agreement() {
     let interval = |from, to| {
@@ -231,7 +234,8 @@ fn drift_is_rounded_up() {
     assert_eq!(DriftRate::NONE.over(Duration::MAX), Duration::ZERO);
 }
 
-/// Near the last date nothing overflows or goes back. Waiting for the last date itself does not poll in a loop.
+/// Near the last date nothing overflows or goes back. Waiting for the last date itself does not
+/// poll in a loop.
 #[test]
 fn the_last_date_causes_no_overflow_and_no_busy_loop() {
     let end = |before| WallTime::from_nanos(u64::MAX - before);

@@ -1,4 +1,5 @@
-//! The time synchroniser, with a network that loses, delays and duplicates messages, and with sources that lie.
+//! The time synchroniser, with a network that loses, delays and duplicates messages, and with
+//! sources that lie.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -249,7 +250,8 @@ fn liars_are_named_and_sources_that_contradict_themselves_too() {
     assert_eq!(events.iter().filter(first).count(), 1);
     assert_eq!(events.len(), 2, "{events:?}");
 
-    // Its clock is set back by an hour. It contradicts its earlier answers, then agrees with the others again.
+    // Its clock is set back by an hour. It contradicts its earlier answers, then agrees with the
+    // others again.
     world.sources[1] = RIGHT;
     let mut events = Vec::new();
     for _ in 0..300 {
@@ -431,7 +433,8 @@ fn the_time_for_which_a_source_held_the_request_is_subtracted() {
     assert_eq!(told(10_003), until(0));
 }
 
-/// If the caller's clock runs backwards, the duration of the exchange is unknown, so the answer is ignored.
+/// If the caller's clock runs backwards, the duration of the exchange is unknown, so the answer is
+/// ignored.
 #[test]
 fn an_answer_that_is_earlier_than_its_request_is_ignored() {
     let mut machine = TimeSynchroniser::new(config(1));

@@ -121,8 +121,8 @@ fn golden_bytes() {
     assert_eq!(read, set);
 }
 
-/// The sets of several replicas, and a model that stores with each value the dots that its writer had seen. A value is
-/// alive unless the writer of another value, or a deletion, had seen it.
+/// The sets of several replicas, and a model that stores with each value the dots that its writer
+/// had seen. A value is alive unless the writer of another value, or a deletion, had seen it.
 #[derive(Clone, Default)]
 struct Model {
     alive: BTreeMap<Dot, u32>,
@@ -164,7 +164,8 @@ proptest! {
             match kind {
                 0 => {
                     let dot = sets[at].put(context, actor(at as u64), number as u32);
-                    // In this test, no client has seen a later state of the server than the server itself.
+                    // In this test, no client has seen a later state of the server than the server
+                    // itself.
                     let dot = dot.unwrap();
                     models[at].replace(seen);
                     models[at].seen.insert(dot);

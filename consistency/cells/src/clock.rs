@@ -8,12 +8,13 @@ use quorate_clocks::{Instant, WallTime};
 
 use crate::Version;
 
-/// Tells the time to a machine whose state is in a cell, so that all clients of the store agree on deadlines.
+/// Tells the time to a machine whose state is in a cell, so that all clients of the store agree on
+/// deadlines.
 ///
-/// The clocks of two clients cannot be compared. If the store has a clock, its time counts. If it has none, or if its clock
-/// went back, each client counts on its own clock from the moment when it first saw a version of the cell. The writer had
-/// written that version before, so an observer never sees a deadline too early. It sees it late by the time that nobody
-/// was looking.
+/// The clocks of two clients cannot be compared. If the store has a clock, its time counts. If it
+/// has none, or if its clock went back, each client counts on its own clock from the moment when it
+/// first saw a version of the cell. The writer had written that version before, so an observer
+/// never sees a deadline too early. It sees it late by the time that nobody was looking.
 ///
 /// All instants named `own` are read from one monotonic clock of this process, such as
 /// [`SystemClock`](quorate_clocks::SystemClock).
@@ -53,7 +54,8 @@ struct Observed {
     first_seen: Instant,
 }
 
-/// The most cells that are observed at a time. Forgetting one makes its deadlines late, never early.
+/// The most cells that are observed at a time. Forgetting one makes its deadlines late, never
+/// early.
 const MAX_OBSERVED: usize = 65_536;
 
 impl CellClock {
@@ -62,8 +64,8 @@ impl CellClock {
         Self::default()
     }
 
-    /// Notes what the store's clock showed in an answer, between `sent` and `received`. The newest answer counts, because
-    /// another server with another clock may have taken over.
+    /// Notes what the store's clock showed in an answer, between `sent` and `received`. The newest
+    /// answer counts, because another server with another clock may have taken over.
     pub fn answered(&mut self, time: Option<WallTime>, sent: Instant, received: Instant) {
         if let Some(time) = time {
             self.latest = Some(Answer {
@@ -74,8 +76,8 @@ impl CellClock {
         }
     }
 
-    /// The earliest time that the store's clock can show when the own clock shows `own`, or `None` if the store has not
-    /// told its time.
+    /// The earliest time that the store's clock can show when the own clock shows `own`, or `None`
+    /// if the store has not told its time.
     pub fn store_time(&self, own: Instant) -> Option<Instant> {
         let answer = self.latest?;
         let then = Instant::from_nanos(answer.time.as_nanos());
@@ -84,17 +86,18 @@ impl CellClock {
 
     /// By how much the store's clock may be ahead of [`store_time`](Self::store_time).
     ///
-    /// A deadline that was computed from `store_time` comes earlier for others by up to this time. So who relies on his
-    /// own deadline must subtract it.
+    /// A deadline that was computed from `store_time` comes earlier for others by up to this time.
+    /// So who relies on his own deadline must subtract it.
     pub fn uncertainty(&self) -> Duration {
         self.latest
             .map_or(Duration::ZERO, |answer| answer.received.since(answer.sent))
     }
 
-    /// Notes the version of a cell, and the latest instant in the state of its machine. Call it before
-    /// [`now`](Self::now). Read `own` after the answer.
+    /// Notes the version of a cell, and the latest instant in the state of its machine. Call it
+    /// before [`now`](Self::now). Read `own` after the answer.
     pub fn observe(&mut self, key: &[u8], version: Version, machine_time: Instant, own: Instant) {
-        // After a restore, a store that counts its versions gives the same version to another write.
+        // After a restore, a store that counts its versions gives the same version to another
+        // write.
         let same = |seen: &&Observed| (seen.version, seen.machine_time) == (version, machine_time);
         if self.observed.get(key).filter(same).is_some() {
             return;
@@ -111,8 +114,8 @@ impl CellClock {
         self.observed.insert(Bytes::copy_from_slice(key), seen);
     }
 
-    /// The time for the next call of the machine in the cell `key`. `wall` is the own wall clock. It only counts for a cell
-    /// that does not exist, in a store without a clock.
+    /// The time for the next call of the machine in the cell `key`. `wall` is the own wall clock.
+    /// It only counts for a cell that does not exist, in a store without a clock.
     pub fn now(&self, key: &[u8], own: Instant, wall: WallTime) -> Instant {
         let store_time = self.store_time(own);
         let before = || self.observed_before.get(key);
@@ -121,7 +124,8 @@ impl CellClock {
         };
         match store_time {
             Some(time) if time >= seen.machine_time => time,
-            // The store has no clock, or its clock went back. Waiting until it catches up could take hours.
+            // The store has no clock, or its clock went back. Waiting until it catches up could
+            // take hours.
             _ => seen.machine_time + own.since(seen.first_seen),
         }
     }
@@ -178,7 +182,8 @@ mod tests {
         assert_eq!(clock.now(b"key", at(60_001), WallTime::MAX), at(501));
     }
 
-    /// The wall clock of this process may be hours ahead, so a cell that was just observed must not be judged by it.
+    /// The wall clock of this process may be hours ahead, so a cell that was just observed must not
+    /// be judged by it.
     #[test]
     fn only_cells_that_were_observed_long_ago_are_forgotten() {
         let mut clock = CellClock::new();

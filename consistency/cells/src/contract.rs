@@ -18,15 +18,17 @@ use crate::{CellError, CellStore, Entry, ListCells, Seen, Swap, Swapped, Version
 
 /// Tests whether a store keeps the contract of [`CellStore`].
 ///
-/// `largest_value` is the size in bytes that the store promises to take. `delete_expired` is called now and then while the
-/// kit waits for a cell whose [`keep`](Swap::keep) is over. It does nothing for stores that delete such cells themselves.
+/// `largest_value` is the size in bytes that the store promises to take. `delete_expired` is called
+/// now and then while the kit waits for a cell whose [`keep`](Swap::keep) is over. It does nothing
+/// for stores that delete such cells themselves.
 ///
-/// Run it on a runtime with several threads, because it also tests 32 writers at the same time. It takes a few seconds,
-/// leaves about 300 cells behind, and can be repeated on the same store. Two checks must not share a store at the same
-/// time, because both use the empty key.
+/// Run it on a runtime with several threads, because it also tests 32 writers at the same time. It
+/// takes a few seconds, leaves about 300 cells behind, and can be repeated on the same store. Two
+/// checks must not share a store at the same time, because both use the empty key.
 ///
-/// The kit measures the store's clock and the ends of cells by tokio's clock. Slow calls make these checks less exact, and
-/// never make them fail. If a test pauses time, the store must follow tokio's clock, too.
+/// The kit measures the store's clock and the ends of cells by tokio's clock. Slow calls make these
+/// checks less exact, and never make them fail. If a test pauses time, the store must follow
+/// tokio's clock, too.
 ///
 /// # Errors
 ///

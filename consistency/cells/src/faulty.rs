@@ -14,11 +14,11 @@ use history::History;
 
 /// Wraps a store, and does to its answers what networks and failovers do.
 ///
-/// A write whose answer is lost may be done at once, or much later, before any call that follows. The same seed and the
-/// same calls give the same faults.
+/// A write whose answer is lost may be done at once, or much later, before any call that follows.
+/// The same seed and the same calls give the same faults.
 ///
-/// A test can also let the store fail over to a server that has missed the last writes, or whose clock differs. Only
-/// clients of this wrapper see that, so share it in an `Arc`.
+/// A test can also let the store fail over to a server that has missed the last writes, or whose
+/// clock differs. Only clients of this wrapper see that, so share it in an `Arc`.
 ///
 /// ```
 /// use std::time::Duration;
@@ -106,16 +106,17 @@ impl<S: CellStore> FaultyCells<S> {
         }
     }
 
-    /// Remembers the last `writes` writes, so that they can be [lost](Self::lose_last_writes). The wrapped store then gets
-    /// one call at a time, and a load before each write.
+    /// Remembers the last `writes` writes, so that they can be [lost](Self::lose_last_writes). The
+    /// wrapped store then gets one call at a time, and a load before each write.
     #[must_use]
     pub fn with_history(self, writes: usize) -> Self {
         let history = Some(AssertUnwindSafe(History::new(writes).into()));
         Self { history, ..self }
     }
 
-    /// Takes the last `writes` writes back, of all cells. Their cells have their earlier values and versions again. Returns the
-    /// number of lost writes, which is smaller if the history has fewer.
+    /// Takes the last `writes` writes back, of all cells. Their cells have their earlier values and
+    /// versions again. Returns the number of lost writes, which is smaller if the history has
+    /// fewer.
     ///
     /// # Panics
     ///
@@ -182,7 +183,8 @@ impl<S: CellStore> FaultyCells<S> {
             let drawn = state.random.below(1_000) as u32;
             let longest = u64::try_from(self.faults.longest_delay.as_nanos()).unwrap_or(u64::MAX);
             let delay = Duration::from_nanos(state.random.below(longest));
-            // Half of the writes that are on their way arrive now, so that some are overtaken by several calls.
+            // Half of the writes that are on their way arrive now, so that some are overtaken by
+            // several calls.
             let arriving = if state.random.one_in(2) {
                 state.late.pop_front()
             } else {

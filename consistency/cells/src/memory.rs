@@ -13,7 +13,8 @@ use crate::{
     BoxFuture, CellError, CellStore, Entry, ListCells, Page, Seen, Swap, Swapped, Version,
 };
 
-/// Cells in the memory of this process, for tests and for services with a single instance. Clones share the cells.
+/// Cells in the memory of this process, for tests and for services with a single instance. Clones
+/// share the cells.
 ///
 /// Writes free the memory of expired cells.
 ///
@@ -159,7 +160,8 @@ impl MemoryCells {
                 keep_until: swap.keep.map(|keep| now.saturating_add(keep)),
             };
             cells.insert(swap.key.clone(), cell);
-            // More than one, so that a store that was full gets smaller, and few, so that no write takes long.
+            // More than one, so that a store that was full gets smaller, and few, so that no write
+            // takes long.
             cells.free(now, 2);
         }
         Ok(Swapped::Done {
@@ -217,7 +219,8 @@ mod tests {
 
     use super::*;
 
-    /// A server that runs for weeks gets new keys all the time, and nobody tells its store to clean up.
+    /// A server that runs for weeks gets new keys all the time, and nobody tells its store to clean
+    /// up.
     #[tokio::test(start_paused = true)]
     async fn the_memory_of_old_cells_is_freed_by_new_ones() {
         let cells = MemoryCells::new();

@@ -12,7 +12,8 @@ use crate::{Entry, MAX_KEY_BYTES, Page, Seen, Swap, Swapped, Version};
 /// `keep` is limited to this time, so that its end fits into a column.
 const LONGEST_KEEP: Duration = Duration::from_secs(1_000 * 365 * 86_400);
 
-/// How long to keep a cell, in microseconds. Rounded up to whole milliseconds, in which SQLite's clock ticks.
+/// How long to keep a cell, in microseconds. Rounded up to whole milliseconds, in which SQLite's
+/// clock ticks.
 pub fn keep_micros(swap: &Swap) -> Option<i64> {
     let millis = swap.keep?.min(LONGEST_KEEP).as_nanos().div_ceil(1_000_000);
     Some(millis as i64 * 1_000)
@@ -42,7 +43,8 @@ pub fn done(swap: &Swap, micros: i64) -> Swapped {
     Swapped::Done { version, time }
 }
 
-/// The answer to a write after which the cell was `seen`. The write is done if this copy or an earlier one is in the cell.
+/// The answer to a write after which the cell was `seen`. The write is done if this copy or an
+/// earlier one is in the cell.
 pub fn outcome(swap: &Swap, seen: Seen) -> Swapped {
     let (version, time) = (Version(swap.write.0), seen.time);
     match &seen.entry {

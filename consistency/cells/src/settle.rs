@@ -15,12 +15,13 @@ const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
 /// Sends a write until the store says whether it is done, for at most `within`.
 ///
-/// A lost answer says nothing about the write, and a later `load` does not help: the write may still be on its way. So
-/// this sends the same write again. Both copies carry the same [`WriteId`](crate::WriteId), and only one of them can be
-/// done.
+/// A lost answer says nothing about the write, and a later `load` does not help: the write may
+/// still be on its way. So this sends the same write again. Both copies carry the same
+/// [`WriteId`](crate::WriteId), and only one of them can be done.
 ///
-/// A [`Swapped::Conflict`] after a lost answer has two possible reasons: another write came first, or this write was done
-/// and then overwritten. The value must tell them apart, for example by the number of the request that it answers.
+/// A [`Swapped::Conflict`] after a lost answer has two possible reasons: another write came first,
+/// or this write was done and then overwritten. The value must tell them apart, for example by the
+/// number of the request that it answers.
 ///
 /// # Errors
 ///

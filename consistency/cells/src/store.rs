@@ -23,18 +23,21 @@ pub const MAX_KEY_BYTES: usize = 1_024;
 ///
 /// # The contract
 ///
-/// 1. [`load`](Self::load) is linearizable. It never reads from a replica or a cache that may be behind.
-/// 2. [`swap`](Self::swap) writes only if the cell has the expected version, or is absent if none is expected. It
-///    compares and writes in one atomic step.
+/// 1. [`load`](Self::load) is linearizable. It never reads from a replica or a cache that may be
+///    behind.
+/// 2. [`swap`](Self::swap) writes only if the cell has the expected version, or is absent if none
+///    is expected. It compares and writes in one atomic step.
 /// 3. A version never comes back, also if the cell was deleted and created again.
 /// 4. A write that is sent again is done once. If the cell contains its [`WriteId`], the answer is
 ///    [`Swapped::Done`].
 /// 5. An error tells whether the write may still be done: see [`CellError`].
 ///
-/// A failover to an asynchronous replica and a restore break rules 1 and 3: cells go back to earlier values and versions.
-/// The docs of `quorate-leases-tokio` and `quorate-idempotency-tokio` say what still holds then.
+/// A failover to an asynchronous replica and a restore break rules 1 and 3: cells go back to
+/// earlier values and versions. The docs of `quorate-leases-tokio` and `quorate-idempotency-tokio`
+/// say what still holds then.
 ///
-/// The methods return boxed futures, so that a program can choose its store at run time: `Arc<dyn CellStore>`.
+/// The methods return boxed futures, so that a program can choose its store at run time:
+/// `Arc<dyn CellStore>`.
 pub trait CellStore: Send + Sync {
     /// Reads a cell.
     ///
@@ -47,8 +50,8 @@ pub trait CellStore: Send + Sync {
     ///
     /// # Errors
     ///
-    /// After [`CellError::Unknown`] the write may be done, now or later. Send the same `swap` again to find out, as
-    /// [`settle`](crate::settle) does.
+    /// After [`CellError::Unknown`] the write may be done, now or later. Send the same `swap` again
+    /// to find out, as [`settle`](crate::settle) does.
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>>;
 }
 
@@ -62,15 +65,16 @@ impl<S: CellStore + ?Sized> CellStore for Arc<S> {
     }
 }
 
-/// A store that can write a cell in a transaction of the caller, so that the cell and the caller's own data change
-/// together or not at all. `C` is the connection type of the client library.
+/// A store that can write a cell in a transaction of the caller, so that the cell and the caller's
+/// own data change together or not at all. `C` is the connection type of the client library.
 pub trait SwapIn<C: ?Sized>: CellStore {
-    /// Writes a cell in the transaction that is open on `connection`, if it has the expected version. [`Swapped::Done`]
-    /// becomes true when the transaction commits. After [`Swapped::Conflict`] or an error, roll it back.
+    /// Writes a cell in the transaction that is open on `connection`, if it has the expected
+    /// version. [`Swapped::Done`] becomes true when the transaction commits. After
+    /// [`Swapped::Conflict`] or an error, roll it back.
     ///
-    /// If the cell already contains the same [`WriteId`], an earlier transaction has committed, and its answer was lost.
-    /// The rest of the transaction must not be done twice. So the answer is a conflict here, not `Done` as from
-    /// [`CellStore::swap`].
+    /// If the cell already contains the same [`WriteId`], an earlier transaction has committed, and
+    /// its answer was lost. The rest of the transaction must not be done twice. So the answer is a
+    /// conflict here, not `Done` as from [`CellStore::swap`].
     ///
     /// # Errors
     ///
@@ -87,7 +91,8 @@ pub trait SwapIn<C: ?Sized>: CellStore {
 pub struct Seen {
     /// The value and its version, or `None` if the cell does not exist.
     pub entry: Option<Entry>,
-    /// What the clock of the store showed, if it has one. A [`CellClock`](crate::CellClock) makes use of it.
+    /// What the clock of the store showed, if it has one. A [`CellClock`](crate::CellClock) makes
+    /// use of it.
     pub time: Option<WallTime>,
 }
 
@@ -102,8 +107,8 @@ pub struct Entry {
 
 /// The version of a cell. It changes with every write, and never comes back.
 ///
-/// Versions of one store can only be compared for equality. Some stores use a revision, others the [`WriteId`] of the
-/// write.
+/// Versions of one store can only be compared for equality. Some stores use a revision, others the
+/// [`WriteId`] of the write.
 #[derive(Clone, Copy, Eq, Hash, PartialEq)]
 pub struct Version(pub u128);
 
@@ -136,7 +141,8 @@ impl fmt::Debug for WriteId {
     }
 }
 
-/// One write of a cell. To send it again, use the same `Swap`, not one with equal fields and a new [`WriteId`].
+/// One write of a cell. To send it again, use the same `Swap`, not one with equal fields and a new
+/// [`WriteId`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Swap {
     /// At most [`MAX_KEY_BYTES`].
@@ -147,7 +153,8 @@ pub struct Swap {
     pub write: WriteId,
     #[allow(missing_docs)]
     pub value: Bytes,
-    /// How long the store must keep the cell at least, counted from this write. `None` keeps it forever.
+    /// How long the store must keep the cell at least, counted from this write. `None` keeps it
+    /// forever.
     pub keep: Option<Duration>,
 }
 
@@ -170,8 +177,8 @@ impl Swap {
         self
     }
 
-    /// Refuses a key or a value that is too long. `most` is the largest value that the store takes. Every store calls this
-    /// before it writes.
+    /// Refuses a key or a value that is too long. `most` is the largest value that the store takes.
+    /// Every store calls this before it writes.
     ///
     /// # Errors
     ///
@@ -196,8 +203,8 @@ pub enum Swapped {
         /// What the clock of the store showed, if it has one.
         time: Option<WallTime>,
     },
-    /// The cell has another version, so nothing was written. Some stores return the current content with this answer. For
-    /// the others, load the cell.
+    /// The cell has another version, so nothing was written. Some stores return the current content
+    /// with this answer. For the others, load the cell.
     Conflict(Option<Seen>),
 }
 

@@ -321,7 +321,8 @@ impl CellStore for Adapter {
     }
 }
 
-/// Asserts which violation the kit reports for each translation. The message names all that it does not find.
+/// Asserts which violation the kit reports for each translation. The message names all that it does
+/// not find.
 macro_rules! finds {
     ($field:ident, $expected:pat, $($mistake:literal: $translation:expr,)*) => {
         let mut missed = Vec::new();

@@ -12,7 +12,8 @@ pub const LIMITS: ReadLimits = ReadLimits {
     depth: 16,
 };
 
-/// Returns the bytes as they are, or turns each into a word of the format, so that many inputs are valid.
+/// Returns the bytes as they are, or turns each into a word of the format, so that many inputs are
+/// valid.
 pub fn text(words: &[&str], bytes: &[u8]) -> Vec<u8> {
     match bytes.split_first() {
         Some((0..128, words_of)) => {
@@ -25,8 +26,8 @@ pub fn text(words: &[&str], bytes: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Checks a history with little fuel, and verifies the evidence. Returns whether the history is linearizable, if there is a
-/// verdict.
+/// Checks a history with little fuel, and verifies the evidence. Returns whether the history is
+/// linearizable, if there is a verdict.
 pub fn judge<M: Model>(
     model: &M,
     history: &History<M::Input, M::Output>,

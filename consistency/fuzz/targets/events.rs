@@ -87,8 +87,8 @@ fn read<M: EventModel>(model: &M, text: &[u8], notation: Notation) {
     let _ = read_events(model, text, notation, LIMITS);
 }
 
-/// Also checks the history, for models that the target `histories` does not have. The others are left out because each
-/// checker takes long to build.
+/// Also checks the history, for models that the target `histories` does not have. The others are
+/// left out because each checker takes long to build.
 fn read_and_judge<M: EventModel>(model: &M, text: &[u8], notation: Notation)
 where
     M::Key: core::fmt::Debug,

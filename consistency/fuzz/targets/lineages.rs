@@ -1,4 +1,5 @@
-//! Lineages of shards: each has one encoding, can be continued, and never claims to know an unknown position.
+//! Lineages of shards: each has one encoding, can be continued, and never claims to know an unknown
+//! position.
 
 use quorate_consistency::session::{Indexes, Lineage, Placed, Position};
 

@@ -82,7 +82,8 @@ fn transact(begin: TransactionBuilder<'_>, actions: &[Action]) -> Result<Vec<See
     Ok(seen)
 }
 
-/// Chooses what a client does: it reads both lists, and appends a value to none, one or both of them.
+/// Chooses what a client does: it reads both lists, and appends a value to none, one or both of
+/// them.
 ///
 /// Each value is new. All clients use the lists in the same order, so that they do not deadlock.
 fn choose(client: usize, number: usize) -> Vec<Action> {

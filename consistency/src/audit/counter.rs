@@ -4,11 +4,12 @@ use bytes::Bytes;
 
 use crate::{History, KeyValueInput, KeyValueOutput, Outcome};
 
-/// Compares the final value of a counter with what its clients were told. This is the cheapest check for lost and
-/// duplicated updates, and works for histories that are too long for any other.
+/// Compares the final value of a counter with what its clients were told. This is the cheapest
+/// check for lost and duplicated updates, and works for histories that are too long for any other.
 ///
-/// It only compares sums, so a lost increment and a duplicate of the same size cancel out. To make that unlikely, give
-/// each increment a different amount. To exclude it, use [`check`](crate::check).
+/// It only compares sums, so a lost increment and a duplicate of the same size cancel out. To make
+/// that unlikely, give each increment a different amount. To exclude it, use
+/// [`check`](crate::check).
 ///
 /// ```
 /// use quorate_consistency::{CounterAudit, CounterVerdict};
@@ -98,8 +99,8 @@ impl CounterAudit {
         )
     }
 
-    /// Compares the final value. Read it after the last increment has returned, when no increment of unknown outcome
-    /// can still run.
+    /// Compares the final value. Read it after the last increment has returned, when no increment
+    /// of unknown outcome can still run.
     pub const fn verdict(&self, value: i64) -> CounterVerdict {
         let value = value as i128;
         let (least, most) = self.range();

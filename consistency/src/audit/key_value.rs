@@ -11,11 +11,11 @@ use crate::{KeyValueInput, KeyValueOutput, Level, Outcome, Record};
 /// Extracts the accesses for [`check_sessions`](crate::check_sessions) from a recording of a
 /// [`KeyValue`](crate::KeyValue) store. `operation` is the index of the record.
 ///
-/// These are all answered operations that belong to a session and have a revision: writes, and reads at the level
-/// `session` or stronger. Reads at other levels have no session guarantees.
+/// These are all answered operations that belong to a session and have a revision: writes, and
+/// reads at the level `session` or stronger. Reads at other levels have no session guarantees.
 ///
-/// A key without a value often has no revision. Then the deletes in the recording limit how old the state was: if there
-/// are none, the read saw the initial state.
+/// A key without a value often has no revision. Then the deletes in the recording limit how old the
+/// state was: if there are none, the read saw the initial state.
 ///
 /// ```
 /// use quorate_consistency::{
@@ -109,7 +109,8 @@ pub fn key_value_accesses(
     accesses
 }
 
-/// For each key that may have been deleted, the highest revision of a delete. `None` if one of them is unknown.
+/// For each key that may have been deleted, the highest revision of a delete. `None` if one of them
+/// is unknown.
 fn latest_deletes(
     records: &[Record<KeyValueInput, KeyValueOutput>],
 ) -> BTreeMap<&Bytes, Option<u64>> {

@@ -41,8 +41,8 @@ impl Access {
     }
 }
 
-/// A session guarantee for one session and one key (Terry et al., "Session Guarantees for Weakly Consistent Replicated
-/// Data", 1994).
+/// A session guarantee for one session and one key (Terry et al., "Session Guarantees for Weakly
+/// Consistent Replicated Data", 1994).
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Guarantee {
     /// A read shows the session's last write, or something newer.
@@ -98,13 +98,14 @@ impl<K: fmt::Debug> core::error::Error for SessionViolation<K> {}
 
 /// Checks the guarantees of all sessions in `O(n log n)`.
 ///
-/// An access is compared with those that returned before it was called. If one returns in the nanosecond in which
-/// another is called, their order in the slice decides. So a sequential client needs no exact clock.
+/// An access is compared with those that returned before it was called. If one returns in the
+/// nanosecond in which another is called, their order in the slice decides. So a sequential client
+/// needs no exact clock.
 ///
 /// # Errors
 ///
-/// Returns the earliest access that violates a guarantee, by call time, with the earlier access of the highest
-/// revision.
+/// Returns the earliest access that violates a guarantee, by call time, with the earlier access of
+/// the highest revision.
 ///
 /// ```
 /// use quorate_consistency::{Access, Guarantee, SessionAccess, check_sessions};

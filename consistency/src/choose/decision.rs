@@ -25,12 +25,14 @@ use super::ConsistencyModel;
 pub enum Decision<R = u64> {
     /// Answer from the state of this replica.
     Serve {
-        /// The model that the answer keeps: the declared one, or a weaker one that the policy allows.
+        /// The model that the answer keeps: the declared one, or a weaker one that the policy
+        /// allows.
         achieved: ConsistencyModel,
         /// The maximum age of the answer, or `None` if it is unknown.
         staleness: Option<Duration>,
     },
-    /// Decide again as soon as the replica's [`View`](super::View) changes, and at the latest at this time.
+    /// Decide again as soon as the replica's [`View`](super::View) changes, and at the latest at
+    /// this time.
     Wait { until: Instant },
     /// Send the client to this replica.
     Redirect { to: R },

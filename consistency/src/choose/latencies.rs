@@ -8,11 +8,13 @@ use quorate_clocks::Instant;
 /// The number of answers that are remembered.
 const CAPACITY: usize = 128;
 
-/// The recent latencies of a replica, and the probability that it answers in time. This is the monitor of Pileus (Terry
-/// et al., "Consistency-Based Service Level Agreements for Cloud Storage", SOSP 2013, section 5.1).
+/// The recent latencies of a replica, and the probability that it answers in time. This is the
+/// monitor of Pileus (Terry et al., "Consistency-Based Service Level Agreements for Cloud Storage",
+/// SOSP 2013, section 5.1).
 ///
-/// It remembers at most the last 128 answers within its window. Without any, the probability is 1/2. So an unknown
-/// replica is tried now and then, and one slow answer does not exclude a replica for ever.
+/// It remembers at most the last 128 answers within its window. Without any, the probability is
+/// 1/2. So an unknown replica is tried now and then, and one slow answer does not exclude a replica
+/// for ever.
 ///
 /// ```
 /// use core::time::Duration;
@@ -62,8 +64,8 @@ impl Latencies {
         self.answers.push_back((now, latency));
     }
 
-    /// The probability that the next answer arrives within `latency`: the share of recent answers that did, with one
-    /// success and one failure added (Laplace's rule of succession).
+    /// The probability that the next answer arrives within `latency`: the share of recent answers
+    /// that did, with one success and one failure added (Laplace's rule of succession).
     pub fn chance_within(&self, latency: Duration, now: Instant) -> f64 {
         let (mut answers, mut in_time) = (2_u32, 1_u32);
         for &(at, took) in &self.answers {

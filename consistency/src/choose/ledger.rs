@@ -37,12 +37,12 @@ impl fmt::Display for Ending {
     }
 }
 
-/// Counts every decision: the declared and the achieved model, with and without a partition, and the time spent
-/// waiting.
+/// Counts every decision: the declared and the achieved model, with and without a partition, and
+/// the time spent waiting.
 ///
-/// Its size depends on the number of declared models, not on the number of decisions. If each thread has its own, you
-/// can [merge](Self::merge) them. Aiyer et al. call the share of requests that got each model *consistability* (HotDep
-/// 2008).
+/// Its size depends on the number of declared models, not on the number of decisions. If each
+/// thread has its own, you can [merge](Self::merge) them. Aiyer et al. call the share of requests
+/// that got each model *consistability* (HotDep 2008).
 ///
 /// ```
 /// use core::time::Duration;
@@ -131,8 +131,8 @@ impl Ledger {
         decision
     }
 
-    /// Counts a decision that was made after the request had waited for `waited`. [`Decision::Wait`] is not counted,
-    /// because the request has not ended.
+    /// Counts a decision that was made after the request had waited for `waited`.
+    /// [`Decision::Wait`] is not counted, because the request has not ended.
     pub fn record<R>(
         &mut self,
         declared: ConsistencyModel,
@@ -229,8 +229,9 @@ impl Shares {
     }
 }
 
-/// How the operations that declare a model behave in terms of PACELC: if there is a **p**artition, do they prefer
-/// **a**vailability or **c**onsistency, **e**lse **l**atency or **c**onsistency? [`Ledger`] has an example.
+/// How the operations that declare a model behave in terms of PACELC: if there is a **p**artition,
+/// do they prefer **a**vailability or **c**onsistency, **e**lse **l**atency or **c**onsistency?
+/// [`Ledger`] has an example.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Pacelc {
     /// While the replica believed that it was partitioned.
@@ -252,8 +253,8 @@ impl Pacelc {
 /// The usual notation, by what happened more often:
 ///
 /// - `PA` if more requests were lowered than redirected or refused in a partition, else `PC`.
-/// - `EL` if more requests were lowered than had to wait, or were redirected or refused, without a partition, else
-///   `EC`.
+/// - `EL` if more requests were lowered than had to wait, or were redirected or refused, without a
+///   partition, else `EC`.
 /// - `P-` or `E-` if none of these happened.
 impl fmt::Display for Pacelc {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,19 +1,23 @@
-//! Policies: choose a consistency model for each operation, and what to give up if a replica cannot provide it.
+//! Policies: choose a consistency model for each operation, and what to give up if a replica cannot
+//! provide it.
 //!
 //! # Three questions for every design
 //!
-//! 1. **What does it assume about the network?** Messages can be lost, late, duplicated or reordered. Everything that
-//!    follows from a timeout is a guess, also [`View::partitioned`].
-//! 2. **Which operations need which consistency?** Every guarantee costs messages and waiting. Pay for it where it
-//!    matters: for the balance of an account, not for a visitor counter. [`ConsistencyModel`] lists the models, what
-//!    each provides and costs, and which implies which. A [`Policy`] declares one for an operation.
-//! 3. **What happens when the network is partitioned?** A replica without a majority can refuse requests, or answer
-//!    with less. Both are right for some operations. It cannot provide a model that is not
-//!    [available](ConsistencyModel::availability) during a partition, so a policy that demands this does not compile.
+//! 1. **What does it assume about the network?** Messages can be lost, late, duplicated or
+//!    reordered. Everything that follows from a timeout is a guess, also [`View::partitioned`].
+//! 2. **Which operations need which consistency?** Every guarantee costs messages and waiting. Pay
+//!    for it where it matters: for the balance of an account, not for a visitor counter.
+//!    [`ConsistencyModel`] lists the models, what each provides and costs, and which implies which.
+//!    A [`Policy`] declares one for an operation.
+//! 3. **What happens when the network is partitioned?** A replica without a majority can refuse
+//!    requests, or answer with less. Both are right for some operations. It cannot provide a model
+//!    that is not [available](ConsistencyModel::availability) during a partition, so a policy that
+//!    demands this does not compile.
 //!
 //! # How to choose
 //!
-//! Start with [`Linearizable`](types::Linearizable), which has no surprises. Use a weaker model only for a reason:
+//! Start with [`Linearizable`](types::Linearizable), which has no surprises. Use a weaker model
+//! only for a reason:
 //!
 //! | If | then use |
 //! |---|---|
@@ -28,8 +32,8 @@
 //!
 //! # Measure the result
 //!
-//! A [`Ledger`] counts every decision: the declared and the achieved model, with and without a partition, and the time
-//! spent waiting. It shows whether the system behaves as it was designed.
+//! A [`Ledger`] counts every decision: the declared and the achieved model, with and without a
+//! partition, and the time spent waiting. It shows whether the system behaves as it was designed.
 
 mod decision;
 mod latencies;

@@ -86,8 +86,9 @@ impl Percentiles {
         }
     }
 
-    /// The duration that `percent` % of all durations do not exceed. The result is up to 1/32 too high, and `None` if
-    /// there are no durations. Percentages below 0 count as 0, above 100 as 100.
+    /// The duration that `percent` % of all durations do not exceed. The result is up to 1/32 too
+    /// high, and `None` if there are no durations. Percentages below 0 count as 0, above 100
+    /// as 100.
     pub fn at(&self, percent: f64) -> Option<Duration> {
         let wanted = percent.clamp(0.0, 100.0) * self.count as f64 / 100.0;
         // Round up, without std's `ceil`.

@@ -14,12 +14,12 @@ use super::{Decision, Rules, View};
 ///
 /// - **In a partition**, a replica without a majority refuses the request by default. With
 ///   [`degrade_to`](Self::degrade_to), it answers with a weaker model.
-/// - **Otherwise**, a replica that is not ready refuses or redirects the request at once by default. With
-///   [`wait_at_most`](Self::wait_at_most), it waits. With [`nearest_within`](Self::nearest_within), it answers at once
-///   if its state is fresh enough.
+/// - **Otherwise**, a replica that is not ready refuses or redirects the request at once by
+///   default. With [`wait_at_most`](Self::wait_at_most), it waits. With
+///   [`nearest_within`](Self::nearest_within), it answers at once if its state is fresh enough.
 ///
-/// These are the choices of PACELC (Abadi, "Consistency Tradeoffs in Modern Distributed Database System Design", IEEE
-/// Computer, 2012):
+/// These are the choices of PACELC (Abadi, "Consistency Tradeoffs in Modern Distributed Database
+/// System Design", IEEE Computer, 2012):
 ///
 /// | | refuse in a partition | degrade in a partition |
 /// |---|---|---|
@@ -89,7 +89,8 @@ pub struct Policy<M> {
 }
 
 impl<M: Consistency> Policy<M> {
-    /// Declares the model. A replica that cannot provide it refuses or redirects the request at once.
+    /// Declares the model. A replica that cannot provide it refuses or redirects the request at
+    /// once.
     pub const fn new() -> Self
     where
         M: WithoutBound,
@@ -113,15 +114,15 @@ impl<M: Consistency> Policy<M> {
         Self::of(self.rules.unchecked_degrade_to(W::MODEL))
     }
 
-    /// In a partition, answers with the weaker model only while the state is known to be at most this old. Has no
-    /// effect without [`degrade_to`](Self::degrade_to).
+    /// In a partition, answers with the weaker model only while the state is known to be at most
+    /// this old. Has no effect without [`degrade_to`](Self::degrade_to).
     #[must_use]
     pub const fn while_within(self, bound: Duration) -> Self {
         Self::of(self.rules.while_within(bound))
     }
 
-    /// Without a partition, answers at once if the state is known to be at most this old. This prefers latency to
-    /// consistency.
+    /// Without a partition, answers at once if the state is known to be at most this old. This
+    /// prefers latency to consistency.
     #[must_use]
     pub const fn nearest_within(self, bound: Duration) -> Self
     where
@@ -130,7 +131,8 @@ impl<M: Consistency> Policy<M> {
         Self::of(self.rules.unchecked_nearest_within(bound))
     }
 
-    /// Without a partition, waits at most this long until the replica can provide the model. The default is 0.
+    /// Without a partition, waits at most this long until the replica can provide the model. The
+    /// default is 0.
     #[must_use]
     pub const fn wait_at_most(self, limit: Duration) -> Self {
         Self::of(self.rules.wait_at_most(limit))
@@ -148,8 +150,8 @@ impl<M: Consistency> Policy<M> {
 }
 
 impl Policy<BoundedStaleness> {
-    /// Declares that reads show every write that was acknowledged more than `bound` ago. In a partition, a replica
-    /// refuses requests as soon as it cannot guarantee this.
+    /// Declares that reads show every write that was acknowledged more than `bound` ago. In a
+    /// partition, a replica refuses requests as soon as it cannot guarantee this.
     pub const fn within(bound: Duration) -> Self {
         Self::of(Rules::unchecked(BoundedStaleness::MODEL, Some(bound)))
     }

@@ -6,11 +6,12 @@ use thiserror::Error;
 
 use super::{ConsistencyModel, Models};
 
-/// The numbers of a store that keeps each value on N replicas, and waits for R of them on each read and W on each
-/// write.
+/// The numbers of a store that keeps each value on N replicas, and waits for R of them on each read
+/// and W on each write.
 ///
-/// R + W > N guarantees that each read asks a replica that has each earlier acknowledged write. It does **not**
-/// guarantee more: which models follow also depends on how the store orders versions, see [`models`](Self::models).
+/// R + W > N guarantees that each read asks a replica that has each earlier acknowledged write. It
+/// does **not** guarantee more: which models follow also depends on how the store orders versions,
+/// see [`models`](Self::models).
 ///
 /// ```
 /// use quorate_consistency::choose::{ConsistencyModel::*, Quorums, Registers};
@@ -50,14 +51,17 @@ pub struct Quorums {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Registers {
-    /// Each write has the timestamp of its writer's clock, and the highest wins. Writes of a slow clock are lost.
+    /// Each write has the timestamp of its writer's clock, and the highest wins. Writes of a slow
+    /// clock are lost.
     LastWriteWins,
-    /// A write first reads the versions of R replicas and uses a higher one. A read returns the newest of R answers.
-    /// This is the *regular* register with several writers (Shao et al., "Multiwriter Consistency Conditions for Shared
-    /// Memory Registers", SIAM J. Comput. 40(1), 2011).
+    /// A write first reads the versions of R replicas and uses a higher one. A read returns the
+    /// newest of R answers. This is the *regular* register with several writers (Shao et al.,
+    /// "Multiwriter Consistency Conditions for Shared Memory Registers", SIAM J. Comput. 40(1),
+    /// 2011).
     Versioned,
-    /// Like `Versioned`, and a read returns only after W replicas have the value that it found (Attiya, Bar-Noy and
-    /// Dolev, J. ACM 42(1), 1995; for several writers Lynch and Shvartsman, FTCS 1997).
+    /// Like `Versioned`, and a read returns only after W replicas have the value that it found
+    /// (Attiya, Bar-Noy and Dolev, J. ACM 42(1), 1995; for several writers Lynch and Shvartsman,
+    /// FTCS 1997).
     WriteBack,
 }
 
@@ -82,16 +86,17 @@ impl Quorums {
         })
     }
 
-    /// Uses sloppy quorums: other nodes accept writes for replicas that are unreachable, and hand them over later
-    /// (DeCandia et al., "Dynamo", SOSP 2007, section 4.6). Writes continue in any partition, but quorums do not
-    /// overlap.
+    /// Uses sloppy quorums: other nodes accept writes for replicas that are unreachable, and hand
+    /// them over later (DeCandia et al., "Dynamo", SOSP 2007, section 4.6). Writes continue in any
+    /// partition, but quorums do not overlap.
     #[must_use]
     pub const fn sloppy(mut self) -> Self {
         self.is_sloppy = true;
         self
     }
 
-    /// Whether each read asks at least one replica that has each earlier acknowledged write: R + W > N, and not sloppy.
+    /// Whether each read asks at least one replica that has each earlier acknowledged write: R +
+    /// W > N, and not sloppy.
     pub const fn reads_meet_writes(self) -> bool {
         !self.is_sloppy && self.reads as u64 + self.writes as u64 > self.replicas as u64
     }
@@ -124,16 +129,17 @@ impl Quorums {
         self.is_sloppy || reached >= self.writes
     }
 
-    /// The models that a single register provides, if it is only read and written, without compare-and-set.
+    /// The models that a single register provides, if it is only read and written, without
+    /// compare-and-set.
     pub const fn models(self, registers: Registers) -> Models {
         if !self.reads_meet_writes() {
             return Models::of(&[ConsistencyModel::Eventual]);
         }
         match registers {
             Registers::LastWriteWins => Models::of(&[ConsistencyModel::Eventual]),
-            // A read sees all writes that were acknowledged before it began, and so does the version query of a
-            // write. But an unfinished write may be on one replica only: after one read has seen it, the next read
-            // need not ask that replica.
+            // A read sees all writes that were acknowledged before it began, and so does the
+            // version query of a write. But an unfinished write may be on one replica only: after
+            // one read has seen it, the next read need not ask that replica.
             Registers::Versioned => Models::of(&[
                 ConsistencyModel::BoundedStaleness,
                 ConsistencyModel::ReadYourWrites,
@@ -143,12 +149,12 @@ impl Quorums {
         }
     }
 
-    /// The probability that a read misses all of the `versions` newest writes, if every read and write chooses its
-    /// replicas at random and nothing else spreads the writes. That makes it an upper bound. It is 0 if quorums
-    /// overlap, and `None` for sloppy quorums.
+    /// The probability that a read misses all of the `versions` newest writes, if every read and
+    /// write chooses its replicas at random and nothing else spreads the writes. That makes it an
+    /// upper bound. It is 0 if quorums overlap, and `None` for sloppy quorums.
     ///
-    /// Bailis et al., "Probabilistically Bounded Staleness for Practical Partial Quorums" (VLDB 2012), equations 1 and
-    /// 2.
+    /// Bailis et al., "Probabilistically Bounded Staleness for Practical Partial Quorums" (VLDB
+    /// 2012), equations 1 and 2.
     pub fn chance_of_missing(self, versions: u32) -> Option<f64> {
         if self.is_sloppy {
             return None;

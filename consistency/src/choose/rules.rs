@@ -7,8 +7,8 @@ use thiserror::Error;
 
 use super::{ConsistencyModel, Decision, Refusal, View};
 
-/// A policy that is only known at run time, for example from a configuration or a request. Its constructors make the
-/// checks that the compiler makes for a [`Policy`](super::Policy).
+/// A policy that is only known at run time, for example from a configuration or a request. Its
+/// constructors make the checks that the compiler makes for a [`Policy`](super::Policy).
 ///
 /// ```
 /// use core::time::Duration;
@@ -72,7 +72,8 @@ impl Rules {
     ///
     /// # Errors
     ///
-    /// Fails if the model is not weaker than the declared one, or if a partitioned replica cannot provide it.
+    /// Fails if the model is not weaker than the declared one, or if a partitioned replica cannot
+    /// provide it.
     pub const fn degrade_to(self, to: ConsistencyModel) -> Result<Self, RulesError> {
         if self.declared as u8 == to as u8 || !self.declared.implies(to) {
             return Err(RulesError::NotWeaker {
@@ -91,7 +92,8 @@ impl Rules {
         self
     }
 
-    /// In a partition, answers with the weaker model only while the state is known to be at most this old.
+    /// In a partition, answers with the weaker model only while the state is known to be at most
+    /// this old.
     #[must_use]
     pub const fn while_within(mut self, bound: Duration) -> Self {
         self.degrade_within = Some(bound);
@@ -116,7 +118,8 @@ impl Rules {
         self
     }
 
-    /// Without a partition, waits at most this long until the replica can provide the model. The default is 0.
+    /// Without a partition, waits at most this long until the replica can provide the model. The
+    /// default is 0.
     #[must_use]
     pub const fn wait_at_most(mut self, limit: Duration) -> Self {
         self.wait = limit;
@@ -135,12 +138,14 @@ impl Rules {
 
     /// What to do at `now` with a request that arrived at `asked`.
     ///
-    /// 1. If the replica can provide the declared model, it serves the request, even in a partition.
-    /// 2. In a partition, it redirects the request if it knows a better replica. Otherwise it serves the weaker model
-    ///    or refuses. It does not wait, because nobody knows how long a partition lasts.
-    /// 3. Without a partition, it serves the request if its state is [fresh enough](Self::nearest_within). Otherwise it
-    ///    waits until the limit, and then redirects or refuses. If it expects to be ready too late, it redirects at
-    ///    once.
+    /// 1. If the replica can provide the declared model, it serves the request, even in a
+    ///    partition.
+    /// 2. In a partition, it redirects the request if it knows a better replica. Otherwise it
+    ///    serves the weaker model or refuses. It does not wait, because nobody knows how long a
+    ///    partition lasts.
+    /// 3. Without a partition, it serves the request if its state is [fresh
+    ///    enough](Self::nearest_within). Otherwise it waits until the limit, and then redirects or
+    ///    refuses. If it expects to be ready too late, it redirects at once.
     pub fn decide<R: Clone>(&self, view: &View<R>, asked: Instant, now: Instant) -> Decision<R> {
         let serve = |achieved| Decision::Serve {
             achieved,

@@ -31,7 +31,8 @@ pub struct SubSla {
     pub bound: Option<Duration>,
     /// The time within which the answer should arrive.
     pub latency: Duration,
-    /// The worth of such an answer, in any unit. Not negative, and not above that of the previous wish.
+    /// The worth of such an answer, in any unit. Not negative, and not above that of the previous
+    /// wish.
     pub utility: f64,
 }
 
@@ -45,12 +46,13 @@ impl fmt::Display for SubSla {
     }
 }
 
-/// An ordered list of wishes, for a client that can choose between replicas of different distance and age. For example:
-/// "my own writes within 300 ms; else anything within 300 ms; else my own writes within a second".
+/// An ordered list of wishes, for a client that can choose between replicas of different distance
+/// and age. For example: "my own writes within 300 ms; else anything within 300 ms; else my own
+/// writes within a second".
 ///
-/// The client sends each request to the replica with the highest expected utility. The answer tells which wish it
-/// fulfilled (Terry et al., "Consistency-Based Service Level Agreements for Cloud Storage", Pileus, SOSP 2013, sections
-/// 3 and 5).
+/// The client sends each request to the replica with the highest expected utility. The answer tells
+/// which wish it fulfilled (Terry et al., "Consistency-Based Service Level Agreements for Cloud
+/// Storage", Pileus, SOSP 2013, sections 3 and 5).
 ///
 /// ```
 /// use core::time::Duration;
@@ -122,8 +124,9 @@ impl Sla {
     ///
     /// # Errors
     ///
-    /// Fails if there are no wishes or more than [`MAX_WISHES`](Self::MAX_WISHES), if bounded staleness has no bound,
-    /// or if a utility is negative, not finite, or above that of the previous wish.
+    /// Fails if there are no wishes or more than [`MAX_WISHES`](Self::MAX_WISHES), if bounded
+    /// staleness has no bound, or if a utility is negative, not finite, or above that of the
+    /// previous wish.
     pub fn new(wishes: impl IntoIterator<Item = SubSla>) -> Result<Self, SlaError> {
         let mut list: Vec<SubSla> = Vec::new();
         for wish in wishes {
@@ -155,8 +158,8 @@ impl Sla {
         &self.0
     }
 
-    /// The replica and wish with the highest expected utility. On a tie, the first wish wins, and then the first
-    /// replica. `None` if no replica can fulfil any wish.
+    /// The replica and wish with the highest expected utility. On a tie, the first wish wins, and
+    /// then the first replica. `None` if no replica can fulfil any wish.
     pub fn choose<R: Clone>(
         &self,
         candidates: &[Candidate<'_, R>],

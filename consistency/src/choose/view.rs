@@ -8,12 +8,12 @@ use super::{ConsistencyModel, Models};
 
 /// What a replica knows about its own state when it decides about a request.
 ///
-/// Everything here is a lower bound. A replica that does not know whether it is current leaves the field empty, and
-/// counts as arbitrarily old.
+/// Everything here is a lower bound. A replica that does not know whether it is current leaves the
+/// field empty, and counts as arbitrarily old.
 ///
-/// [`current_as_of`](Self::current_as_of) needs no synchronized clocks. The replica reads its own clock, *then* asks a
-/// majority how far the log is committed. Once it has applied that much, it has everything that was acknowledged before
-/// it asked.
+/// [`current_as_of`](Self::current_as_of) needs no synchronized clocks. The replica reads its own
+/// clock, *then* asks a majority how far the log is committed. Once it has applied that much, it
+/// has everything that was acknowledged before it asked.
 ///
 /// ```
 /// use core::time::Duration;
@@ -29,17 +29,18 @@ use super::{ConsistencyModel, Models};
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct View<R = u64> {
-    /// The models that an answer from the current state provides to this client. Include read-your-writes only if the
-    /// replica has everything that the client's session wrote.
+    /// The models that an answer from the current state provides to this client. Include
+    /// read-your-writes only if the replica has everything that the client's session wrote.
     pub offers: Models,
     /// Whether the replica believes that it cannot reach a majority. This is a guess from timeouts.
     pub partitioned: bool,
     /// The state has every write that was acknowledged before this time. `None` if unknown.
     pub current_as_of: Option<Instant>,
-    /// When the replica expects to offer more, for example at the end of a round of messages. `None` if unknown.
+    /// When the replica expects to offer more, for example at the end of a round of messages.
+    /// `None` if unknown.
     pub ready_at: Option<Instant>,
-    /// A replica that probably offers more and is reachable for the client. Leave this empty for a request that was
-    /// already redirected. Otherwise two replicas can send it back and forth.
+    /// A replica that probably offers more and is reachable for the client. Leave this empty for a
+    /// request that was already redirected. Otherwise two replicas can send it back and forth.
     pub elsewhere: Option<R>,
 }
 
@@ -83,8 +84,8 @@ impl<R> View<R> {
         self
     }
 
-    /// The maximum age of an answer given at `now`: every write that was acknowledged earlier than that is included. 0
-    /// if the replica is linearizable, `None` if unknown.
+    /// The maximum age of an answer given at `now`: every write that was acknowledged earlier than
+    /// that is included. 0 if the replica is linearizable, `None` if unknown.
     pub fn staleness(&self, now: Instant) -> Option<Duration> {
         if self.offers.contains(ConsistencyModel::Linearizable) {
             return Some(Duration::ZERO);

@@ -10,7 +10,8 @@ use super::error::{FormatError, Place, meaningless};
 use super::ignored::Ignored;
 use crate::Operation;
 
-/// While a file is read, clients with names have numbers from here on. No number in a file is as large.
+/// While a file is read, clients with names have numbers from here on. No number in a file is as
+/// large.
 const FIRST_NAMED: u64 = 1 << 63;
 
 #[derive(Default)]
@@ -27,10 +28,11 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// Returns the number of the client that an event names; `None` for a process that does not use the store.
+    /// Returns the number of the client that an event names; `None` for a process that does not use
+    /// the store.
     ///
-    /// That is the nemesis, and every process with a name whose events have all been notes. A note is an `:info`, or has no
-    /// valid `:type`.
+    /// That is the nemesis, and every process with a name whose events have all been notes. A note
+    /// is an `:info`, or has no valid `:type`.
     pub(super) fn number(
         &mut self,
         process: &Edn,
@@ -68,9 +70,11 @@ impl Clients {
         Ok(Some(number))
     }
 
-    /// Returns whether the event that was numbered last is a note after all: its process has a name, and no operation so far.
+    /// Returns whether the event that was numbered last is a note after all: its process has a
+    /// name, and no operation so far.
     ///
-    /// Fails at the first operation of such a process, because the history of that client would be incomplete.
+    /// Fails at the first operation of such a process, because the history of that client would be
+    /// incomplete.
     pub(super) fn dismisses(
         &mut self,
         place: Place,
@@ -107,7 +111,8 @@ impl Clients {
         (at < self.names.len()).then_some(at)
     }
 
-    /// Assigns a small number to each named client, and notes the names. `c7` gets the number 7 if that is free.
+    /// Assigns a small number to each named client, and notes the names. `c7` gets the number 7 if
+    /// that is free.
     pub(super) fn apply<I, O>(self, operations: &mut [Operation<I, O>], ignored: &mut Ignored) {
         ignored.others += self.others;
         if self.names.is_empty() {

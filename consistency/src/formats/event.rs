@@ -14,7 +14,8 @@ pub struct Event {
     pub place: Place,
     /// The notation of the file.
     pub notation: Notation,
-    /// The client; `None` if the event does not name it. Clients with names have numbers from 2⁶³ on.
+    /// The client; `None` if the event does not name it. Clients with names have numbers from 2⁶³
+    /// on.
     pub process: Option<u64>,
     pub kind: EventKind,
     /// The name of the operation, such as `read`.

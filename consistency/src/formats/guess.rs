@@ -22,7 +22,8 @@ pub enum Format {
 }
 
 impl Format {
-    /// Guesses the format of a file from its beginning. Returns `None` if it looks like none of them.
+    /// Guesses the format of a file from its beginning. Returns `None` if it looks like none of
+    /// them.
     ///
     /// A few hundred bytes are enough, and may end in the middle of a line.
     ///
@@ -60,7 +61,8 @@ impl Format {
         }
     }
 
-    /// Describes the format of a file with this beginning to a user. Unlike `Display`, it tells events in JSON from EDN.
+    /// Describes the format of a file with this beginning to a user. Unlike `Display`, it tells
+    /// events in JSON from EDN.
     pub fn describe(self, beginning: &[u8]) -> String {
         let text = String::from_utf8_lossy(beginning);
         let map = text.find('{').and_then(|at| text.get(at..));

@@ -37,9 +37,11 @@ pub struct Ignored {
     pub names: Vec<(String, u64)>,
     /// Whether the times of the events contradict the order of the file, and have replaced it.
     pub order: bool,
-    /// The first event whose time contradicts the order of the file, if the `:index` of the events has confirmed that order.
+    /// The first event whose time contradicts the order of the file, if the `:index` of the events
+    /// has confirmed that order.
     pub time: Option<Place>,
-    /// The number of answers without a request, in a file that has requests. No transaction precedes them in real time.
+    /// The number of answers without a request, in a file that has requests. No transaction
+    /// precedes them in real time.
     pub unasked: usize,
 }
 
@@ -52,7 +54,8 @@ impl Ignored {
             && self.time.is_none()
     }
 
-    /// Notes the answer to a write, which has no value of its own, unless it only confirms the request.
+    /// Notes the answer to a write, which has no value of its own, unless it only confirms the
+    /// request.
     pub(super) fn compare(&mut self, request: &Edn, answer: &Event) {
         if confirms(request, &answer.value) {
             return;

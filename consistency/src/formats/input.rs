@@ -158,7 +158,8 @@ impl<R: BufRead> Input<R> {
         Ok(())
     }
 
-    /// Takes some of the bytes that [`fill`](Self::fill) returned. There must be no end of a line among them.
+    /// Takes some of the bytes that [`fill`](Self::fill) returned. There must be no end of a line
+    /// among them.
     pub(super) fn advance_by(&mut self, taken: usize) -> Result<(), FormatError> {
         let left = self.limit - self.used;
         if taken > left {
@@ -220,7 +221,8 @@ impl<R: BufRead> Input<R> {
         }
     }
 
-    /// Takes a line without its end; `None` at the end of the file. Lines end with `\n`, `\r\n` or `\r`.
+    /// Takes a line without its end; `None` at the end of the file. Lines end with `\n`, `\r\n` or
+    /// `\r`.
     pub(super) fn line(&mut self) -> Result<Option<(Place, String)>, FormatError> {
         if self.peek()?.is_none() {
             return Ok(None);

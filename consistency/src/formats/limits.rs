@@ -8,7 +8,8 @@
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct ReadLimits {
-    /// The maximum length of a line in bytes, without its end. In EDN, the maximum length of an event. Default: 4 MiB.
+    /// The maximum length of a line in bytes, without its end. In EDN, the maximum length of an
+    /// event. Default: 4 MiB.
     pub line_bytes: usize,
     /// The maximum number of records or events. Default: 10 million.
     pub records: usize,

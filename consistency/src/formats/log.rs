@@ -9,9 +9,11 @@ use super::event::{Event, EventKind, Notation, function_of, kind_of};
 use super::input::{Input, is_comment};
 use super::limits::ReadLimits;
 
-/// The names of the logger that writes events, before Jepsen 0.3.12 and since. The text before it depends on the version.
+/// The names of the logger that writes events, before Jepsen 0.3.12 and since. The text before it
+/// depends on the version.
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
-/// The text between the name of the logger and the event, in logs of 2014, of 2017, and of 2020 and later.
+/// The text between the name of the logger and the event, in logs of 2014, of 2017, and of 2020 and
+/// later.
 const AFTER_LOGGER: [&str; 3] = [" - ", ": ", " "];
 const KINDS: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 

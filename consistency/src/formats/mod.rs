@@ -33,19 +33,21 @@
 //! | `:key` | the key, for the models `kv` and `strings`. The other models and transactions refuse a file with several keys in this field |
 //! | `:time`, `:index` | optional. If they agree with the order of the file, or every event has a higher `:index` than the one before, that is the order of the history |
 //!
-//! Otherwise the times decide, so the files of several clients can be concatenated. Then every event except `:info` needs a
-//! `:time` from the same clock: a number in any unit, or a date of RFC 3339. The events of each process must be in order.
-//! They keep that order if they have the same time; any other request comes before the answers of its time.
+//! Otherwise the times decide, so the files of several clients can be concatenated. Then every
+//! event except `:info` needs a `:time` from the same clock: a number in any unit, or a date of
+//! RFC 3339. The events of each process must be in order. They keep that order if they have the
+//! same time; any other request comes before the answers of its time.
 //!
-//! A verdict ignores the events of the nemesis, versions that the store returned beside its values (`[version value]`), times
-//! that contradict a rising `:index`, and other text in the answers of writes.
-//! [`read_events_noting`] returns what was ignored.
+//! A verdict ignores the events of the nemesis, versions that the store returned beside its values
+//! (`[version value]`), times that contradict a rising `:index`, and other text in the answers of
+//! writes. [`read_events_noting`] returns what was ignored.
 //!
 //! # Safety
 //!
-//! The readers accept untrusted files. They stop at the first error, with its position, because a verdict on a part of a
-//! history says nothing about the whole. [`ReadLimits`] bounds the memory. Files are UTF-8, with or without a byte order
-//! mark, and with the line ends of any system. Lines that begin with `;`, `//`, or `#` and a space are comments.
+//! The readers accept untrusted files. They stop at the first error, with its position, because a
+//! verdict on a part of a history says nothing about the whole. [`ReadLimits`] bounds the memory.
+//! Files are UTF-8, with or without a byte order mark, and with the line ends of any system. Lines
+//! that begin with `;`, `//`, or `#` and a space are comments.
 
 mod clients;
 mod edn;

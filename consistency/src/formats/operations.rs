@@ -16,8 +16,8 @@ use crate::{History, Model, Operation, Outcome};
 
 /// A model that can read operations from the events of Jepsen's tests.
 ///
-/// All models of this crate except [`FencedLease`](crate::FencedLease) implement this trait. Implement it for your own model
-/// to read its histories:
+/// All models of this crate except [`FencedLease`](crate::FencedLease) implement this trait.
+/// Implement it for your own model to read its histories:
 ///
 /// ```
 /// use quorate_consistency::formats::{Edn, Event, EventModel, Notation, read_events};
@@ -66,8 +66,8 @@ pub trait EventModel: Model {
     ///
     fn read_input(&self, event: &Event) -> Result<Self::Input, String>;
 
-    /// Reads the answer of an operation that [succeeded](EventKind::Ok). Return [`Outcome::Unknown`] if the event does not
-    /// contain the answer.
+    /// Reads the answer of an operation that [succeeded](EventKind::Ok). Return
+    /// [`Outcome::Unknown`] if the event does not contain the answer.
     ///
     /// # Errors
     ///
@@ -77,7 +77,8 @@ pub trait EventModel: Model {
         event: &Event,
     ) -> Result<Outcome<Self::Output>, String>;
 
-    /// Reads the answer of an operation that [failed](EventKind::Fail). Default: [`Outcome::Failed`], as it had no effect.
+    /// Reads the answer of an operation that [failed](EventKind::Fail).
+    /// Default: [`Outcome::Failed`], as it had no effect.
     ///
     /// # Errors
     ///
@@ -90,14 +91,16 @@ pub trait EventModel: Model {
         Ok(Outcome::Failed)
     }
 
-    /// Returns whether [`read_answer`](Self::read_answer) uses the value of the answer. Otherwise the value can only confirm
-    /// the request, and anything else that it says is [`Ignored`]. Default: `true`.
+    /// Returns whether [`read_answer`](Self::read_answer) uses the value of the answer. Otherwise
+    /// the value can only confirm the request, and anything else that it says is [`Ignored`].
+    /// Default: `true`.
     fn uses_answer(&self, input: &Self::Input, event: &Event) -> bool {
         let _ = (input, event);
         true
     }
 
-    /// Returns whether the model uses [`Event::key`]. Otherwise a file with several keys is refused. Default: `true`.
+    /// Returns whether the model uses [`Event::key`]. Otherwise a file with several keys is
+    /// refused. Default: `true`.
     fn uses_key(&self) -> bool {
         true
     }
@@ -105,8 +108,9 @@ pub trait EventModel: Model {
 
 /// Reads a history from the events of a Jepsen test, in either [`Notation`].
 ///
-/// The time of an event in the history is its number in [the order of the events](super#fields). An operation that ends with
-/// `:info`, or has no end, is [`Outcome::Unknown`]: it may take effect at any later time. Events of the nemesis are ignored.
+/// The time of an event in the history is its number in [the order of the events](super#fields). An
+/// operation that ends with `:info`, or has no end, is [`Outcome::Unknown`]: it may take effect at
+/// any later time. Events of the nemesis are ignored.
 ///
 /// # Errors
 ///

@@ -1,8 +1,9 @@
 //! Finds the order in which the events of a file happened.
 //!
-//! That is the order of the file, unless the `:time` or the `:index` of the events contradicts it. Then the times decide, as in
-//! the concatenated files of several clients. If the times cannot decide, the file is refused. An `:index` that rises with
-//! every event confirms the order of the file, whatever the times say.
+//! That is the order of the file, unless the `:time` or the `:index` of the events contradicts it.
+//! Then the times decide, as in the concatenated files of several clients. If the times cannot
+//! decide, the file is refused. An `:index` that rises with every event confirms the order of the
+//! file, whatever the times say.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -24,7 +25,8 @@ pub(super) struct When {
     pub(super) index: Option<Edn>,
 }
 
-/// The order of events with the same time. Their operations overlap, unless they are of one process.
+/// The order of events with the same time. Their operations overlap, unless they are of one
+/// process.
 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
 enum Rank {
     Request,
@@ -47,7 +49,8 @@ pub(super) struct Timeline {
     last_index: Option<i64>,
     /// Whether an event has no `:index`, or none above that of the event before it.
     is_unconfirmed: bool,
-    /// The first reason why the times cannot decide. It counts once the order of the file is unconfirmed.
+    /// The first reason why the times cannot decide. It counts once the order of the file is
+    /// unconfirmed.
     refusal: Option<FormatError>,
     /// The first event that is out of order, and what to do about it.
     contradiction: Option<(Place, String)>,
@@ -178,7 +181,8 @@ impl Timeline {
         }
     }
 
-    /// Replaces the numbers of events in `operations` by their numbers in time. Notes which order was ignored.
+    /// Replaces the numbers of events in `operations` by their numbers in time. Notes which order
+    /// was ignored.
     pub(super) fn apply<I, O>(
         self,
         operations: &mut [Operation<I, O>],
@@ -191,7 +195,8 @@ impl Timeline {
             ignored.time.get_or_insert(place);
             return Ok(());
         }
-        // Some recorders copy the time of a request into its answer. Only the file says when such an answer arrived.
+        // Some recorders copy the time of a request into its answer. Only the file says when such
+        // an answer arrived.
         if self.has_durations == Some(false) {
             if !self.are_requests_mixed {
                 return Ok(());

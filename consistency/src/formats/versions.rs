@@ -1,7 +1,8 @@
 //! Recognizes values that carry a version.
 //!
-//! Some stores return a version with each value, and their tests record both, as `[version value]`. A request cannot know the
-//! version, and has `[nil value]` or the value alone. A model compares whole values, so it gets the value without the version.
+//! Some stores return a version with each value, and their tests record both, as `[version value]`.
+//! A request cannot know the version, and has `[nil value]` or the value alone. A model compares
+//! whole values, so it gets the value without the version.
 
 use alloc::collections::VecDeque;
 use std::io::BufRead;
@@ -139,7 +140,8 @@ impl Versions {
     }
 }
 
-/// Returns the value of a request that leaves a place for the version, such as `[nil value]` or `{:value 3}`.
+/// Returns the value of a request that leaves a place for the version, such as `[nil value]` or
+/// `{:value 3}`.
 fn only_value(request: &Edn) -> Option<&Edn> {
     match request {
         Edn::Vector(all) | Edn::List(all) if all.len() > 1 => {

@@ -16,13 +16,14 @@ use alloc::vec::Vec;
 
 /// One operation of one client: the request, the answer, and both times.
 ///
-/// Times are nanoseconds of **one** monotonic clock. An operation precedes another if it returned strictly before the
-/// other was called. Otherwise they are concurrent. Read the clock before you send the request and after the answer has
-/// arrived. An interval that is too long can hide a violation. One that is too short can report a violation that does
-/// not exist.
+/// Times are nanoseconds of **one** monotonic clock. An operation precedes another if it returned
+/// strictly before the other was called. Otherwise they are concurrent. Read the clock before you
+/// send the request and after the answer has arrived. An interval that is too long can hide a
+/// violation. One that is too short can report a violation that does not exist.
 ///
-/// If a client **retries** a request with an idempotency key, record one operation, from the first attempt to the
-/// answer. Two operations would be wrong, because the second would return what happened before its call:
+/// If a client **retries** a request with an idempotency key, record one operation, from the first
+/// attempt to the answer. Two operations would be wrong, because the second would return what
+/// happened before its call:
 ///
 /// ```
 /// use quorate_consistency::{
@@ -49,7 +50,8 @@ pub struct Operation<I, O> {
     pub output: Outcome<O>,
     /// When the operation was called, in nanoseconds.
     pub call: u64,
-    /// When the operation returned, in nanoseconds. Ignored if the outcome is [`Unknown`](Outcome::Unknown).
+    /// When the operation returned, in nanoseconds. Ignored if the outcome is
+    /// [`Unknown`](Outcome::Unknown).
     pub ret: u64,
 }
 
@@ -93,12 +95,13 @@ impl<I, O> Operation<I, O> {
 
 /// What a client was told.
 ///
-/// A timeout, a lost connection or a crash is [`Unknown`](Self::Unknown), never [`Failed`](Self::Failed). Confusing the
-/// two is the most common mistake in recorded histories: the operation can still take effect later, and then the check
-/// reports a violation that does not exist.
+/// A timeout, a lost connection or a crash is [`Unknown`](Self::Unknown), never
+/// [`Failed`](Self::Failed). Confusing the two is the most common mistake in recorded histories:
+/// the operation can still take effect later, and then the check reports a violation that does not
+/// exist.
 ///
-/// If a condition was not met, such as a compare-and-set that found another value, that is an answer, and belongs into
-/// `Ok`.
+/// If a condition was not met, such as a compare-and-set that found another value, that is an
+/// answer, and belongs into `Ok`.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Outcome<O> {
@@ -112,7 +115,8 @@ pub enum Outcome<O> {
 
 /// Everything that a set of clients recorded.
 ///
-/// The order of the operations does not matter, only their times. Verdicts refer to operations by their index.
+/// The order of the operations does not matter, only their times. Verdicts refer to operations by
+/// their index.
 ///
 /// ```
 /// use quorate_consistency::{History, Operation, RegisterInput, RegisterOutput};

@@ -7,15 +7,16 @@ use crate::{Level, Model};
 
 /// An operation with its consistency level and session: one line of a history file.
 ///
-/// One recording can be used for several checks. [`linearizable`] selects the operations for a linearizability check,
-/// and [`key_value_accesses`](crate::key_value_accesses) those for a session check.
+/// One recording can be used for several checks. [`linearizable`] selects the operations for a
+/// linearizability check, and [`key_value_accesses`](crate::key_value_accesses) those for a session
+/// check.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]
 pub struct Record<I, O> {
     pub operation: Operation<I, O>,
-    /// The level that a read requested, or the weaker one at which it was served. `None` means linearizable. Ignored
-    /// for writes.
+    /// The level that a read requested, or the weaker one at which it was served. `None` means
+    /// linearizable. Ignored for writes.
     pub level: Option<Level>,
     /// The session of the operation, if it had a session token.
     pub session: Option<u64>,

@@ -2,7 +2,8 @@
 
 use super::{History, Operation, Outcome};
 
-/// Identifies an operation of a [`Recorder`], or a transaction of a [`Monitor`](crate::isolation::Monitor).
+/// Identifies an operation of a [`Recorder`], or a transaction of a
+/// [`Monitor`](crate::isolation::Monitor).
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct OperationId(pub(crate) usize);
 
@@ -44,7 +45,8 @@ impl<I, O> Recorder<I, O> {
 
     /// Records the outcome of an operation. Call this after the answer has arrived.
     ///
-    /// Returns `false` if the outcome was already known. A late answer replaces [`Outcome::Unknown`].
+    /// Returns `false` if the outcome was already known. A late answer replaces
+    /// [`Outcome::Unknown`].
     pub fn ret(&mut self, id: OperationId, outcome: Outcome<O>, now_ns: u64) -> bool {
         match self.history.operations.get_mut(id.0) {
             Some(operation) if operation.ret == u64::MAX => {

@@ -8,12 +8,12 @@ use crate::History;
 
 /// Recorded transactions.
 ///
-/// A transaction is an [`Operation`](crate::Operation) whose input is a list of actions and whose output has one answer
-/// for each. An aborted transaction has [failed](crate::Outcome::Failed). The operations of one process are in the
-/// order in which it called them.
+/// A transaction is an [`Operation`](crate::Operation) whose input is a list of actions and whose
+/// output has one answer for each. An aborted transaction has [failed](crate::Outcome::Failed). The
+/// operations of one process are in the order in which it called them.
 ///
-/// Some file formats have no times. Their operations are called at 0 and return at `u64::MAX`, so that none precedes
-/// another in real time.
+/// Some file formats have no times. Their operations are called at 0 and return at `u64::MAX`, so
+/// that none precedes another in real time.
 ///
 /// ```
 /// use quorate_consistency::{Action, Operation, Seen, Transactions};

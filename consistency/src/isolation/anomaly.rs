@@ -5,10 +5,11 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-/// Transactions that contradict a promise. [`verify_anomaly`](super::verify_anomaly) checks them, and
-/// [`explain`](Self::explain) describes them in words.
+/// Transactions that contradict a promise. [`verify_anomaly`](super::verify_anomaly) checks them,
+/// and [`explain`](Self::explain) describes them in words.
 ///
-/// Transactions are named by their index in the history, and their actions by the index in the transaction.
+/// Transactions are named by their index in the history, and their actions by the index in the
+/// transaction.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[allow(missing_docs)]
 pub struct Anomaly {
@@ -33,7 +34,8 @@ pub enum Proof {
         key: Bytes,
         first: usize,
         second: usize,
-        /// Why `first` did not write before `second`, and why `second` did not write before `first`.
+        /// Why `first` did not write before `second`, and why `second` did not write before
+        /// `first`.
         proofs: Box<[Self; 2]>,
     },
 }
@@ -102,7 +104,8 @@ pub enum Because {
     Missed(usize, usize),
 }
 
-/// The name of an anomaly. `Display` writes it as engineers call it, with the name of Adya's theory.
+/// The name of an anomaly. `Display` writes it as engineers call it, with the name of Adya's
+/// theory.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub enum AnomalyKind {

@@ -1,7 +1,8 @@
 //! Counts the anomalies that one read or two transactions show.
 //!
-//! A history can have exponentially many cycles, so nobody can count all anomalies. This module compares each transaction with its
-//! neighbours: the writers of the versions that it read, and of the versions that follow those that it read or wrote.
+//! A history can have exponentially many cycles, so nobody can count all anomalies. This module
+//! compares each transaction with its neighbours: the writers of the versions that it read, and of
+//! the versions that follow those that it read or wrote.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -19,14 +20,16 @@ use super::{
 };
 use crate::{Inconclusive, Outcome, Transactions};
 
-/// The maximum number of reads, and of writes, of a transaction that are compared with a neighbour. This keeps the time linear.
+/// The maximum number of reads, and of writes, of a transaction that are compared with a neighbour.
+/// This keeps the time linear.
 const COMPARED: usize = 32;
 
 /// How often a history shows one kind of anomaly.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Tally {
-    /// The number of transactions with such a read, or of pairs of transactions with such a cycle. The history may have more.
+    /// The number of transactions with such a read, or of pairs of transactions with such a cycle.
+    /// The history may have more.
     pub at_least: usize,
     /// The first of them.
     pub example: Anomaly,
@@ -35,11 +38,12 @@ pub struct Tally {
 }
 
 impl Diagnosis {
-    /// Counts the anomalies that one read or two transactions show, in linear time. Takes the history and the options of this
-    /// diagnosis. `go_on` is called every few milliseconds, and `false` ends the count early.
+    /// Counts the anomalies that one read or two transactions show, in linear time. Takes the
+    /// history and the options of this diagnosis. `go_on` is called every few milliseconds, and
+    /// `false` ends the count early.
     ///
-    /// These anomalies are the simplest ones, so they become the proofs of the promises that they break. That may decide a promise
-    /// that was undecided.
+    /// These anomalies are the simplest ones, so they become the proofs of the promises that they
+    /// break. That may decide a promise that was undecided.
     pub fn count_anomalies(
         &mut self,
         history: &Transactions,
@@ -49,7 +53,8 @@ impl Diagnosis {
         self.count_packed_anomalies(history, &Packed::default(), options, go_on)
     }
 
-    /// Like [`count_anomalies`](Self::count_anomalies), for a history whose actions are in `packed`.
+    /// Like [`count_anomalies`](Self::count_anomalies), for a history whose actions are in
+    /// `packed`.
     #[doc(hidden)]
     pub fn count_packed_anomalies(
         &mut self,
@@ -169,7 +174,8 @@ struct Pairs<'a, 'b> {
     facts: &'b Facts<'a>,
     /// For each version, a version that is known to be later, or `NONE`.
     later: Vec<u32>,
-    /// For each version, the first version of the same object that its writer read; `NONE` for a blind write.
+    /// For each version, the first version of the same object that its writer read; `NONE` for a
+    /// blind write.
     replaced: Vec<u32>,
 }
 

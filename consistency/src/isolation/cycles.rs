@@ -1,7 +1,8 @@
 //! Finds the cycles that a promise forbids, for one order of the versions.
 //!
-//! A promise is kept if the versions of each key have an order without such a cycle. Lists show that order, so one look decides.
-//! For registers, and for appends that nobody read, [`search`](super::search) tries other orders.
+//! A promise is kept if the versions of each key have an order without such a cycle. Lists show
+//! that order, so one look decides. For registers, and for appends that nobody read,
+//! [`search`](super::search) tries other orders.
 
 use alloc::vec::Vec;
 
@@ -91,8 +92,8 @@ impl<'a> Cycles<'a> {
         shorter.collect()
     }
 
-    /// Returns the transactions that are part of a cycle of any kind, and such cycles if the promise is serializable. All other
-    /// cycles are among these transactions.
+    /// Returns the transactions that are part of a cycle of any kind, and such cycles if the
+    /// promise is serializable. All other cycles are among these transactions.
     fn in_cycles(&self, promise: Promise, steps: u64) -> (Vec<bool>, Vec<Vec<Step>>) {
         let scope = Scope {
             facts: self.facts,

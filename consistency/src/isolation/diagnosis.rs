@@ -21,13 +21,15 @@ use crate::{Budget, Inconclusive, Outcome, Transactions, Verdict};
 /// How to read a history.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Options {
-    /// Whether [`Action::Append`](crate::Action::Append) adds to a set, whose order says nothing. Default: it appends to a list.
+    /// Whether [`Action::Append`](crate::Action::Append) adds to a set, whose order says nothing.
+    /// Default: it appends to a list.
     pub sets: bool,
-    /// The value that every register has at first. Default: none. If a transaction that may have committed also writes
-    /// this value to a register, all reads of it count as reads of that write.
+    /// The value that every register has at first. Default: none. If a transaction that may have
+    /// committed also writes this value to a register, all reads of it count as reads of that
+    /// write.
     pub initial: Option<Bytes>,
-    /// The limit for the search for an order of writes that nobody saw. Default: 50 million steps, and 512 MiB for what
-    /// the search learns.
+    /// The limit for the search for an order of writes that nobody saw. Default: 50 million steps,
+    /// and 512 MiB for what the search learns.
     pub budget: Budget,
 }
 
@@ -112,7 +114,8 @@ impl Unusable {
 /// Which promises a history keeps.
 #[derive(Clone, Debug)]
 pub struct Diagnosis {
-    /// Each promise that was examined. Those about real time are missing if the history has no times.
+    /// Each promise that was examined. Those about real time are missing if the history has no
+    /// times.
     found: Vec<(Promise, Found)>,
     anomalies: Vec<Anomaly>,
 }
@@ -125,8 +128,8 @@ enum Found {
     Undecided(Inconclusive),
 }
 
-/// Finds out which promises a history keeps. All are [undecided](Inconclusive::NoAnswers) if it has transactions, and none
-/// committed.
+/// Finds out which promises a history keeps. All are [undecided](Inconclusive::NoAnswers) if it has
+/// transactions, and none committed.
 ///
 /// # Errors
 ///
@@ -143,8 +146,9 @@ pub fn diagnose(history: &Transactions, options: &Options) -> Result<Diagnosis, 
 
 /// Like [`diagnose`], but works on `expected` first, and lets the caller end each search.
 ///
-/// `go_on` is called every few milliseconds. If it returns `false`, the current promise stays undecided, and the next one begins with
-/// another call. [`Options::budget`] also limits the searches. `expected` may use all of it.
+/// `go_on` is called every few milliseconds. If it returns `false`, the current promise stays
+/// undecided, and the next one begins with another call. [`Options::budget`] also limits the
+/// searches. `expected` may use all of it.
 ///
 /// ```
 /// use quorate_consistency::isolation::{Options, Promise, diagnose_while};
@@ -215,7 +219,8 @@ pub(super) fn examine(
         anomalies: Vec::new(),
     };
     let mut diagnosis = examine(Unanswered::CommittedIfRead, nothing)?;
-    // Read uncommitted allows reads of transactions that were rolled back, so a read does not prove a commit there.
+    // Read uncommitted allows reads of transactions that were rolled back, so a read does not prove
+    // a commit there.
     let mut outcomes = history.operations.iter().map(|one| &one.output);
     if outcomes.any(|outcome| *outcome == Outcome::Unknown) && diagnosis.reopen_read_uncommitted() {
         diagnosis = examine(Unanswered::RolledBack, diagnosis)?;
@@ -308,7 +313,8 @@ fn proves_nothing(history: &Transactions, packed: &Packed) -> bool {
         })
 }
 
-/// Whether the history says when its transactions were called and returned. Some file formats do not.
+/// Whether the history says when its transactions were called and returned. Some file formats do
+/// not.
 pub(super) fn has_times(history: &Transactions) -> bool {
     let mut operations = history.operations.iter();
     operations.any(|operation| operation.call != 0 || operation.ret != u64::MAX)
@@ -331,8 +337,8 @@ impl Diagnosis {
         kept().filter(is_strongest).collect()
     }
 
-    /// Returns the weakest promises that the history breaks, each with an anomaly that proves it. All promises that imply one of
-    /// them are broken, too.
+    /// Returns the weakest promises that the history breaks, each with an anomaly that proves it.
+    /// All promises that imply one of them are broken, too.
     pub fn broken(&self) -> Vec<(Promise, &Anomaly)> {
         let broken = || {
             Promise::all().filter_map(|promise| match self.found(promise) {
@@ -384,7 +390,8 @@ impl Diagnosis {
         self.found(promise).is_none()
     }
 
-    /// Lets the cycles that break read uncommitted break only read committed. Returns whether there was one.
+    /// Lets the cycles that break read uncommitted break only read committed. Returns whether there
+    /// was one.
     fn reopen_read_uncommitted(&mut self) -> bool {
         let mut is_reopened = false;
         for (promise, found) in &mut self.found {

@@ -125,7 +125,8 @@ impl<'a, 'b> Examination<'a, 'b> {
             return self.decide(promise, steps, diagnosis);
         }
         let searched = if is_strong && self.has_registers {
-            // A search without enough steps still leaves one look at the order in which the transactions returned.
+            // A search without enough steps still leaves one look at the order in which the
+            // transactions returned.
             self.search_by_call(promise).or_else(|gave_up| {
                 self.meter.pass(0)?;
                 let serial = sequence(self.facts, &simulate(self.facts, true));
@@ -150,7 +151,8 @@ impl<'a, 'b> Examination<'a, 'b> {
         Ok(())
     }
 
-    /// Most stores keep snapshot isolation nearly everywhere, and its search is faster than those of the weaker isolations.
+    /// Most stores keep snapshot isolation nearly everywhere, and its search is faster than those
+    /// of the weaker isolations.
     fn improve_guess(&mut self, steps: u64, diagnosis: &mut Diagnosis) {
         self.meter.left = steps.min(GUESS_STEPS * self.facts.counts.len() as u64);
         let search = self.search(Promise::SNAPSHOT_ISOLATION, &by_call(self.facts));
@@ -183,8 +185,8 @@ impl<'a, 'b> Examination<'a, 'b> {
     }
 }
 
-/// Decides a promise if an order of the versions has no forbidden cycle, or one that every order has. The budget does not limit
-/// the work on the graph, so that lists are judged with any budget.
+/// Decides a promise if an order of the versions has no forbidden cycle, or one that every order
+/// has. The budget does not limit the work on the graph, so that lists are judged with any budget.
 fn look(
     facts: &Facts<'_>,
     cycles: &mut Cycles<'_>,

@@ -15,8 +15,9 @@ use crate::{Outcome, Transactions};
 
 /// The versions of each object, and the transactions that wrote and read them.
 ///
-/// An object is a register, a list, or one element of a set. Its versions have consecutive numbers. The first one is its initial
-/// state. The order of the next ones is known, and the last ones, from [`Object::open`] on, may have any order.
+/// An object is a register, a list, or one element of a set. Its versions have consecutive numbers.
+/// The first one is its initial state. The order of the next ones is known, and the last ones, from
+/// [`Object::open`] on, may have any order.
 pub(super) struct Facts<'a> {
     pub(super) history: &'a Transactions,
     packed: &'a Packed,
@@ -60,7 +61,8 @@ pub(super) struct Object {
 }
 
 impl<'a> Facts<'a> {
-    /// Returns two edges that contradict each other if the writes of two transactions to a list are mixed.
+    /// Returns two edges that contradict each other if the writes of two transactions to a list are
+    /// mixed.
     pub(super) fn new(index: &Index<'a>, reads: Reads) -> Result<Self, [Edge; 2]> {
         let operations = &index.history.operations;
         let mut facts = Self {
@@ -77,7 +79,8 @@ impl<'a> Facts<'a> {
             readers_of: Vec::new(),
             previous: vec![NONE; operations.len()],
         };
-        // The version of each write, the last one of each transaction, and the first one of each key.
+        // The version of each write, the last one of each transaction, and the first one of each
+        // key.
         let mut version_of = vec![NONE; index.writes.len()];
         let mut last_of = vec![NONE; operations.len()];
         let mut initial_of = vec![NONE; index.keys.len()];
@@ -106,7 +109,8 @@ impl<'a> Facts<'a> {
                             facts.next(index, write, initial, &mut last_of)?;
                     }
                     facts.close();
-                    // A transaction of which the longest read saw a part can have written the rest at once.
+                    // A transaction of which the longest read saw a part can have written the rest
+                    // at once.
                     let known = facts.versions.len();
                     for &write in unseen {
                         let last = last_of[index.writes[write as usize].operation as usize];
@@ -246,7 +250,8 @@ impl<'a> Facts<'a> {
             });
             let last = &mut last[process as usize].1;
             self.previous[number] = *last;
-            // Nothing comes after an unknown transaction: it may take effect later than the next one.
+            // Nothing comes after an unknown transaction: it may take effect later than the next
+            // one.
             if matches!(operation.output, Outcome::Ok(_)) {
                 *last = number as u32;
             }
@@ -266,8 +271,9 @@ impl<'a> Facts<'a> {
         })
     }
 
-    /// Whether a version is before another one of its object in every order: it is the initial state, a list shows it, or the
-    /// writer of the later version had read it. The last reason only counts `with_reads`.
+    /// Whether a version is before another one of its object in every order: it is the initial
+    /// state, a list shows it, or the writer of the later version had read it. The last reason only
+    /// counts `with_reads`.
     pub(super) fn is_known(&self, Pair { first, later }: Pair, with_reads: bool) -> bool {
         let reads = self.reads(self.versions[later].writer);
         first.0 < self.objects[self.versions[first].object as usize].open

@@ -1,7 +1,8 @@
 //! Cycles of transactions that each come before the next.
 //!
-//! Every isolation without a rule about what a transaction sees is a question about cycles in one graph. Each transaction has
-//! a start, when it reads, and a commit, when it writes. The isolation decides which of them an edge connects:
+//! Every isolation without a rule about what a transaction sees is a question about cycles in one
+//! graph. Each transaction has a start, when it reads, and a commit, when it writes. The isolation
+//! decides which of them an edge connects:
 //!
 //! | edge | read uncommitted | read committed | prefix | snapshot | serializable |
 //! |---|---|---|---|---|---|
@@ -187,7 +188,8 @@ impl Graph {
         (node < 2 * self.transactions).then_some(node / 2)
     }
 
-    /// Numbers the strongly connected components with several nodes (Tarjan, 1972). Other nodes have `NONE`.
+    /// Numbers the strongly connected components with several nodes (Tarjan, 1972). Other nodes
+    /// have `NONE`.
     pub(super) fn components(&self) -> Vec<u32> {
         let nodes = self.starts.len() - 1;
         // While a node is on the stack, the lowest number that it reaches.
@@ -251,7 +253,8 @@ impl Graph {
         (0..self.transactions).map(is_member).collect()
     }
 
-    /// Returns a short cycle of each component, the shortest one first. Looks for shorter ones for this number of edges.
+    /// Returns a short cycle of each component, the shortest one first. Looks for shorter ones for
+    /// this number of edges.
     pub(super) fn cycles(
         &self,
         scope: Scope<'_, '_>,
@@ -438,7 +441,8 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Returns the shortest cycle through a node, if it is shorter than `most`, with its length in transactions.
+    /// Returns the shortest cycle through a node, if it is shorter than `most`, with its length in
+    /// transactions.
     fn shortest(&mut self, first: u32, most: u32) -> Option<(u32, Vec<End>)> {
         self.round += 1;
         let mut queue = VecDeque::from([(first, 0)]);

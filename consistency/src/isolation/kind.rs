@@ -26,7 +26,8 @@ pub(super) fn kind_of(proof: &Proof) -> AnomalyKind {
     }
 }
 
-/// Returns the case that names a proof. It is the mildest one, as nobody knows which of them happened.
+/// Returns the case that names a proof. It is the mildest one, as nobody knows which of them
+/// happened.
 fn mildest(proof: &Proof) -> &Proof {
     let mildest = proof.cases().max_by_key(|case| kind_of(case) as u8);
     mildest.unwrap_or(proof)
@@ -94,7 +95,8 @@ fn is_one_key(cycle: &[Edge]) -> bool {
 }
 
 impl Anomaly {
-    /// Returns the names that Elle has for this anomaly, such as `G-single-realtime`. Elle has none for a garbage read.
+    /// Returns the names that Elle has for this anomaly, such as `G-single-realtime`. Elle has none
+    /// for a garbage read.
     pub fn elle_names(&self, history: &Transactions, options: &Options) -> Vec<String> {
         let names: &[&str] = match *mildest(&self.proof) {
             Proof::Misread {
@@ -143,7 +145,8 @@ fn class_of(cycle: &[Edge]) -> &'static str {
     }
 }
 
-/// Whether the transaction whose update was lost had read the key, too. Elle speaks of a lost update only then.
+/// Whether the transaction whose update was lost had read the key, too. Elle speaks of a lost
+/// update only then.
 fn both_read(history: &Transactions, cycle: &[Edge]) -> bool {
     cycle.iter().any(|edge| {
         let (Because::Overwritten(write, _), Some(writer)) =
@@ -184,7 +187,8 @@ fn is_built_on(history: &Transactions, writer: usize, reader: usize, read: usize
 }
 
 impl AnomalyKind {
-    /// Returns the name in the theory of Adya; `None` if it has none. See also [`Anomaly::elle_names`].
+    /// Returns the name in the theory of Adya; `None` if it has none. See also
+    /// [`Anomaly::elle_names`].
     pub const fn adya(self) -> Option<&'static str> {
         Some(match self {
             Self::AbortedRead => "G1a",

@@ -14,7 +14,8 @@ pub struct Effort {
     pub promise: Promise,
     /// Whether this work is needed to decide the expected promise.
     pub is_expected: bool,
-    /// Whether the history keeps the expected promise; `None` until the work on that promise has decided it.
+    /// Whether the history keeps the expected promise; `None` until the work on that promise has
+    /// decided it.
     pub keeps_expected: Option<bool>,
     /// About how many transactions are in order. This can go down, and stays 0 for some promises.
     pub placed: usize,
@@ -66,7 +67,8 @@ impl<'a> Meter<'a> {
         self.pass(steps)
     }
 
-    /// Counts work that the budget does not limit. After the caller has said no, each call asks again.
+    /// Counts work that the budget does not limit. After the caller has said no, each call asks
+    /// again.
     pub(super) fn pass(&mut self, steps: u64) -> Result<(), GaveUp> {
         self.until_question = self.until_question.saturating_sub(steps);
         if self.until_question == 0 {

@@ -1,8 +1,10 @@
-//! Finds out which promises a database kept: read committed, snapshot isolation, serializable and others.
+//! Finds out which promises a database kept: read committed, snapshot isolation, serializable and
+//! others.
 //!
-//! Two clients read the same balance at the same time, and each writes a new one. One withdrawal is lost, and no test that checks
-//! one operation at a time notices. [`diagnose`] looks at recorded transactions, and returns the strongest [`Promise`]s that the
-//! database kept. For each one that it broke, it shows a few transactions that prove it.
+//! Two clients read the same balance at the same time, and each writes a new one. One withdrawal is
+//! lost, and no test that checks one operation at a time notices. [`diagnose`] looks at recorded
+//! transactions, and returns the strongest [`Promise`]s that the database kept. For each one that
+//! it broke, it shows a few transactions that prove it.
 //!
 //! ```
 //! use quorate_consistency::isolation::{Options, Promise, diagnose};
@@ -25,27 +27,33 @@
 //! # Ok::<(), quorate_consistency::isolation::Unusable>(())
 //! ```
 //!
-//! [`Anomaly::explain`] puts a proof into words, and [`Diagnosis::count_anomalies`] says how often each kind of anomaly occurs at least.
+//! [`Anomaly::explain`] puts a proof into words, and [`Diagnosis::count_anomalies`] says how often
+//! each kind of anomaly occurs at least.
 //!
-//! [`Monitor`] checks transactions while clients run, for days if you like, and reports the first anomaly.
+//! [`Monitor`] checks transactions while clients run, for days if you like, and reports the first
+//! anomaly.
 //!
 //! # What to record
 //!
-//! - **Lists** say the most: append to a key, and read all of it. They show the order of the writes. Registers, sets and counters
-//!   work as well.
-//! - Write each value once for each key, also when you retry. Add different powers of two to a counter.
+//! - **Lists** say the most: append to a key, and read all of it. They show the order of the
+//!   writes. Registers, sets and counters work as well.
+//! - Write each value once for each key, also when you retry. Add different powers of two to a
+//!   counter.
 //! - Begin with empty keys, or set [`Options::initial`].
-//! - Record a transaction that was rolled back as [`Outcome::Failed`](crate::Outcome::Failed), and one whose commit has no answer as
-//!   [`Outcome::Unknown`](crate::Outcome::Unknown). A history keeps a promise if it does so with some outcome of each such
-//!   transaction.
+//! - Record a transaction that was rolled back as [`Outcome::Failed`](crate::Outcome::Failed), and
+//!   one whose commit has no answer as [`Outcome::Unknown`](crate::Outcome::Unknown). A history
+//!   keeps a promise if it does so with some outcome of each such transaction.
 //!
 //! # Limits
 //!
-//! - A history shows what happened, not what can happen. Record many short transactions on few keys.
-//! - Lists and sets take linear time and memory, apart from reads of sets, which take time for each element of the set.
-//! - Nobody sees the order of the writes to a register, and finding it is NP-complete. Times or long sessions keep that search short. It may
-//!   give up after [`Options::budget`] if a history has neither, if a thousand transactions run at once on a few keys, or if a read
-//!   is very stale and the promise allows stale reads.
+//! - A history shows what happened, not what can happen. Record many short transactions on few
+//!   keys.
+//! - Lists and sets take linear time and memory, apart from reads of sets, which take time for each
+//!   element of the set.
+//! - Nobody sees the order of the writes to a register, and finding it is NP-complete. Times or
+//!   long sessions keep that search short. It may give up after [`Options::budget`] if a history
+//!   has neither, if a thousand transactions run at once on a few keys, or if a read is very stale
+//!   and the promise allows stale reads.
 //! - Predicates, such as `WHERE balance > 0`, are not recorded, so phantoms are not found.
 
 mod anomaly;

@@ -18,14 +18,17 @@ const CHUNK: usize = 1 << 16;
 /// With more actions or texts, their numbers might not fit into 32 bits.
 const MOST: usize = 1 << 30;
 
-/// The actions and answers that were moved out of the transactions of a history. Only the `quorate` command needs this.
+/// The actions and answers that were moved out of the transactions of a history. Only the `quorate`
+/// command needs this.
 ///
-/// An [`Action`] and its [`Seen`] take 112 bytes, and 32 more for each element of a list. Here they take 16 bytes: each text is
-/// kept once, and the reads of a list share their elements. A packed transaction keeps its process, its times and its outcome.
+/// An [`Action`] and its [`Seen`] take 112 bytes, and 32 more for each element of a list. Here they
+/// take 16 bytes: each text is kept once, and the reads of a list share their elements. A packed
+/// transaction keeps its process, its times and its outcome.
 #[doc(hidden)]
 #[derive(Default)]
 pub struct Packed {
-    /// For each transaction, where its actions begin and end. Empty if the transaction holds them itself.
+    /// For each transaction, where its actions begin and end. Empty if the transaction holds them
+    /// itself.
     spans: Vec<(u32, u32)>,
     /// The key of each action, and what was done with it.
     actions: Vec<(Text, Kept)>,
@@ -69,8 +72,8 @@ pub(super) enum Deed<'a> {
 }
 
 impl Packed {
-    /// Moves the actions out of the finished transaction with this number. One whose answers do not fit its actions stays as it
-    /// is, so that the check can refuse it.
+    /// Moves the actions out of the finished transaction with this number. One whose answers do not
+    /// fit its actions stays as it is, so that the check can refuse it.
     pub fn pack(&mut self, number: usize, transaction: &mut Transaction) {
         let is_full = self.actions.len().max(self.texts.len()) > MOST;
         if is_full || transaction.input.is_empty() || !has_fitting_answers(transaction) {
@@ -107,8 +110,9 @@ impl Packed {
         self.spans.swap(one, other);
     }
 
-    /// Unpacks the actions that are needed to explain these anomalies: those of each transaction that shares a key with one of
-    /// their transactions. A value that nobody wrote needs all actions, because it may be the initial value of every key.
+    /// Unpacks the actions that are needed to explain these anomalies: those of each transaction
+    /// that shares a key with one of their transactions. A value that nobody wrote needs all
+    /// actions, because it may be the initial value of every key.
     pub fn unpack_for<'a>(
         self,
         anomalies: impl IntoIterator<Item = &'a Anomaly>,
@@ -162,7 +166,8 @@ impl Packed {
         }
     }
 
-    /// Returns the key and the deed of each action of the transaction with this number, whether it is packed or not.
+    /// Returns the key and the deed of each action of the transaction with this number, whether it
+    /// is packed or not.
     pub(super) fn deeds<'a>(
         &'a self,
         number: usize,
@@ -197,7 +202,8 @@ impl Packed {
             .find(hash, |number| self.texts[number as usize] == text)
     }
 
-    /// Returns the number of a text. A new one is copied, because the original may keep a whole line alive.
+    /// Returns the number of a text. A new one is copied, because the original may keep a whole
+    /// line alive.
     fn text(&mut self, text: &Bytes) -> Text {
         let hash = hash_of(text);
         Text(self.find(hash, text).unwrap_or_else(|| {
@@ -211,7 +217,8 @@ impl Packed {
         }))
     }
 
-    /// Keeps a read of a list. It shares the elements of the last read of its key, unless the two contradict each other.
+    /// Keeps a read of a list. It shares the elements of the last read of its key, unless the two
+    /// contradict each other.
     fn list(&mut self, key: Text, read: &[Bytes]) -> Kept {
         let mut list = self.list_of[key.0 as usize];
         let agrees = |known: &Vec<Bytes>| known.iter().zip(read).all(|(one, other)| one == other);

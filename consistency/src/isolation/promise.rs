@@ -8,8 +8,8 @@ use thiserror::Error;
 
 /// How far transactions are kept apart, from the weakest to the strongest.
 ///
-/// Each isolation implies all before it, except that [`ParallelSnapshot`](Self::ParallelSnapshot) does not imply
-/// [`Prefix`](Self::Prefix).
+/// Each isolation implies all before it, except that [`ParallelSnapshot`](Self::ParallelSnapshot)
+/// does not imply [`Prefix`](Self::Prefix).
 ///
 /// ```
 /// use quorate_consistency::isolation::Isolation;
@@ -27,8 +27,8 @@ pub enum Isolation {
     MonotonicView,
     /// A transaction sees either all or nothing of another one.
     ReadAtomic,
-    /// Like [`ReadAtomic`](Self::ReadAtomic). With [`Order::Session`], a transaction also sees what the sessions that it read
-    /// from had done before.
+    /// Like [`ReadAtomic`](Self::ReadAtomic). With [`Order::Session`], a transaction also sees what
+    /// the sessions that it read from had done before.
     Pram,
     /// A transaction that sees another one also sees everything that the other one saw.
     Causal,
@@ -36,7 +36,8 @@ pub enum Isolation {
     Prefix,
     /// No update is lost. Two readers may see two writes in different orders.
     ParallelSnapshot,
-    /// Each transaction reads from a snapshot, and of two concurrent transactions only one may write a key.
+    /// Each transaction reads from a snapshot, and of two concurrent transactions only one may
+    /// write a key.
     Snapshot,
     /// The transactions could have run one after the other.
     Serializable,
@@ -95,7 +96,8 @@ impl Order {
     pub const ALL: [Self; 3] = [Self::Any, Self::Session, Self::RealTime];
 }
 
-/// An isolation, and the order that it respects. `Display` and `FromStr` use the names of the field.
+/// An isolation, and the order that it respects. `Display` and `FromStr` use the names of the
+/// field.
 ///
 /// | `isolation` | [`Order::Any`] | [`Order::Session`] | [`Order::RealTime`] |
 /// |---|---|---|---|
@@ -228,8 +230,8 @@ fn split(name: &str) -> (Option<Order>, &str) {
 impl FromStr for Promise {
     type Err = UnknownPromise;
 
-    /// Accepts the names of `Display`, SQL, Elle and Adya in any case, with spaces, `-` or `_` between the words. Refuses
-    /// `repeatable read`, whose meaning depends on the database.
+    /// Accepts the names of `Display`, SQL, Elle and Adya in any case, with spaces, `-` or `_`
+    /// between the words. Refuses `repeatable read`, whose meaning depends on the database.
     fn from_str(text: &str) -> Result<Self, UnknownPromise> {
         let asked = plain(text);
         if let Some(named) = Self::all().find(|one| plain(&alloc::format!("{one}")) == asked) {

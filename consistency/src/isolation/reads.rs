@@ -36,7 +36,8 @@ pub(super) struct Wrong {
 pub(super) enum Unanswered {
     /// The only outcome that can keep read committed.
     CommittedIfRead,
-    /// Keeps read uncommitted if any outcome does, because these writes then need no place in an order.
+    /// Keeps read uncommitted if any outcome does, because these writes then need no place in an
+    /// order.
     RolledBack,
 }
 
@@ -45,7 +46,8 @@ pub(super) struct Reads {
     pub(super) sights: Vec<Sight>,
     /// Whether a transaction took effect: it was answered, or [`Unanswered`] says so.
     pub(super) counts: Vec<bool>,
-    /// The elements of all lists, in the order in which they were read. Those of key `k` start at `chain_of[k]`.
+    /// The elements of all lists, in the order in which they were read. Those of key `k` start at
+    /// `chain_of[k]`.
     pub(super) chain: Vec<u32>,
     pub(super) chain_of: Vec<u32>,
     /// For each write, its place in its list from 1; 0 if nobody read it.

@@ -19,8 +19,9 @@ pub(super) enum Refutation {
 }
 
 impl Refutation {
-    /// Two transactions that replaced the same version missed each other, which looks like write skew. It is a lost update: whichever
-    /// wrote later missed the other one. That form also breaks snapshot isolation.
+    /// Two transactions that replaced the same version missed each other, which looks like write
+    /// skew. It is a lost update: whichever wrote later missed the other one. That form also breaks
+    /// snapshot isolation.
     pub(super) fn of_cycle(cycle: Vec<Step>) -> Self {
         let missed = |step: &Step| {
             step.pair()
@@ -110,7 +111,8 @@ pub(super) fn shorten(facts: &Facts<'_>, steps: Vec<Step>, isolation: Isolation)
         }
         cycle.push(step);
     }
-    // This joins the ends too. A miss that absorbs the next step may meet another miss, which some isolations allow.
+    // This joins the ends too. A miss that absorbs the next step may meet another miss, which some
+    // isolations allow.
     let mut at = 0;
     while at < cycle.len() && (3..=MOST_STEPS).contains(&cycle.len()) {
         let next = (at + 1) % cycle.len();

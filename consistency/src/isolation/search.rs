@@ -1,17 +1,21 @@
 //! Searches for an order of the writes to registers that keeps a promise.
 //!
-//! A read of a register shows who wrote the value, and not in which order the writes happened. Finding an order that explains all reads
-//! is NP-complete (Papadimitriou, 1979). Three checkers show how to do it for real histories:
+//! A read of a register shows who wrote the value, and not in which order the writes happened.
+//! Finding an order that explains all reads is NP-complete (Papadimitriou, 1979). Three checkers
+//! show how to do it for real histories:
 //!
-//! - Cobra (Tan et al., OSDI 2020) makes the order of two writes a choice, orders the writes of a read-modify-write chain at once,
-//!   excludes choices by reachability, and leaves the rest to a solver that learns from conflicts.
+//! - Cobra (Tan et al., OSDI 2020) makes the order of two writes a choice, orders the writes of a
+//!   read-modify-write chain at once, excludes choices by reachability, and leaves the rest to a
+//!   solver that learns from conflicts.
 //! - PolySI (Huang et al., VLDB 2023) does the same for snapshot isolation.
 //! - Vbox (arXiv 2503.05163) also orders transactions by their recorded times.
 //!
-//! This search also begins with the times and the chains, but creates and excludes a choice only when it is needed. It keeps one
-//! [`Schedule`] of all transactions, and runs it like a database. When a write replaces a version that is still to be read, the search
-//! guesses the order of the two versions, and moves transactions to fit. If that closes a cycle, it [learns](Choices) which guesses
-//! cannot all be right, and goes back to before the last of them. The schedule survives that, so the work stays near the trouble.
+//! This search also begins with the times and the chains, but creates and excludes a choice only
+//! when it is needed. It keeps one [`Schedule`] of all transactions, and runs it like a database.
+//! When a write replaces a version that is still to be read, the search guesses the order of the
+//! two versions, and moves transactions to fit. If that closes a cycle, it [learns](Choices) which
+//! guesses cannot all be right, and goes back to before the last of them. The schedule survives
+//! that, so the work stays near the trouble.
 //!
 //! An *assumption* is an order of two versions: a guess, or a conclusion from guesses and cycles.
 //!
@@ -25,20 +29,24 @@
 //!
 //! 1. Guess that x=1 is before x=2. Then C must be before B, but C read y from B. That is a cycle.
 //! 2. So x=2 is before x=1, without any guess. A moves behind B, and the schedule is B, A, C.
-//! 3. Now A replaces y=2, which C has yet to read. Guess that y=2 is before y=1. Then C must be before A, but C read x from A: a cycle.
-//! 4. So y=1 is before y=2. But B is before A, by step 2. This cycle depends on no guess, so the promise is broken.
+//! 3. Now A replaces y=2, which C has yet to read. Guess that y=2 is before y=1. Then C must be
+//!    before A, but C read x from A: a cycle.
+//! 4. So y=1 is before y=2. But B is before A, by step 2. This cycle depends on no guess, so the
+//!    promise is broken.
 //!
 //! The three cycles become the [cases](Cases) of the proof.
 //!
 //! # Weaker isolations
 //!
-//! Below prefix, a read may miss writes, so running the schedule shows nothing. There, the whole schedule is examined for [`Cycles`], and
-//! the search learns from those. Up to causal, such a cycle depends on the order of only two versions, which settles that order.
+//! Below prefix, a read may miss writes, so running the schedule shows nothing. There, the whole
+//! schedule is examined for [`Cycles`], and the search learns from those. Up to causal, such a
+//! cycle depends on the order of only two versions, which settles that order.
 //!
 //! # Times and sessions
 //!
-//! Real time and sessions limit where a transaction can go, which makes the search fast. So from prefix on it respects both, even if
-//! the promise does not ask for them. If they are among the causes of a failure, it drops them for the transactions in question.
+//! Real time and sessions limit where a transaction can go, which makes the search fast. So from
+//! prefix on it respects both, even if the promise does not ask for them. If they are among the
+//! causes of a failure, it drops them for the transactions in question.
 
 mod cases;
 mod choices;
@@ -75,9 +83,11 @@ pub(super) struct Search<'a> {
     choices: Choices,
     /// How many of the current assumptions, from the oldest on, have their edges in the schedule.
     linked: usize,
-    /// Forbidden cycles of an earlier schedule that nothing was learned from yet, the shortest one last.
+    /// Forbidden cycles of an earlier schedule that nothing was learned from yet, the shortest one
+    /// last.
     cycles: Vec<Vec<Step>>,
-    /// The order that a result must respect. It goes down when edges of time or of sessions are dropped.
+    /// The order that a result must respect. It goes down when edges of time or of sessions are
+    /// dropped.
     respected: Order,
     /// Whether the search may allow transactions to miss writes, and whether it has done so.
     may_allow_misses: bool,
@@ -119,8 +129,9 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns a likely order of the transactions, as a first guess for weaker isolations. Wherever the history breaks the promise, some
-    /// transactions are allowed to miss writes. Also returns the order that is respected if the isolation is kept after all.
+    /// Returns a likely order of the transactions, as a first guess for weaker isolations. Wherever
+    /// the history breaks the promise, some transactions are allowed to miss writes. Also returns
+    /// the order that is respected if the isolation is kept after all.
     pub(super) fn approximate(
         mut self,
         meter: &mut Meter<'_>,
@@ -134,7 +145,8 @@ impl<'a> Search<'a> {
         (self.schedule.commits(), kept)
     }
 
-    /// Broken means that no order of the versions keeps the promise: the refutation has no edge that the promise does not ask for.
+    /// Broken means that no order of the versions keeps the promise: the refutation has no edge
+    /// that the promise does not ask for.
     pub(super) fn run(&mut self, meter: &mut Meter<'_>) -> Result<Searched, GaveUp> {
         if let Some(cycle) = self.add_facts(meter)? {
             let cycle = shorten(self.facts, cycle, self.promise.isolation);
@@ -164,7 +176,8 @@ impl<'a> Search<'a> {
         Ok(Searched::Kept(self.respected))
     }
 
-    /// Adds the edges that need no guess. Returns a cycle if they have one: the shortest among the first few.
+    /// Adds the edges that need no guess. Returns a cycle if they have one: the shortest among the
+    /// first few.
     fn add_facts(&mut self, meter: &mut Meter<'_>) -> Result<Option<Vec<Step>>, GaveUp> {
         let mut cycles = Vec::new();
         for transaction in self.schedule.commits() {
@@ -194,7 +207,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Orders versions until the schedule keeps the promise. Returns a conflict that depends on no guess if there is one.
+    /// Orders versions until the schedule keeps the promise. Returns a conflict that depends on no
+    /// guess if there is one.
     fn choose(&mut self, meter: &mut Meter<'_>) -> Result<Option<ConflictId>, GaveUp> {
         loop {
             self.pay(meter)?;
@@ -217,7 +231,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Guesses the order of two versions that moves their writers least. An initial state needs no guess.
+    /// Guesses the order of two versions that moves their writers least. An initial state needs no
+    /// guess.
     fn resolve(&mut self, pair: Pair) -> Result<(), ConflictId> {
         if self.facts.versions[pair.first].writer == NONE {
             return self
@@ -231,8 +246,8 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Returns a forbidden cycle of this schedule or of an earlier one. From prefix on, the schedule is already correct, and
-    /// this only confirms it.
+    /// Returns a forbidden cycle of this schedule or of an earlier one. From prefix on, the
+    /// schedule is already correct, and this only confirms it.
     fn next_cycle(&mut self, meter: &mut Meter<'_>) -> Result<Option<Vec<Step>>, GaveUp> {
         if self.cycles.is_empty() && !self.has_allowed_misses {
             // A confirmation happens once, so the budget does not count it.
@@ -250,7 +265,8 @@ impl<'a> Search<'a> {
         Ok(self.cycles.pop())
     }
 
-    /// Guesses the orders that a cycle relies on, one in each call, and then returns it as a conflict.
+    /// Guesses the orders that a cycle relies on, one in each call, and then returns it as a
+    /// conflict.
     fn guess_towards(&mut self, cycle: Vec<Step>) -> Result<(), ConflictId> {
         let with_reads = self.schedule.has_reads();
         let is_open = |pair: &Pair| {
@@ -293,7 +309,8 @@ impl<'a> Search<'a> {
         self.choices.shorten(length);
     }
 
-    /// Removes the edges of these steps that the promise does not ask for. Returns whether there were any.
+    /// Removes the edges of these steps that the promise does not ask for. Returns whether there
+    /// were any.
     fn relax(&mut self, steps: &[Step]) -> bool {
         let constraints = &mut self.schedule.constraints;
         let mut misses = steps
@@ -333,12 +350,14 @@ impl<'a> Search<'a> {
         meter.effort.placed = self.schedule.placed();
         let steps =
             core::mem::take(&mut self.schedule.steps) + core::mem::take(&mut self.choices.steps);
-        // The steps of the schedule and the choices are about four times shorter than those of a budget.
+        // The steps of the schedule and the choices are about four times shorter than those of a
+        // budget.
         meter.spend(1 + steps / 4)
     }
 }
 
-/// The versions that are known to come before those of a transaction: the one before in a list, and those that it read.
+/// The versions that are known to come before those of a transaction: the one before in a list, and
+/// those that it read.
 fn known_pairs(facts: &Facts<'_>, transaction: TransactionId, with_reads: bool) -> Vec<Pair> {
     let mut pairs = Vec::new();
     let object_of = |version: VersionId| facts.versions[version].object;
@@ -364,7 +383,8 @@ fn known_pairs(facts: &Facts<'_>, transaction: TransactionId, with_reads: bool) 
     for later in written {
         let object = facts.objects[object_of(later) as usize];
         let first = VersionId(later.0.min(object.open) - 1);
-        // A register's initial state is before all its versions. `resolve` adds those pairs when they are needed.
+        // A register's initial state is before all its versions. `resolve` adds those pairs when
+        // they are needed.
         if later.0 < object.open || first.0 > object.first {
             pairs.push(Pair { first, later });
         }

@@ -1,7 +1,8 @@
 //! Looks for an order in which the transactions could have run one after the other.
 //!
-//! A correct database has such an order, and the search finds it in one pass: transactions run in the order in which they
-//! returned, but each one first lets those run that it depends on. Whether the result is right is [checked](run) afterwards.
+//! A correct database has such an order, and the search finds it in one pass: transactions run in
+//! the order in which they returned, but each one first lets those run that it depends on. Whether
+//! the result is right is [checked](run) afterwards.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -48,7 +49,8 @@ struct Simulation<'a, 'b> {
     current: Vec<u32>,
     /// For each version, its first reader that may still wait.
     reader: Vec<u32>,
-    /// For each open version, the first return and the last call of the transactions that wrote or read it.
+    /// For each open version, the first return and the last call of the transactions that wrote or
+    /// read it.
     spans: Vec<(u64, u64)>,
     /// The versions of each object, the open ones in the order of their spans.
     at: Vec<u32>,
@@ -56,8 +58,9 @@ struct Simulation<'a, 'b> {
     writer: Vec<u32>,
 }
 
-/// Returns all transactions that count, in an order in which they may have run. If it `is_serial`, those that read a version run
-/// before it is replaced. Otherwise a transaction only comes after those that it read from.
+/// Returns all transactions that count, in an order in which they may have run. If it `is_serial`,
+/// those that read a version run before it is replaced. Otherwise a transaction only comes after
+/// those that it read from.
 pub(super) fn simulate(facts: &Facts<'_>, is_serial: bool) -> Vec<TransactionId> {
     let spans = spans(facts);
     let mut at: Vec<u32> = (0..facts.versions.len() as u32).collect();
@@ -228,8 +231,8 @@ pub(super) fn sequence(facts: &Facts<'_>, order: &[TransactionId]) -> Sequence {
     Sequence { place, at }
 }
 
-/// Runs the transactions one after the other. Returns the strongest order that they respect; `None` if a read would return
-/// something else.
+/// Runs the transactions one after the other. Returns the strongest order that they respect; `None`
+/// if a read would return something else.
 pub(super) fn run(
     facts: &Facts<'_>,
     sequence: &Sequence,
@@ -267,8 +270,9 @@ pub(super) fn run(
     Some(respects)
 }
 
-/// Returns the transactions that took effect, by their calls. Without times, they stay in the order of the history, unless that lists
-/// one session after the other. Then each session is spread evenly over the whole run.
+/// Returns the transactions that took effect, by their calls. Without times, they stay in the order
+/// of the history, unless that lists one session after the other. Then each session is spread
+/// evenly over the whole run.
 pub(super) fn by_call(facts: &Facts<'_>) -> Vec<TransactionId> {
     let mut order: Vec<_> = (0..facts.counts.len() as u32)
         .map(TransactionId)

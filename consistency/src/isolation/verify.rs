@@ -1,4 +1,5 @@
-//! Verifies an anomaly. Looks only at the actions that the anomaly names, and shares nothing with the search.
+//! Verifies an anomaly. Looks only at the actions that the anomaly names, and shares nothing with
+//! the search.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -396,7 +397,8 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Whether one transaction wrote a key before another: it is assumed, or the other one had read the value that it replaced.
+    /// Whether one transaction wrote a key before another: it is assumed, or the other one had read
+    /// the value that it replaced.
     fn implied(&self, assumed: &[Assumed<'_>], key: &Bytes, first: usize, second: usize) -> bool {
         let mut reached = alloc::vec![second];
         let mut next = 0;

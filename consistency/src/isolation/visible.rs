@@ -1,8 +1,10 @@
 //! Looks for transactions that missed a write that they had to see.
 //!
-//! A transaction has to see what lies on certain paths before it: what it read from (monotonic view, read atomic), what the same
-//! sessions had done before (PRAM), everything that those had seen (causal), or had overwritten (parallel snapshot). The search
-//! goes back from each transaction, and stops at those that returned before the earliest write that it missed was called.
+//! A transaction has to see what lies on certain paths before it: what it read from (monotonic
+//! view, read atomic), what the same sessions had done before (PRAM), everything that those had
+//! seen (causal), or had overwritten (parallel snapshot). The search goes back from each
+//! transaction, and stops at those that returned before the earliest write that it missed was
+//! called.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -16,11 +18,14 @@ use crate::Outcome;
 struct Search<'a, 'b> {
     scope: Scope<'a, 'b>,
     promise: Promise,
-    /// For each place of a version, the first call of the transactions that wrote this or a later version.
+    /// For each place of a version, the first call of the transactions that wrote this or a later
+    /// version.
     calls: Vec<u64>,
-    /// For each object, the transaction that is examined, counted from 1, and its read of the oldest version.
+    /// For each object, the transaction that is examined, counted from 1, and its read of the
+    /// oldest version.
     oldest: Vec<(u32, u32)>,
-    /// For each [`Node`], the round in which it was reached, the way on, and whether a read follows on it.
+    /// For each [`Node`], the round in which it was reached, the way on, and whether a read follows
+    /// on it.
     reached: Vec<(u32, Step, bool)>,
     round: u32,
 }
@@ -28,8 +33,9 @@ struct Search<'a, 'b> {
 /// A transaction, and whether the way from it to the reader has a [`Why::Read`].
 type Node = (u32, bool);
 
-/// Returns cycles with one [`Why::Missed`]; none if every transaction saw what it had to see. There must be no cycle without one.
-/// `has_times` says that the same is true in real time, so that calls and returns limit what can be on a path.
+/// Returns cycles with one [`Why::Missed`]; none if every transaction saw what it had to see. There
+/// must be no cycle without one. `has_times` says that the same is true in real time, so that calls
+/// and returns limit what can be on a path.
 pub(super) fn missed(
     scope: Scope<'_, '_>,
     promise: Promise,

@@ -16,7 +16,8 @@ pub(super) struct Sessions {
 }
 
 impl Sessions {
-    /// Fails if the level or the session of a record says something that a history of transactions cannot.
+    /// Fails if the level or the session of a record says something that a history of transactions
+    /// cannot.
     pub(super) fn check<I, O>(&mut self, record: &Record<I, O>) -> Result<(), String> {
         if let Some(level) = record.level.filter(|level| !level.is_linearizable()) {
             return Err(format!(
@@ -39,8 +40,8 @@ impl Sessions {
     }
 }
 
-/// Fails if a process starts a transaction before its last one has returned. Those of each process must be in the order of
-/// their calls.
+/// Fails if a process starts a transaction before its last one has returned. Those of each process
+/// must be in the order of their calls.
 pub(super) fn refuse_overlaps(file: &ElleFile) -> Result<(), ReadHistoryError> {
     // For each process, the return and the line of its last transaction that has returned.
     let mut last = BTreeMap::new();

@@ -160,7 +160,8 @@ enum ExpectedForm {
 /// The only field of an object that holds bytes.
 const BASE64URL: &str = "base64url";
 
-/// A string when the bytes are UTF-8, else `{"base64url":"..."}`. A number is read as its decimal text.
+/// A string when the bytes are UTF-8, else `{"base64url":"..."}`. A number is read as its decimal
+/// text.
 impl Field for Bytes {
     fn write<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if let Ok(text) = core::str::from_utf8(self) {

@@ -21,7 +21,8 @@ use format::Format;
 
 /// A model whose histories can be read from and written to files.
 ///
-/// Every model of this crate has a file format if its values are [`Bytes`](bytes::Bytes), or `i64` for [`PriorityQueue`].
+/// Every model of this crate has a file format if its values are [`Bytes`](bytes::Bytes), or `i64`
+/// for [`PriorityQueue`].
 pub trait JsonModel: Format {}
 
 impl JsonModel for Counter {}

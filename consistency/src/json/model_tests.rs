@@ -31,7 +31,8 @@ fn read<M: JsonModel>(file: &str) -> Result<Recording<M>, ReadHistoryError> {
     read_history::<M>(file.as_bytes(), ReadLimits::default())
 }
 
-/// Checks the lines of these operations without their common beginning, and that they can be read again.
+/// Checks the lines of these operations without their common beginning, and that they can be read
+/// again.
 fn is_written_as<M: JsonModel>(asked: impl IntoIterator<Item = Asked<M>>, lines: Expect)
 where
     M::Input: Clone + Debug,
@@ -433,8 +434,8 @@ fn any_bytes() -> impl Strategy<Value = Bytes> {
     ]
 }
 
-/// Writes random operations and reads them again. A line with a changed byte is a record or refused, and a line that is cut
-/// short is refused.
+/// Writes random operations and reads them again. A line with a changed byte is a record or
+/// refused, and a line that is cut short is refused.
 fn comes_back<M: JsonModel>(asked: impl Strategy<Value = Asked<M>>)
 where
     M::Input: Clone + Debug,

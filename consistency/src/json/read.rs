@@ -12,11 +12,11 @@ use super::{JsonModel, Line, Told};
 use crate::formats::{is_comment, unmarked};
 use crate::{Operation, Outcome, ReadLimits, Record, Recording};
 
-/// Reads a history from a file with one JSON object per line. The objects may also have several lines each, or stand in one
-/// array, as `jq` writes them.
+/// Reads a history from a file with one JSON object per line. The objects may also have several
+/// lines each, or stand in one array, as `jq` writes them.
 ///
-/// Empty lines and comments are skipped. Any other line must be a record of the model, because the verdict on a part of a history says
-/// nothing about the whole.
+/// Empty lines and comments are skipped. Any other line must be a record of the model, because the
+/// verdict on a part of a history says nothing about the whole.
 ///
 /// # Errors
 ///
@@ -51,8 +51,8 @@ pub fn read_history<M: JsonModel>(
     Ok(records)
 }
 
-/// Parses each record, and passes it to `accept` with the number of its first line. `accept` fails with the reason why the
-/// record is wrong.
+/// Parses each record, and passes it to `accept` with the number of its first line. `accept` fails
+/// with the reason why the record is wrong.
 pub(super) fn read_lines<T: DeserializeOwned>(
     reader: impl BufRead,
     limits: ReadLimits,
@@ -109,8 +109,8 @@ pub(super) fn next_byte(
     }
 }
 
-/// Appends a line without its end to `bytes`. Returns `false` at the end of the file. Never reads more than `limit` bytes of
-/// a line.
+/// Appends a line without its end to `bytes`. Returns `false` at the end of the file. Never reads
+/// more than `limit` bytes of a line.
 fn read_line(
     reader: &mut impl BufRead,
     bytes: &mut Vec<u8>,
@@ -185,7 +185,8 @@ impl<Op, Answer> Line<Op, Answer> {
     }
 }
 
-/// The parser's message with its column only. The parser sees one line at a time, so its line number is always 1.
+/// The parser's message with its column only. The parser sees one line at a time, so its line
+/// number is always 1.
 pub(super) fn without_line(error: &serde_json::Error) -> String {
     let message = error.to_string();
     match message.rsplit_once(" at line ") {

@@ -20,15 +20,17 @@ use crate::formats::ElleFile;
 use crate::isolation::Packed;
 use crate::{Action, ReadLimits, Seen};
 
-/// Reads [transactions](crate::json#transactions) over lists and registers, for [`diagnose`](crate::isolation::diagnose).
-/// Accepts the same layouts as [`read_history`](crate::read_history).
+/// Reads [transactions](crate::json#transactions) over lists and registers, for
+/// [`diagnose`](crate::isolation::diagnose). Accepts the same layouts as
+/// [`read_history`](crate::read_history).
 ///
-/// The transactions keep the order of the file. Only those of one process swap places if they are not in the order of their
-/// calls.
+/// The transactions keep the order of the file. Only those of one process swap places if they are
+/// not in the order of their calls.
 ///
 /// # Errors
 ///
-/// Fails at the first line that is not a transaction, and if two transactions of one process overlap.
+/// Fails at the first line that is not a transaction, and if two transactions of one process
+/// overlap.
 ///
 /// ```
 /// use quorate_consistency::isolation::{Options, Promise, diagnose};
@@ -50,7 +52,8 @@ pub fn read_transactions(
     read_transactions_packing(reader, limits, None)
 }
 
-/// Like [`read_transactions`], and moves the actions of each transaction into `packed` as soon as it is read.
+/// Like [`read_transactions`], and moves the actions of each transaction into `packed` as soon as
+/// it is read.
 #[doc(hidden)]
 pub fn read_transactions_packing(
     reader: impl BufRead,
@@ -74,7 +77,8 @@ pub fn read_transactions_packing(
     Ok(file)
 }
 
-/// Lines can be in any order, but [`Transactions`](crate::Transactions) has those of each process in the order of their calls.
+/// Lines can be in any order, but [`Transactions`](crate::Transactions) has those of each process
+/// in the order of their calls.
 fn sort_each_process(file: &mut ElleFile, mut packed: Option<&mut Packed>) {
     let operations = &mut file.transactions.operations;
     let mut places: Vec<usize> = (0..operations.len()).collect();
@@ -152,7 +156,8 @@ struct Returned {
     value: Option<Seen>,
 }
 
-/// Accepts only an object. The derived parser also accepts an array of the fields, and would read the list `[1]` as the value 1.
+/// Accepts only an object. The derived parser also accepts an array of the fields, and would read
+/// the list `[1]` as the value 1.
 impl<'de> Deserialize<'de> for Returned {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Object;

@@ -26,13 +26,13 @@ pub fn write_history<'a, M: JsonModel<Input: 'a, Output: 'a>>(
 
 /// Writes one record as a line.
 ///
-/// The line is written in one call of `write_all`. If several threads append to the same unbuffered file, their lines do not
-/// mix.
+/// The line is written in one call of `write_all`. If several threads append to the same unbuffered
+/// file, their lines do not mix.
 ///
 /// # Errors
 ///
-/// Fails if the writer fails. Fails with `InvalidInput`, and writes nothing, if an operation with this input cannot have this
-/// output.
+/// Fails if the writer fails. Fails with `InvalidInput`, and writes nothing, if an operation with
+/// this input cannot have this output.
 ///
 /// ```
 /// use quorate_consistency::{KeyValue, KeyValueInput, KeyValueOutput, Operation, write_record};

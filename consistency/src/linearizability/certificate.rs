@@ -7,8 +7,9 @@ use crate::{History, Model, Outcome};
 
 /// Verifies that `order` proves a history linearizable.
 ///
-/// This function shares only the model with [`check`](crate::check), takes linear time, and is short enough to review. Use
-/// it if you do not want to trust a [`Verdict::Holds`](crate::Verdict::Holds).
+/// This function shares only the model with [`check`](crate::check), takes linear time, and is
+/// short enough to review. Use it if you do not want to trust a
+/// [`Verdict::Holds`](crate::Verdict::Holds).
 ///
 /// # Errors
 ///
@@ -62,7 +63,8 @@ pub fn verify<M: Model>(
     Ok(())
 }
 
-/// Returns whether an order of one object's operations is valid and includes all answered operations.
+/// Returns whether an order of one object's operations is valid and includes all answered
+/// operations.
 pub(super) fn is_order<M: Model>(
     model: &M,
     history: &History<M::Input, M::Output>,
@@ -113,7 +115,8 @@ fn replay<M: Model>(
     Ok(())
 }
 
-/// Why an order does not prove a history linearizable. Operations are named by their position in the history.
+/// Why an order does not prove a history linearizable. Operations are named by their position in
+/// the history.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
@@ -133,7 +136,8 @@ pub enum CertificateError {
     /// The operation failed, so it had no effect.
     #[error("the order lists operation {operation}, which failed and had no effect")]
     Failed { operation: usize },
-    /// The operation returned before its own call, or before the call of an operation that stands before it.
+    /// The operation returned before its own call, or before the call of an operation that stands
+    /// before it.
     #[error("operation {operation} returned too early for its place in the order")]
     OutOfTime { operation: usize },
     /// The model gives another answer at this place.

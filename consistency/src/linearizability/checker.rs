@@ -11,18 +11,20 @@ use super::verdict::Core;
 use super::{Budget, Fuel, Linearizability, Linearization, Quick, certificate, refutation};
 use crate::{History, Inconclusive, Model, Numbered, Operation, Outcome, Verdict};
 
-/// Checks whether a history is linearizable: whether every operation can have taken effect at one moment between its call
-/// and its return, with the answers that the model gives (Herlihy and Wing, 1990).
+/// Checks whether a history is linearizable: whether every operation can have taken effect at one
+/// moment between its call and its return, with the answers that the model gives (Herlihy and Wing,
+/// 1990).
 ///
-/// [Failed](crate::Outcome::Failed) operations are ignored. Operations of [unknown](crate::Outcome::Unknown) outcome may
-/// take effect at any time after their call, or never. Each object is checked separately, smallest first, and with a [fast
+/// [Failed](crate::Outcome::Failed) operations are ignored. Operations of
+/// [unknown](crate::Outcome::Unknown) outcome may take effect at any time after their call, or
+/// never. Each object is checked separately, smallest first, and with a [fast
 /// algorithm](Model::quick) if the model has one.
 ///
-/// A history without answers is linearizable. If your test must fail when the store is down, also assert
-/// [`History::has_answers`].
+/// A history without answers is linearizable. If your test must fail when the store is down, also
+/// assert [`History::has_answers`].
 ///
-/// The stack does not grow with the history, and the result depends only on the arguments. To check in slices, use a
-/// [`Checker`].
+/// The stack does not grow with the history, and the result depends only on the arguments. To check
+/// in slices, use a [`Checker`].
 pub fn check<M: Model>(
     model: &M,
     history: &History<M::Input, M::Output>,
@@ -39,8 +41,8 @@ pub fn check<M: Model>(
 
 /// A check of linearizability that runs in slices.
 ///
-/// Use a checker instead of [`check`](crate::check) to share the thread with other work, to show progress, or to stop at a
-/// deadline: pass fuel in slices, and look at your clock in between.
+/// Use a checker instead of [`check`](crate::check) to share the thread with other work, to show
+/// progress, or to stop at a deadline: pass fuel in slices, and look at your clock in between.
 ///
 /// ```
 /// use quorate_consistency::{
@@ -103,8 +105,8 @@ struct Current<'a, M: Model> {
 pub struct Progress {
     /// The number of operations that were answered and must be placed in an order.
     pub operations: usize,
-    /// The number of placed operations: all of the decided objects, and the most that any order of the current object has
-    /// reached. It may stand still while the search tries other orders.
+    /// The number of placed operations: all of the decided objects, and the most that any order of
+    /// the current object has reached. It may stand still while the search tries other orders.
     pub placed: usize,
     /// The number of decided objects.
     pub objects: usize,
@@ -170,9 +172,11 @@ impl<'a, M: Model> Checker<'a, M> {
         progress
     }
 
-    /// Continues until there is a verdict or the fuel runs out. Returns `None` if it ran out; call again to continue.
+    /// Continues until there is a verdict or the fuel runs out. Returns `None` if it ran out; call
+    /// again to continue.
     ///
-    /// If a violation is found, the remaining fuel is used to [shrink](crate::Violation::shrink) it, within limits.
+    /// If a violation is found, the remaining fuel is used to [shrink](crate::Violation::shrink)
+    /// it, within limits.
     pub fn run(&mut self, fuel: &mut Fuel) -> Option<Linearizability<M::Key, M::Output>> {
         if let Some(reason) = self.malformed {
             return Some(Verdict::Unknown(reason));
@@ -182,8 +186,8 @@ impl<'a, M: Model> Checker<'a, M> {
                 let Some((key, object)) = self.objects.pop() else {
                     return Some(self.finish());
                 };
-                // Preparing the operations takes linear time. It happens at once, so that a slice of any size makes
-                // progress.
+                // Preparing the operations takes linear time. It happens at once, so that a slice
+                // of any size makes progress.
                 let _ = fuel.spend((object.len() as u64).min(fuel.left()));
                 match self.quick(&object) {
                     Some(Ok(order)) => self.decided(key, &object, order),
@@ -241,8 +245,8 @@ impl<'a, M: Model> Checker<'a, M> {
         }
     }
 
-    /// Returns the answer of the model's fast algorithm, if it has one and the answer can be verified: an order, or
-    /// operations that contradict each other.
+    /// Returns the answer of the model's fast algorithm, if it has one and the answer can be
+    /// verified: an order, or operations that contradict each other.
     fn quick(&self, object: &Object) -> Option<Result<Vec<usize>, Core>> {
         if self.is_general {
             return None;
@@ -293,7 +297,8 @@ impl<'a, M: Model> Checker<'a, M> {
     }
 }
 
-/// Objects are taken from the end: small ones first, and those of the same size in the order of their keys.
+/// Objects are taken from the end: small ones first, and those of the same size in the order of
+/// their keys.
 fn smallest_last<K>(objects: BTreeMap<K, Object>) -> Vec<(K, Object)> {
     let mut objects: Vec<_> = objects.into_iter().collect();
     objects.sort_by_key(|(_, object)| object.len());

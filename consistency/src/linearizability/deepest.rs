@@ -2,8 +2,8 @@
 
 use alloc::vec::Vec;
 
-/// A copy of the stack with the most answered operations. It shares its beginning with the current stack, so that updating
-/// it costs no more than the search itself.
+/// A copy of the stack with the most answered operations. It shares its beginning with the current
+/// stack, so that updating it costs no more than the search itself.
 pub(super) struct Deepest<T> {
     pub(super) operations: Vec<T>,
     answered: usize,

@@ -8,7 +8,8 @@ use super::sorted;
 use super::verdict::{Blocked, Core, Violation};
 use crate::{History, Model, Outcome};
 
-/// Shrinking a violation may take this many times the steps of finding it, and [`AT_LEAST`] steps in any case.
+/// Shrinking a violation may take this many times the steps of finding it, and [`AT_LEAST`] steps
+/// in any case.
 const TIMES: u64 = 4;
 const AT_LEAST: u64 = 20_000;
 /// In orders up to this length, each operation that is not needed is removed.
@@ -58,7 +59,8 @@ impl<'a, M: Model> Evidence<'a, M> {
         violation
     }
 
-    /// Builds the evidence from operations that contradict each other. A search needs at most `steps` to see that.
+    /// Builds the evidence from operations that contradict each other. A search needs at most
+    /// `steps` to see that.
     pub(super) fn of_core(
         &self,
         key: M::Key,
@@ -92,7 +94,8 @@ impl<'a, M: Model> Evidence<'a, M> {
         }
     }
 
-    /// Finds the longest order of the core. A search has shown within `steps` that no order is complete.
+    /// Finds the longest order of the core. A search has shown within `steps` that no order is
+    /// complete.
     fn explain(&self, violation: &mut Violation<M::Key, M::Output>, steps: u64) {
         let core = &violation.core;
         let partition = Partition::new(self.model, self.history, &core.kept, &core.perhaps);
@@ -105,8 +108,8 @@ impl<'a, M: Model> Evidence<'a, M> {
         }
     }
 
-    /// Removes operations of unknown outcome that the order does not need. The blocked operations stay the same, because no
-    /// order has more of the kept ones.
+    /// Removes operations of unknown outcome that the order does not need. The blocked operations
+    /// stay the same, because no order has more of the kept ones.
     fn plain(&self, core: &Core, mut order: Vec<usize>) -> Vec<usize> {
         let is_kept = |at: &usize| core.kept.binary_search(at).is_ok();
         let bare: Vec<_> = order.iter().copied().filter(is_kept).collect();
@@ -142,7 +145,8 @@ impl<'a, M: Model> Evidence<'a, M> {
         Some(state)
     }
 
-    /// Returns the kept operations that can come next in time, with the answers that the model expects.
+    /// Returns the kept operations that can come next in time, with the answers that the model
+    /// expects.
     fn blocked(&self, core: &Core, prefix: &[usize]) -> Vec<Blocked<M::Output>> {
         let state = self.state_after(core, prefix);
         let mut placed = prefix.to_vec();
@@ -167,10 +171,11 @@ impl<'a, M: Model> Evidence<'a, M> {
 }
 
 impl<K, O> Violation<K, O> {
-    /// Removes operations that the violation does not need. Returns whether it is [minimal](Core::is_minimal) afterwards.
+    /// Removes operations that the violation does not need. Returns whether it is
+    /// [minimal](Core::is_minimal) afterwards.
     ///
-    /// A check shrinks violations too, but spends only a few times the steps that it took to find them. `history` must be
-    /// the history that was checked.
+    /// A check shrinks violations too, but spends only a few times the steps that it took to find
+    /// them. `history` must be the history that was checked.
     ///
     /// ```
     /// use quorate_consistency::{

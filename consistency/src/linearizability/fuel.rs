@@ -2,7 +2,8 @@ use crate::Inconclusive;
 
 /// The limits of a check.
 ///
-/// Checking linearizability is NP-complete (Gibbons and Korach, 1997), so a check without a budget may never end.
+/// Checking linearizability is NP-complete (Gibbons and Korach, 1997), so a check without a budget
+/// may never end.
 ///
 /// ```
 /// use quorate_consistency::Budget;
@@ -12,12 +13,13 @@ use crate::Inconclusive;
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct Budget {
-    /// The maximum number of steps of the whole check. Default: 50 million. A step tries an operation at a place, or
-    /// compares a configuration with an earlier one. It takes some tens of nanoseconds, and more if
-    /// [`Model::step`](crate::Model::step) is slow.
+    /// The maximum number of steps of the whole check. Default: 50 million. A step tries an
+    /// operation at a place, or compares a configuration with an earlier one. It takes some tens of
+    /// nanoseconds, and more if [`Model::step`](crate::Model::step) is slow.
     pub steps: u64,
-    /// The maximum memory for visited configurations, in bytes. Default: 512 MiB. Includes the states of the model, and what
-    /// they own according to [`Model::owned_bytes`](crate::Model::owned_bytes).
+    /// The maximum memory for visited configurations, in bytes. Default: 512 MiB. Includes the
+    /// states of the model, and what they own according to
+    /// [`Model::owned_bytes`](crate::Model::owned_bytes).
     pub memory_bytes: u64,
 }
 
@@ -40,8 +42,9 @@ impl Default for Budget {
 
 /// The remaining steps of a check.
 ///
-/// A step takes some tens of nanoseconds. See [`Budget::steps`](crate::Budget::steps). A model with slow steps spends fuel
-/// in [`Model::step_within`](crate::Model::step_within), so that the check stays within its budget.
+/// A step takes some tens of nanoseconds. See [`Budget::steps`](crate::Budget::steps). A model with
+/// slow steps spends fuel in [`Model::step_within`](crate::Model::step_within), so that the check
+/// stays within its budget.
 ///
 /// ```
 /// use quorate_consistency::Fuel;
@@ -89,8 +92,8 @@ impl Fuel {
         self.has_run_out
     }
 
-    /// Ends the check of the current object without a verdict, for this reason. For [models](crate::Model::step_within) that
-    /// cannot give a correct answer.
+    /// Ends the check of the current object without a verdict, for this reason. For
+    /// [models](crate::Model::step_within) that cannot give a correct answer.
     pub const fn give_up(&mut self, reason: Inconclusive) {
         self.has_run_out = true;
         self.gave_up = Some(reason);

@@ -50,12 +50,13 @@ impl<T: Eq + Hash> Interner<T> {
     }
 }
 
-/// A hash table of the numbers 0, 1, 2, ... The caller keeps their keys. It is never iterated, so the hash only affects the
-/// speed.
+/// A hash table of the numbers 0, 1, 2, ... The caller keeps their keys. It is never iterated, so
+/// the hash only affects the speed.
 #[derive(Default)]
 pub(crate) struct Table {
-    /// Each slot has a number plus 1 in its lower half, or 0 if it is free, and the upper half of the hash above it.
-    /// Comparing that half avoids most look-ups of keys. The length is a power of two.
+    /// Each slot has a number plus 1 in its lower half, or 0 if it is free, and the upper half of
+    /// the hash above it. Comparing that half avoids most look-ups of keys. The length is a power
+    /// of two.
     slots: Vec<u64>,
     hashes: Vec<u64>,
 }

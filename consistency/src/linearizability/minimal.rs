@@ -77,10 +77,11 @@ impl<'a, M: Model> Minimizer<'a, M> {
         }
     }
 
-    /// Ends the history at the first return after which it has no valid order. Every prefix of a linearizable history is
-    /// linearizable (Herlihy and Wing 1990, section 2).
+    /// Ends the history at the first return after which it has no valid order. Every prefix of a
+    /// linearizable history is linearizable (Herlihy and Wing 1990, section 2).
     fn cut(&self, left: &mut Left, fuel: &mut Fuel) -> Result<(), Stopped> {
-        // The first `high` returns have no valid order. The first `low` have one, or that is not known.
+        // The first `high` returns have no valid order. The first `low` have one, or that is not
+        // known.
         let (mut low, mut high) = (0, left.kept.len());
         let mut shortest = None;
         while low + 1 < high {
@@ -123,7 +124,8 @@ impl<'a, M: Model> Minimizer<'a, M> {
         Ok(())
     }
 
-    /// Ignores answers, in chunks and then one by one. Returns whether each remaining answer is known to be needed.
+    /// Ignores answers, in chunks and then one by one. Returns whether each remaining answer is
+    /// known to be needed.
     fn relax(&self, left: &mut Left, fuel: &mut Fuel) -> Result<bool, Stopped> {
         let mut is_sure = true;
         let mut size = left.kept.len().div_ceil(2);
@@ -145,8 +147,9 @@ impl<'a, M: Model> Minimizer<'a, M> {
         Ok(is_sure)
     }
 
-    /// Returns the operations that remain if some answers are ignored. Removes operations that then change nothing, that
-    /// begin after the last kept return, or that use values which no kept operation uses.
+    /// Returns the operations that remain if some answers are ignored. Removes operations that then
+    /// change nothing, that begin after the last kept return, or that use values which no kept
+    /// operation uses.
     fn relaxed(&self, left: &Left, relax: impl Fn(usize) -> bool) -> Left {
         let mut next = Left {
             kept: Vec::with_capacity(left.kept.len()),
@@ -169,7 +172,8 @@ impl<'a, M: Model> Minimizer<'a, M> {
         next
     }
 
-    /// Returns whether the operations have no valid order; `None` if the attempt ends without a result.
+    /// Returns whether the operations have no valid order; `None` if the attempt ends without a
+    /// result.
     fn is_violation(&self, left: &Left, fuel: &mut Fuel) -> Result<Option<bool>, Stopped> {
         // Preparing the operations takes time too.
         if !fuel.spend((left.kept.len() + left.perhaps.len()) as u64) {
@@ -189,9 +193,11 @@ impl<'a, M: Model> Minimizer<'a, M> {
         }
     }
 
-    /// Groups operations that use common values. Returns `None` if the model cannot tell which values they use.
+    /// Groups operations that use common values. Returns `None` if the model cannot tell which
+    /// values they use.
     fn groups(&self, left: &Left) -> Option<Vec<Group>> {
-        // The group of each value. `parent` joins groups: a group points to the one that it was merged into.
+        // The group of each value. `parent` joins groups: a group points to the one that it was
+        // merged into.
         let mut of_value = BTreeMap::new();
         let mut parent: Vec<usize> = Vec::new();
         let root = |parent: &[usize], mut at: usize| {
@@ -225,8 +231,9 @@ impl<'a, M: Model> Minimizer<'a, M> {
         Some(groups)
     }
 
-    /// Returns the values that an operation uses. Ignored answers count too: some values can be removed from an order in
-    /// which all answers are valid, and that order stays valid with fewer answers.
+    /// Returns the values that an operation uses. Ignored answers count too: some values can be
+    /// removed from an order in which all answers are valid, and that order stays valid with fewer
+    /// answers.
     fn footprint(&self, at: usize) -> Option<Vec<u64>> {
         let operation = self.history.operations.get(at)?;
         self.model.footprint(&operation.input, answer_of(operation))

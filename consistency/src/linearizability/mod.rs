@@ -1,18 +1,21 @@
 //! Checks whether a history is linearizable.
 //!
-//! The search is that of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993) with Lowe's memoisation ("Testing
-//! for Linearizability", 2017). It goes depth first: it places any operation that no remaining one precedes, and takes it
-//! back if the model refuses everything that could follow. It never tries a configuration twice, that is, a set of placed
-//! operations and the state that they lead to. Recorded histories are hard because of operations of unknown outcome, so the
-//! search treats them specially:
+//! The search is that of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993) with
+//! Lowe's memoisation ("Testing for Linearizability", 2017). It goes depth first: it places any
+//! operation that no remaining one precedes, and takes it back if the model refuses everything that
+//! could follow. It never tries a configuration twice, that is, a set of placed operations and the
+//! state that they lead to. Recorded histories are hard because of operations of unknown outcome,
+//! so the search treats them specially:
 //!
-//! - They have no return, precede nothing, and are tried last. A configuration is skipped if one with the same answered
-//!   operations, the same state and a **subset** of its unknown operations was visited: whatever completes this one also
-//!   completes that one.
-//! - Of several with equal inputs, the one that was called first is placed first. They are interchangeable.
+//! - They have no return, precede nothing, and are tried last. A configuration is skipped if one
+//!   with the same answered operations, the same state and a **subset** of its unknown operations
+//!   was visited: whatever completes this one also completes that one.
+//! - Of several with equal inputs, the one that was called first is placed first. They are
+//!   interchangeable.
 //!
-//! Operations that do not change the state, such as reads, are placed as soon as their answer matches the state. No other
-//! choice is tried, because an order that places them later can place them now.
+//! Operations that do not change the state, such as reads, are placed as soon as their answer
+//! matches the state. No other choice is tried, because an order that places them later can place
+//! them now.
 
 mod certificate;
 mod checker;

@@ -3,8 +3,8 @@ use alloc::vec::Vec;
 use super::sorted;
 use crate::{History, Model, Outcome};
 
-/// The operations of one object, prepared for the search. Answered operations and those of unknown outcome are numbered
-/// separately, in the order of their calls.
+/// The operations of one object, prepared for the search. Answered operations and those of unknown
+/// outcome are numbered separately, in the order of their calls.
 pub(super) struct Partition {
     /// The answered operations, as positions in the history.
     pub(super) answered: Vec<usize>,
@@ -14,8 +14,8 @@ pub(super) struct Partition {
     pub(super) unknown: Vec<usize>,
     /// The call time of each of `unknown`.
     pub(super) unknown_calls: Vec<u64>,
-    /// Calls and returns of the answered operations, by time. At equal times, calls come first, so that operations that
-    /// touch are concurrent.
+    /// Calls and returns of the answered operations, by time. At equal times, calls come first, so
+    /// that operations that touch are concurrent.
     events: Vec<Event>,
     /// The positions of the call and the return of each answered operation in `events`.
     ends: Vec<(u32, u32)>,
@@ -119,8 +119,8 @@ impl Partition {
     }
 }
 
-/// The events of operations that are not placed yet, by time: a doubly linked list over their numbers (Lowe, 2017). The
-/// number after the last event is the head of the list.
+/// The events of operations that are not placed yet, by time: a doubly linked list over their
+/// numbers (Lowe, 2017). The number after the last event is the head of the list.
 pub(super) struct Remaining {
     next: Vec<u32>,
     previous: Vec<u32>,
@@ -155,7 +155,8 @@ impl Remaining {
         }
     }
 
-    /// Undoes the last [`lift`](Self::lift) that is not undone yet. A removed event still knows the neighbours that it had.
+    /// Undoes the last [`lift`](Self::lift) that is not undone yet. A removed event still knows the
+    /// neighbours that it had.
     pub(super) fn unlift(&mut self, (call, ret): (u32, u32)) {
         for event in [ret, call] {
             let (previous, next) = (self.previous_of(event), self.next_of(event));

@@ -7,12 +7,13 @@ use super::verdict::{Core, Violation};
 use super::{Fuel, answer_of};
 use crate::{History, Model, Numbered, Outcome};
 
-/// Verifies a violation: the operations that its [core](Core) leaves out must be irrelevant, and those that it keeps must
-/// have no valid order.
+/// Verifies a violation: the operations that its [core](Core) leaves out must be irrelevant, and
+/// those that it keeps must have no valid order.
 ///
-/// This function tries all orders in the simplest way, and shares only the model with [`check`](crate::check). Use it if you
-/// do not want to trust a [`Verdict::Violated`](crate::Verdict::Violated). A core of ten operations takes microseconds, one
-/// of hundreds may take forever. `fuel` limits the time.
+/// This function tries all orders in the simplest way, and shares only the model with
+/// [`check`](crate::check). Use it if you do not want to trust a
+/// [`Verdict::Violated`](crate::Verdict::Violated). A core of ten operations takes microseconds,
+/// one of hundreds may take forever. `fuel` limits the time.
 ///
 /// # Errors
 ///
@@ -92,7 +93,8 @@ pub(super) fn refute<M: Model>(
     // Check that the other operations are irrelevant.
     let mut footprints = BTreeSet::new();
     let mut touches_all = false;
-    // The answers of `perhaps` count here: the other operations are removed from an order in which all answers are valid.
+    // The answers of `perhaps` count here: the other operations are removed from an order in which
+    // all answers are valid.
     for (operation, _) in &asked {
         match model.footprint(&operation.input, answer_of(operation)) {
             Some(values) => footprints.extend(values),
@@ -121,7 +123,8 @@ pub(super) fn refute<M: Model>(
         }
     }
 
-    // Visit all sets of operations that can be placed, smallest first, with the states that each can lead to.
+    // Visit all sets of operations that can be placed, smallest first, with the states that each
+    // can lead to.
     let mut reached: BTreeMap<(usize, BTreeSet<usize>), Vec<M::State>> = BTreeMap::new();
     reached.insert((0, BTreeSet::new()), alloc::vec![model.initial()]);
     while let Some(((size, placed), states)) = reached.pop_first() {
@@ -135,7 +138,8 @@ pub(super) fn refute<M: Model>(
             .min();
         for (number, (operation, output)) in asked.iter().enumerate() {
             let is_preceded = first_return.is_some_and(|ret| ret < operation.call);
-            // Of several equal operations of unknown outcome, the one that was called first is placed first.
+            // Of several equal operations of unknown outcome, the one that was called first is
+            // placed first.
             let mut alike = asked.iter().enumerate().take(number).skip(core.kept.len());
             let waits = output.is_none()
                 && alike.any(|(other, (known, _))| {
@@ -177,7 +181,8 @@ pub(super) fn refute<M: Model>(
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum RefutationError {
-    /// The operation is listed twice, or the object has no such operation that can have taken effect.
+    /// The operation is listed twice, or the object has no such operation that can have taken
+    /// effect.
     #[error("operation {operation} is listed twice, or cannot have affected this object")]
     NoSuchOperation { operation: usize },
     /// The operation is kept for its answer, but has none.

@@ -41,7 +41,8 @@ enum Next {
     Enter,
     /// Try the answered operation of this event.
     Try { event: u32 },
-    /// Try this operation of unknown outcome, if it was called by the time of the first remaining return.
+    /// Try this operation of unknown outcome, if it was called by the time of the first remaining
+    /// return.
     TryUnknown { number: u32, first_return: u64 },
     /// Undo the last choice.
     Back,
@@ -188,8 +189,8 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Places an answered observation if it matches the state. Then there is no choice to make: an order that places it
-    /// later can place it now.
+    /// Places an answered observation if it matches the state. Then there is no choice to make: an
+    /// order that places it later can place it now.
     fn settle(&mut self, number: u32, event: u32, fuel: &mut Fuel) -> Result<Next, Stopped> {
         let before = self.remaining.previous_of(event);
         if has_bit(&self.partition.observations, number) {
@@ -198,7 +199,8 @@ impl<'a, M: Model> Search<'a, M> {
                 Step::OutOfFuel => return Err(Stopped::OutOfFuel),
                 Step::To(state) if state == self.state => {
                     self.place(operation, state, true, 0);
-                    // Start from the event before it, because the next event may have been its own return.
+                    // Start from the event before it, because the next event may have been its own
+                    // return.
                     return Ok(Next::Settle {
                         event: self.remaining.next_of(before),
                     });
@@ -211,7 +213,8 @@ impl<'a, M: Model> Search<'a, M> {
         })
     }
 
-    /// Continues from the current configuration, unless it, or one with fewer unknown operations, was visited.
+    /// Continues from the current configuration, unless it, or one with fewer unknown operations,
+    /// was visited.
     fn enter(&mut self, fuel: &mut Fuel) -> Result<Next, Stopped> {
         self.write_key();
         let hash = mixed(self.placed_hash ^ mixed(u64::from(self.state)));
@@ -256,7 +259,8 @@ impl<'a, M: Model> Search<'a, M> {
         match self.step(operation, fuel) {
             Step::OutOfFuel => Err(Stopped::OutOfFuel),
             Step::Refused => Ok(self.after(operation, first_return)),
-            // An unknown operation that changes nothing now is kept for later, when it may have an effect.
+            // An unknown operation that changes nothing now is kept for later, when it may have an
+            // effect.
             Step::To(state)
                 if state == self.state && matches!(operation, Operation::Unknown(_)) =>
             {
@@ -375,8 +379,8 @@ impl<'a, M: Model> Search<'a, M> {
         self.model.step_within(state, &asked.input, output, fuel)
     }
 
-    /// Writes the answered operations and the state as a unique key. All bits below the frontier are set and none from the
-    /// end on, so the words in between identify the set.
+    /// Writes the answered operations and the state as a unique key. All bits below the frontier
+    /// are set and none from the end on, so the words in between identify the set.
     fn write_key(&mut self) {
         self.key.clear();
         self.key
@@ -404,8 +408,8 @@ impl<'a, M: Model> Search<'a, M> {
     }
 }
 
-/// The maximum number of different inputs of unknown outcome that are compared with each other. A missed twin only costs
-/// time, and comparing all pairs would cost more.
+/// The maximum number of different inputs of unknown outcome that are compared with each other. A
+/// missed twin only costs time, and comparing all pairs would cost more.
 const GROUPS: usize = 128;
 
 /// For each unknown operation, returns the previous one with an equal input plus 1, or 0.

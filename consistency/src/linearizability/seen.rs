@@ -2,8 +2,8 @@ use alloc::vec::Vec;
 
 use super::interner::Table;
 
-/// The configurations that the search has visited. For each set of answered operations and state, it holds sets of unknown
-/// operations. None of these contains another.
+/// The configurations that the search has visited. For each set of answered operations and state,
+/// it holds sets of unknown operations. None of these contains another.
 pub(super) struct Seen {
     table: Table,
     /// All keys, concatenated.
@@ -29,7 +29,8 @@ impl Seen {
         }
     }
 
-    /// Adds a configuration. Returns `false` if it, or one with fewer unknown operations, was visited before.
+    /// Adds a configuration. Returns `false` if it, or one with fewer unknown operations, was
+    /// visited before.
     ///
     /// Equal keys must have equal hashes. Adds the number of comparisons to `compared`.
     pub(super) fn visit(

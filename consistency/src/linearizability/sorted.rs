@@ -1,7 +1,8 @@
 //! Sorting that does not depend on the model.
 //!
-//! The compiler generates a whole sorting algorithm for each closure, and a closure in a function that is generic over the
-//! model exists once for each model. These functions keep their closures outside of such code.
+//! The compiler generates a whole sorting algorithm for each closure, and a closure in a function
+//! that is generic over the model exists once for each model. These functions keep their closures
+//! outside of such code.
 
 use alloc::vec::Vec;
 

@@ -1,10 +1,11 @@
 use alloc::vec::Vec;
 
-/// A cache of the steps of the model: the next state for a state and an operation, by their numbers. The same few states
-/// come back with other sets of operations, and asking the model is the slowest part of a search, because it creates a state
-/// that then has to be looked up.
+/// A cache of the steps of the model: the next state for a state and an operation, by their
+/// numbers. The same few states come back with other sets of operations, and asking the model is
+/// the slowest part of a search, because it creates a state that then has to be looked up.
 ///
-/// The entries of a state are stored in the order of the operations, so that consecutive look-ups share cache lines.
+/// The entries of a state are stored in the order of the operations, so that consecutive look-ups
+/// share cache lines.
 pub(super) struct Transitions {
     places: Vec<Known>,
 }
@@ -34,7 +35,8 @@ impl Transitions {
         Self { places: Vec::new() }
     }
 
-    /// Returns the next state, `Some(None)` if the model refuses the operation, or `None` if the answer is not cached.
+    /// Returns the next state, `Some(None)` if the model refuses the operation, or `None` if the
+    /// answer is not cached.
     pub(super) fn get(&self, state: u32, operation: u32) -> Option<Option<u32>> {
         let known = self.places.get(self.place(state, operation)?)?;
         let is_it = known.state == state && known.operation == operation;

@@ -5,7 +5,8 @@ use core::fmt;
 
 use crate::{History, Outcome, Verdict};
 
-/// The result of a check: an order for each object, or a violation. Operations are named by their position in the history.
+/// The result of a check: an order for each object, or a violation. Operations are named by their
+/// position in the history.
 pub type Linearizability<K, O> = Verdict<Vec<Linearization<K>>, Violation<K, O>>;
 
 /// A valid order of the operations on one object.
@@ -24,9 +25,11 @@ pub struct Violation<K, O> {
     pub key: K,
     /// The operations that contradict each other.
     pub core: Core,
-    /// A longest valid order of the [kept](Core::kept) operations, with the operations of unknown outcome that it needs.
+    /// A longest valid order of the [kept](Core::kept) operations, with the operations of unknown
+    /// outcome that it needs.
     pub prefix: Vec<usize>,
-    /// The kept operations that could come next in time, ordered by call. The model gives another answer to each.
+    /// The kept operations that could come next in time, ordered by call. The model gives another
+    /// answer to each.
     pub blocked: Vec<Blocked<O>>,
 }
 
@@ -35,19 +38,19 @@ pub struct Violation<K, O> {
 /// A linearizable history stays linearizable if you
 ///
 /// - ignore the **answer** of an operation, so that its outcome is unknown;
-/// - remove operations that **change nothing**, that were called after all kept operations returned, or that use
-///   [values](crate::Model::footprint) that no other operation uses.
+/// - remove operations that **change nothing**, that were called after all kept operations
+///   returned, or that use [values](crate::Model::footprint) that no other operation uses.
 ///
-/// So if what is left has no valid order, the whole history has none. [`verify_violation`](crate::verify_violation) checks
-/// both independently.
+/// So if what is left has no valid order, the whole history has none.
+/// [`verify_violation`](crate::verify_violation) checks both independently.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Core {
     /// The operations whose answers contradict each other, as positions in the history.
     pub kept: Vec<usize>,
     /// Other operations that may or may not have taken effect, as positions in the history.
     pub perhaps: Vec<usize>,
-    /// Whether there is no contradiction without any one of `kept`. If `false`, the check had no time to find out; see
-    /// [`Violation::shrink`](crate::Violation::shrink).
+    /// Whether there is no contradiction without any one of `kept`. If `false`, the check had no
+    /// time to find out; see [`Violation::shrink`](crate::Violation::shrink).
     pub is_minimal: bool,
 }
 

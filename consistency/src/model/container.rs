@@ -2,8 +2,8 @@
 
 /// Implements [`Model`](super::Model) for a container that hands out one value at a time.
 ///
-/// Its state has `next`, the value that comes out next, `with` another value, `without_next`, `len` and `change_bytes`, the
-/// memory that a changed state adds.
+/// Its state has `next`, the value that comes out next, `with` another value, `without_next`, `len`
+/// and `change_bytes`, the memory that a changed state adds.
 macro_rules! container {
     (
         $model:ident, $state:ident: $($bound:ident)+,

@@ -4,8 +4,9 @@ use super::Model;
 
 /// A number that clients add to and read.
 ///
-/// [`CounterInput::AddAndGet`] finds most: if two adds return the same sum, one of them was lost. A plain add is checked by
-/// later reads only. To check only the final sum, in linear time, use a [`CounterAudit`](crate::CounterAudit).
+/// [`CounterInput::AddAndGet`] finds most: if two adds return the same sum, one of them was lost. A
+/// plain add is checked by later reads only. To check only the final sum, in linear time, use a
+/// [`CounterAudit`](crate::CounterAudit).
 ///
 /// An add that would overflow `i64` cannot have succeeded.
 ///

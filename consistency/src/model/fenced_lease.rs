@@ -7,26 +7,31 @@ use super::{Model, starts_empty};
 
 /// A lease with fencing tokens, and the resource that it protects.
 ///
-/// A lease is a lock that expires, so that a dead holder does not block others forever. A holder may learn too late that its
-/// lease has expired, and two clients then write at once. Therefore each grant has a **token** that is greater than all
-/// earlier ones. Each write names its token, and the resource refuses tokens that are smaller than one it has seen
-/// (Kleppmann, *How to do distributed locking*, 2016).
+/// A lease is a lock that expires, so that a dead holder does not block others forever. A holder
+/// may learn too late that its lease has expired, and two clients then write at once. Therefore
+/// each grant has a **token** that is greater than all earlier ones. Each write names its token,
+/// and the resource refuses tokens that are smaller than one it has seen (Kleppmann, *How to do
+/// distributed locking*, 2016).
 ///
-/// A history does not show when a lease expires, so the model lets it expire **at any time**: a grant to another client is
-/// never a violation by itself. Violations are:
+/// A history does not show when a lease expires, so the model lets it expire **at any time**: a
+/// grant to another client is never a violation by itself. Violations are:
 ///
 /// - a token that is not greater than all earlier ones;
-/// - a refused acquire when nobody can hold the lease, because it was released or is known to have expired;
-/// - a renewal or release that succeeds after the lease was granted to another client or has expired;
-/// - a write or raise that succeeds, although its token is smaller than one the resource has seen, or was never granted;
+/// - a refused acquire when nobody can hold the lease, because it was released or is known to have
+///   expired;
+/// - a renewal or release that succeeds after the lease was granted to another client or has
+///   expired;
+/// - a write or raise that succeeds, although its token is smaller than one the resource has seen,
+///   or was never granted;
 /// - a write or raise that is refused, although the resource has seen no greater token;
 /// - a read that does not return the last write.
 ///
-/// A holder that [raises](FencedLeaseInput::Raise) the fence before it reads shuts out all earlier holders. Record the raise
-/// too, or the check cannot explain why they are refused.
+/// A holder that [raises](FencedLeaseInput::Raise) the fence before it reads shuts out all earlier
+/// holders. Record the raise too, or the check cannot explain why they are refused.
 ///
-/// Record refusals for other reasons as [failures](crate::Outcome::Failed). Tokens start at 1. If the answer to an acquire
-/// was lost, its token is not known; the model assigns it to a token of unknown origin if possible.
+/// Record refusals for other reasons as [failures](crate::Outcome::Failed). Tokens start at 1. If
+/// the answer to an acquire was lost, its token is not known; the model assigns it to a token of
+/// unknown origin if possible.
 ///
 /// ```
 /// use quorate_consistency::{
@@ -83,8 +88,8 @@ pub enum FencedLeaseOutput<V = Bytes> {
     Granted { token: u64 },
     /// The renewal, release, raise or write succeeded.
     Done,
-    /// For an acquire: another client holds the lease. For a renewal or release: the client does not hold it. For a raise or
-    /// write: the resource has seen a greater token.
+    /// For an acquire: another client holds the lease. For a renewal or release: the client does
+    /// not hold it. For a raise or write: the resource has seen a greater token.
     Refused,
     /// The value of the resource; `None` if it was never written.
     Value(Option<V>),
@@ -93,7 +98,8 @@ pub enum FencedLeaseOutput<V = Bytes> {
 /// The possible states of a [`FencedLease`] and its resource.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct FencedLeaseState<V> {
-    /// `false` if the last grant has certainly ended. Otherwise it may still be in force, or have expired.
+    /// `false` if the last grant has certainly ended. Otherwise it may still be in force, or have
+    /// expired.
     may_be_held: bool,
     granted: Granted,
     /// The greatest token that the resource has seen; 0 if none.
@@ -138,7 +144,8 @@ impl Granted {
 impl<V: Clone> FencedLeaseState<V> {
     fn acquired(&self, output: Option<&FencedLeaseOutput<V>>) -> Option<Self> {
         let granted = match output {
-            // A refused acquire changes nothing, so the checker need not place it. Assume that it was granted.
+            // A refused acquire changes nothing, so the checker need not place it. Assume that it
+            // was granted.
             None => Granted::AtLeast(self.granted.least().checked_add(1)?),
             Some(FencedLeaseOutput::Granted { token }) if *token > self.granted.least() => {
                 Granted::Exactly(*token)
@@ -161,7 +168,8 @@ impl<V: Clone> FencedLeaseState<V> {
     ) -> Option<Self> {
         let mut state = self.clone();
         match output {
-            // `may_be_held` stays: the lease may have been released, or the request may have been for an older grant.
+            // `may_be_held` stays: the lease may have been released, or the request may have been
+            // for an older grant.
             None => {}
             Some(FencedLeaseOutput::Done) if self.may_be_held => {
                 state.granted = self.granted.if_last(token)?;

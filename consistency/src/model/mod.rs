@@ -48,12 +48,13 @@ use crate::{Fuel, Numbered, Quick};
 ///
 /// [`check`](crate::check) compares a concurrent history with this specification.
 ///
-/// A model is deterministic: a state and an input determine the answer and the next state. If several next states are
-/// possible, let `State` be what is known about the state, as [`KeyValue`] does with unknown revisions, or write a
-/// [`Nondeterministic`] model.
+/// A model is deterministic: a state and an input determine the answer and the next state. If
+/// several next states are possible, let `State` be what is known about the state, as [`KeyValue`]
+/// does with unknown revisions, or write a [`Nondeterministic`] model.
 ///
-/// Objects that do not affect each other are checked separately, which is much faster. [`key`](Self::key) says which object
-/// an input is for. A history is linearizable if and only if the part of each object is (Herlihy and Wing 1990, theorem 1).
+/// Objects that do not affect each other are checked separately, which is much faster.
+/// [`key`](Self::key) says which object an input is for. A history is linearizable if and only if
+/// the part of each object is (Herlihy and Wing 1990, theorem 1).
 ///
 /// ```
 /// use quorate_consistency::{Budget, History, Model, Operation, Verdict, check};
@@ -110,10 +111,11 @@ pub trait Model {
     /// Returns the first state of every object.
     fn initial(&self) -> Self::State;
 
-    /// Returns the state after `input` was answered with `output` in `state`, or `None` if this answer is impossible.
+    /// Returns the state after `input` was answered with `output` in `state`, or `None` if this
+    /// answer is impossible.
     ///
-    /// If `output` is `None`, the answer is not known, and any answer matches. Return `None` then only if the input cannot
-    /// have taken effect in this state.
+    /// If `output` is `None`, the answer is not known, and any answer matches. Return `None` then
+    /// only if the input cannot have taken effect in this state.
     fn step(
         &self,
         state: &Self::State,
@@ -123,8 +125,9 @@ pub trait Model {
 
     /// Like [`step`](Self::step), for a model whose steps can take long.
     ///
-    /// Spend one step of `fuel` for every few tens of nanoseconds, and return when it runs out. The result is then ignored,
-    /// and the step is repeated when there is more fuel. One step must fit into a whole budget, or the check cannot finish.
+    /// Spend one step of `fuel` for every few tens of nanoseconds, and return when it runs out. The
+    /// result is then ignored, and the step is repeated when there is more fuel. One step must fit
+    /// into a whole budget, or the check cannot finish.
     fn step_within(
         &self,
         state: &Self::State,
@@ -136,8 +139,8 @@ pub trait Model {
         self.step(state, input, output)
     }
 
-    /// Returns the number of bytes that the state owns on the heap, which count towards [`Budget`](crate::Budget)'s memory
-    /// limit. Default: 0.
+    /// Returns the number of bytes that the state owns on the heap, which count towards
+    /// [`Budget`](crate::Budget)'s memory limit. Default: 0.
     fn owned_bytes(&self, state: &Self::State) -> usize {
         let _ = state;
         0
@@ -151,29 +154,30 @@ pub trait Model {
         false
     }
 
-    /// Decides the operations on one object without a search, if there is a faster algorithm for this kind of object. See
-    /// [`quick`](crate::quick).
+    /// Decides the operations on one object without a search, if there is a faster algorithm for
+    /// this kind of object. See [`quick`](crate::quick).
     ///
-    /// Each operation comes with its position in the history; answer with these positions. The checker verifies the answer.
-    /// Default: [`Quick::Unsuited`], which starts the search.
+    /// Each operation comes with its position in the history; answer with these positions. The
+    /// checker verifies the answer. Default: [`Quick::Unsuited`], which starts the search.
     fn quick(&self, operations: &[Numbered<'_, Self::Input, Self::Output>]) -> Quick {
         let _ = operations;
         Quick::Unsuited
     }
 
-    /// Returns whether an operation with this answer did not change the state, whatever the state was: a read, or a
-    /// conditional write whose condition did not hold. The checker places such operations without a search. Default:
-    /// [`is_read`](Self::is_read).
+    /// Returns whether an operation with this answer did not change the state, whatever the state
+    /// was: a read, or a conditional write whose condition did not hold. The checker places such
+    /// operations without a search. Default: [`is_read`](Self::is_read).
     fn is_observation(&self, input: &Self::Input, output: &Self::Output) -> bool {
         let _ = output;
         self.is_read(input)
     }
 
-    /// Returns hashes of the values that an operation uses. The checker needs them to reduce a violation to a few
-    /// operations.
+    /// Returns hashes of the values that an operation uses. The checker needs them to reduce a
+    /// violation to a few operations.
     ///
-    /// Implement this only if values are independent: if all operations on some values are removed from a valid order, the
-    /// rest must still be valid. A register is such an object, because a read depends on the last write only.
+    /// Implement this only if values are independent: if all operations on some values are removed
+    /// from a valid order, the rest must still be valid. A register is such an object, because a
+    /// read depends on the last write only.
     ///
     /// `None`, the default, means that the operation depends on all values.
     fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Vec<u64>> {
@@ -181,7 +185,8 @@ pub trait Model {
         None
     }
 
-    /// Returns the answer to `input` in `state`, to explain a violation. Default: `None`, for a model that cannot say.
+    /// Returns the answer to `input` in `state`, to explain a violation. Default: `None`, for a
+    /// model that cannot say.
     fn answer(&self, state: &Self::State, input: &Self::Input) -> Option<Self::Output> {
         let _ = (state, input);
         None
@@ -193,8 +198,8 @@ struct Unsuited;
 
 /// Implements [`Model::quick`] with an algorithm of [`quick`](crate::quick).
 ///
-/// `action` translates an input and its answer. It returns `Ok(None)` for an operation that says nothing, and
-/// `Err(Unsuited)` for one that the algorithm does not know.
+/// `action` translates an input and its answer. It returns `Ok(None)` for an operation that says
+/// nothing, and `Err(Unsuited)` for one that the algorithm does not know.
 fn decide<'a, I, O, A>(
     operations: &[Numbered<'a, I, O>],
     algorithm: impl FnOnce(Vec<Timed<A>>) -> Quick,

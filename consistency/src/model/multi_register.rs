@@ -7,11 +7,13 @@ use super::shared::Tree;
 use super::{Model, hash_of};
 use crate::Fuel;
 
-/// Registers that transactions read and write. Each operation is a transaction: a list of reads and writes that take effect
-/// together, in this order. A read sees earlier writes of its own transaction.
+/// Registers that transactions read and write. Each operation is a transaction: a list of reads and
+/// writes that take effect together, in this order. A read sees earlier writes of its own
+/// transaction.
 ///
-/// Use this model to find transactions that are seen in part. If each operation uses one register only, use
-/// [`KeyValue`](super::KeyValue), which is faster. A history of this model that is linearizable is *strictly serializable*.
+/// Use this model to find transactions that are seen in part. If each operation uses one register
+/// only, use [`KeyValue`](super::KeyValue), which is faster. A history of this model that is
+/// linearizable is *strictly serializable*.
 ///
 /// ```
 /// use quorate_consistency::{

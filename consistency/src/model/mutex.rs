@@ -2,13 +2,15 @@
 
 use super::Model;
 
-/// A lock that at most one client holds. It is not reentrant: an acquire by the holder is refused too.
+/// A lock that at most one client holds. It is not reentrant: an acquire by the holder is refused
+/// too.
 ///
-/// **Owners** are optional for each operation. If the owner of both is known, only the holder can release the lock.
-/// Otherwise, anyone can.
+/// **Owners** are optional for each operation. If the owner of both is known, only the holder can
+/// release the lock. Otherwise, anyone can.
 ///
-/// Record [`Refused`](MutexOutput::Refused) only if the lock was held, or was not held by the client that released it: the
-/// check relies on this. Record an attempt that ended for another reason as [failed](crate::Outcome::Failed).
+/// Record [`Refused`](MutexOutput::Refused) only if the lock was held, or was not held by the
+/// client that released it: the check relies on this. Record an attempt that ended for another
+/// reason as [failed](crate::Outcome::Failed).
 ///
 /// For a lock that expires, use [`FencedLease`](super::FencedLease).
 ///

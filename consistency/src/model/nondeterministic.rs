@@ -8,11 +8,11 @@ use core::hash::Hash;
 use super::Model;
 use crate::{Fuel, Inconclusive};
 
-/// Specifies an object whose operations can have several results: a cache that may forget, a queue that may deliver twice, a
-/// lottery.
+/// Specifies an object whose operations can have several results: a cache that may forget, a queue
+/// that may deliver twice, a lottery.
 ///
-/// It is like a [`Model`], but a state, an input and an answer may lead to several states. [`PowerSet`] turns it into a
-/// [`Model`].
+/// It is like a [`Model`], but a state, an input and an answer may lead to several states.
+/// [`PowerSet`] turns it into a [`Model`].
 ///
 /// ```
 /// use quorate_consistency::{
@@ -78,8 +78,9 @@ pub trait Nondeterministic {
     /// Returns the possible first states of an object, at least one.
     fn initial(&self) -> Vec<Self::State>;
 
-    /// Adds all states that can follow if `input` is answered with `output` in `state`, or none if this answer is
-    /// impossible. If `output` is `None`, the answer is not known, and any answer matches.
+    /// Adds all states that can follow if `input` is answered with `output` in `state`, or none if
+    /// this answer is impossible. If `output` is `None`, the answer is not known, and any answer
+    /// matches.
     fn step(
         &self,
         state: &Self::State,
@@ -94,8 +95,8 @@ pub trait Nondeterministic {
         false
     }
 
-    /// Returns the answer to `input` in `state`, to explain a violation. Default: `None`, for a model that cannot say or has
-    /// several answers.
+    /// Returns the answer to `input` in `state`, to explain a violation. Default: `None`, for a
+    /// model that cannot say or has several answers.
     fn answer(&self, state: &Self::State, input: &Self::Input) -> Option<Self::Output> {
         let _ = (state, input);
         None
@@ -141,18 +142,18 @@ impl<S: Ord> Branches<S> {
         }
     }
 
-    /// Returns whether there were more states than the limit. The check then ends without a verdict, so you need not add the
-    /// others.
+    /// Returns whether there were more states than the limit. The check then ends without a
+    /// verdict, so you need not add the others.
     pub const fn are_too_many(&self) -> bool {
         self.are_too_many
     }
 }
 
-/// Turns a [`Nondeterministic`] model into a [`Model`]. Its state is the set of all possible states, as in Porcupine's power
-/// set construction.
+/// Turns a [`Nondeterministic`] model into a [`Model`]. Its state is the set of all possible
+/// states, as in Porcupine's power set construction.
 ///
-/// If more states than the limit are possible, the check ends with [`Inconclusive::TooManyStates`]. See [`Nondeterministic`]
-/// for an example.
+/// If more states than the limit are possible, the check ends with [`Inconclusive::TooManyStates`].
+/// See [`Nondeterministic`] for an example.
 #[derive(Clone, Copy, Debug)]
 pub struct PowerSet<N> {
     model: N,

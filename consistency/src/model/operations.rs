@@ -2,9 +2,10 @@
 
 /// Passes the operations of a model to the macro of a file format.
 ///
-/// On the left of each `=` stands a variant of the model's input or output, on the right its name and fields in a file.
-/// Fields in square brackets may be left out. For example, `CounterInput::Add(2)` is `{"add":{"by":2}}` in JSON, and
-/// `:f :add, :value 2` in an event of Jepsen.
+/// On the left of each `=` stands a variant of the model's input or output, on the right its name
+/// and fields in a file. Fields in square brackets may be left out. For example,
+/// `CounterInput::Add(2)` is `{"add":{"by":2}}` in JSON, and `:f :add, :value 2` in an event of
+/// Jepsen.
 ///
 /// `json::irregular` and `formats::models` have the operations that do not fit this table.
 macro_rules! operations_of {

@@ -10,7 +10,8 @@ use super::{Model, Unsuited, decide, hash_of, starts_empty};
 use crate::quick::{self, ContainerAction};
 use crate::{Numbered, Quick};
 
-/// A priority queue: the smallest value comes out first. It starts empty, and may hold equal values.
+/// A priority queue: the smallest value comes out first. It starts empty, and may hold equal
+/// values.
 ///
 /// For the greatest value first, use [`core::cmp::Reverse`].
 ///
@@ -54,7 +55,8 @@ pub enum PriorityQueueInput<V = i64> {
 pub enum PriorityQueueOutput<V = i64> {
     /// Answers [`PriorityQueueInput::Insert`].
     Inserted,
-    /// Answers [`PriorityQueueInput::DeleteMin`] and [`PriorityQueueInput::Min`]; `None` if the queue is empty.
+    /// Answers [`PriorityQueueInput::DeleteMin`] and [`PriorityQueueInput::Min`]; `None` if the
+    /// queue is empty.
     Value(Option<V>),
     /// Answers [`PriorityQueueInput::Len`].
     Len(u64),

@@ -10,8 +10,9 @@ use crate::{Numbered, Quick};
 
 /// A queue: first in, first out. It starts empty.
 ///
-/// A check finds values that are lost, delivered twice or out of order, and a queue that claims to be empty when it cannot
-/// be. A dequeue of unknown outcome may have taken a value that nobody saw, so it explains at most one missing value.
+/// A check finds values that are lost, delivered twice or out of order, and a queue that claims to
+/// be empty when it cannot be. A dequeue of unknown outcome may have taken a value that nobody saw,
+/// so it explains at most one missing value.
 ///
 /// States share their values, so that long queues are cheap.
 ///

@@ -7,7 +7,8 @@ use super::{Model, Unsuited, decide, hash_of};
 use crate::quick::{self, RegisterAction, Timed};
 use crate::{Numbered, Quick};
 
-/// A single value that clients read, write, and compare and set. It starts empty, or [with a value](Self::starting_at).
+/// A single value that clients read, write, and compare and set. It starts empty, or [with a
+/// value](Self::starting_at).
 ///
 /// ```
 /// use quorate_consistency::{
@@ -57,7 +58,8 @@ impl<V> Default for Register<V> {
 const INITIAL: usize = usize::MAX;
 
 impl<V: Eq + Hash> Register<V> {
-    /// [`quick::register`] starts empty, so the initial value becomes a write before all other operations.
+    /// [`quick::register`] starts empty, so the initial value becomes a write before all other
+    /// operations.
     fn decide_timed<'a>(&'a self, mut operations: Vec<Timed<RegisterAction<&'a V>>>) -> Quick {
         let Some(initial) = &self.initial else {
             return quick::register(operations);
@@ -105,7 +107,8 @@ pub enum RegisterOutput<V = bytes::Bytes> {
     Value(Option<V>),
     /// Answers [`RegisterInput::Write`].
     Written,
-    /// Answers [`RegisterInput::CompareAndSet`]: whether the register held the expected value, and was written.
+    /// Answers [`RegisterInput::CompareAndSet`]: whether the register held the expected value, and
+    /// was written.
     Swapped(bool),
 }
 

@@ -3,8 +3,8 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// The maximum number of excluded revisions in a state. Only a store that refuses many conditions without returning a
-/// revision reaches it.
+/// The maximum number of excluded revisions in a state. Only a store that refuses many conditions
+/// without returning a revision reaches it.
 const MOST_EXCLUDED: usize = 16;
 
 /// The possible revisions of the last write to a key.

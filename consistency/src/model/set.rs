@@ -12,8 +12,8 @@ use crate::{Fuel, Numbered, Quick};
 
 /// A set of values. It starts empty.
 ///
-/// [`SetInput::ReadAll`] reads the whole set at one moment. The model detects a store that reads its parts one after the
-/// other.
+/// [`SetInput::ReadAll`] reads the whole set at one moment. The model detects a store that reads
+/// its parts one after the other.
 ///
 /// ```
 /// use std::collections::BTreeSet;
@@ -58,7 +58,8 @@ pub enum SetInput<V = bytes::Bytes> {
     serde(bound(deserialize = "V: serde::Deserialize<'de> + Ord"))
 )]
 pub enum SetOutput<V = bytes::Bytes> {
-    /// Answers [`SetInput::Add`] and [`SetInput::Remove`]: whether the set changed, or `None` if that is not known.
+    /// Answers [`SetInput::Add`] and [`SetInput::Remove`]: whether the set changed, or `None` if
+    /// that is not known.
     Changed(Option<bool>),
     /// Answers [`SetInput::Contains`].
     Contains(bool),

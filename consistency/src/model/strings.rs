@@ -6,11 +6,12 @@ use super::Model;
 use super::shared::Text;
 use crate::Fuel;
 
-/// A map of keys to strings with get, put and append. A key that was never written holds the empty string. Keys are
-/// independent.
+/// A map of keys to strings with get, put and append. A key that was never written holds the empty
+/// string. Keys are independent.
 ///
-/// Appends make this model find a lot: each get shows all appends before it, in order. The key-value tests of Porcupine use
-/// the same model. For a store with deletes, compare-and-set and revisions, use [`KeyValue`](super::KeyValue).
+/// Appends make this model find a lot: each get shows all appends before it, in order. The
+/// key-value tests of Porcupine use the same model. For a store with deletes, compare-and-set and
+/// revisions, use [`KeyValue`](super::KeyValue).
 ///
 /// The time of an append does not depend on the length of the string.
 ///

@@ -9,8 +9,9 @@ use crate::Fuel;
 
 /// Checks all objects of a model as one object.
 ///
-/// The verdicts are the same, because a history is linearizable if and only if the part of each object is. The check takes
-/// longer. Use it to get a single order of all operations, or to measure a checker.
+/// The verdicts are the same, because a history is linearizable if and only if the part of each
+/// object is. The check takes longer. Use it to get a single order of all operations, or to measure
+/// a checker.
 ///
 /// ```
 /// use quorate_consistency::{

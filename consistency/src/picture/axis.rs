@@ -32,7 +32,8 @@ const CUT: u64 = 640;
 /// The mean distance between events. It grows to `MAX_MEAN` if there are few of them.
 const MEAN: u64 = 300;
 const MAX_MEAN: u64 = 1_500;
-/// The minimum distance between events, so that short operations are visible and do not overlap the next.
+/// The minimum distance between events, so that short operations are visible and do not overlap the
+/// next.
 const MIN_DISTANCE: u64 = 40;
 /// Short histories are stretched to this width.
 const WIDTH: u64 = 8_500;

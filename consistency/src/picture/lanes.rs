@@ -1,4 +1,5 @@
-//! Assigns a row to each bar. Each process has a lane, with as many rows as it has concurrent operations.
+//! Assigns a row to each bar. Each process has a lane, with as many rows as it has concurrent
+//! operations.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -17,25 +17,28 @@ use core::fmt::{self, Write};
 use crate::{History, Linearizability, Model};
 use axis::Place;
 
-/// Draws a history and its verdict as an HTML page: a lane for each process, and a bar for each operation.
+/// Draws a history and its verdict as an HTML page: a lane for each process, and a bar for each
+/// operation.
 ///
-/// A verdict in words is short. To fix the store, you also need to see what else happened at that time. The page shows
-/// it to scale:
+/// A verdict in words is short. To fix the store, you also need to see what else happened at that
+/// time. The page shows it to scale:
 ///
-/// - A bar lasts from the call of an operation to its return. It has no end if the outcome is unknown, and is hatched
-///   if the operation failed.
-/// - If the history is [violated](crate::Violation), the contradicting operations are highlighted. Numbers and a line
-///   show the longest possible order. Operations that cannot come next have a cross, and the answer that they should
-///   have returned.
-/// - If the history is linearizable, the numbers show the order of the [witness](crate::Linearization).
+/// - A bar lasts from the call of an operation to its return. It has no end if the outcome is
+///   unknown, and is hatched if the operation failed.
+/// - If the history is [violated](crate::Violation), the contradicting operations are highlighted.
+///   Numbers and a line show the longest possible order. Operations that cannot come next have a
+///   cross, and the answer that they should have returned.
+/// - If the history is linearizable, the numbers show the order of the
+///   [witness](crate::Linearization).
 /// - Long idle times are cut out, and the cut shows how long they were.
 /// - Each object has its own drawing. The violated one comes first.
 ///
-/// The page is a single file without external resources. Keys and values are escaped, so they cannot add markup or
-/// scripts. The page also works without scripts and colours, as a table, and in dark mode.
+/// The page is a single file without external resources. Keys and values are escaped, so they
+/// cannot add markup or scripts. The page also works without scripts and colours, as a table, and
+/// in dark mode.
 ///
-/// Its size is limited. Of a long history, it shows the operations of the violation and those around them, and says how
-/// many are missing. Equal histories and verdicts give equal pages.
+/// Its size is limited. Of a long history, it shows the operations of the violation and those
+/// around them, and says how many are missing. Equal histories and verdicts give equal pages.
 ///
 /// ```
 /// use quorate_consistency::{
@@ -137,15 +140,16 @@ impl<'a, M: Model> Picture<'a, M> {
         self
     }
 
-    /// The number to show for each operation, such as its line in a file. The default is its index in the history.
+    /// The number to show for each operation, such as its line in a file. The default is its index
+    /// in the history.
     #[must_use]
     pub const fn numbers(mut self, numbers: &'a [usize]) -> Self {
         self.numbers = Some(numbers);
         self
     }
 
-    /// The maximum number of operations to draw for each object. The default is 150. Each takes some kilobytes.
-    /// Operations of the violation come first, then those closest to it.
+    /// The maximum number of operations to draw for each object. The default is 150. Each takes
+    /// some kilobytes. Operations of the violation come first, then those closest to it.
     #[must_use]
     pub const fn operations(mut self, limit: usize) -> Self {
         self.operations = limit;
@@ -182,8 +186,8 @@ impl<M: Model> fmt::Debug for Picture<'_, M> {
 
 /// How a [`Picture`] displays keys, inputs and outputs.
 ///
-/// Short labels are easier to read. After some 80 characters, the writer returns an error. Pass it on: the label is
-/// then cut. Do not escape anything.
+/// Short labels are easier to read. After some 80 characters, the writer returns an error. Pass it
+/// on: the label is then cut. Do not escape anything.
 ///
 /// ```
 /// use core::fmt::{self, Write};

@@ -114,7 +114,8 @@ impl<M: Model> Object<'_, M> {
         let Finding::Violated(violation) = &self.finding else {
             return self.operations.iter().take(limit).copied().collect();
         };
-        // The most useful ones first: those that cannot come next, then the end of the longest possible order.
+        // The most useful ones first: those that cannot come next, then the end of the longest
+        // possible order.
         let core = &violation.core;
         let blocked = violation.blocked.iter().map(|blocked| blocked.operation);
         let important = blocked

@@ -33,7 +33,8 @@ circle.order{fill:var(--order)}svg text.order{fill:var(--paper);font-size:9px}\
 table{border-collapse:collapse}td,th{padding:.1rem .6rem;text-align:left;border-bottom:1px solid var(--faint)}\
 tr.kept,tr.blocked{background:var(--bad)}.key svg{vertical-align:middle;margin:0 .4rem 0 1.2rem}";
 
-/// Scrolls to the first blocked operation, and highlights what overlaps the operation under the pointer.
+/// Scrolls to the first blocked operation, and highlights what overlaps the operation under the
+/// pointer.
 const SCRIPT: &str = "\
 const k=document.getElementById('break');if(k&&!location.hash){const s=k.closest('.scroll');\
 s.scrollLeft+=k.getBoundingClientRect().left-s.getBoundingClientRect().left-s.clientWidth/2}\

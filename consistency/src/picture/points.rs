@@ -5,10 +5,11 @@ use alloc::vec::Vec;
 use super::axis::{Axis, Place};
 use super::bars::Bar;
 
-/// Returns the point at which the operation of each bar takes effect, or `None` if the verdict does not order it.
+/// Returns the point at which the operation of each bar takes effect, or `None` if the verdict does
+/// not order it.
 ///
-/// Each point is within its bar, and the points follow the order of the verdict. They are as early as possible. Points
-/// between the same two events are spread evenly.
+/// Each point is within its bar, and the points follow the order of the verdict. They are as early
+/// as possible. Points between the same two events are spread evenly.
 pub(super) fn points(bars: &[Bar], axis: &Axis) -> Vec<Option<Place>> {
     let mut ordered: Vec<_> = bars
         .iter()
@@ -23,7 +24,8 @@ pub(super) fn points(bars: &[Bar], axis: &Axis) -> Vec<Option<Place>> {
         earliest = earliest.max(axis.event(bar.call));
         events.push((*at, earliest, bar));
     }
-    // Backwards: if this or a later operation returns at that event, the point is at the event, not after it.
+    // Backwards: if this or a later operation returns at that event, the point is at the event, not
+    // after it.
     let mut latest = usize::MAX;
     let mut moments: Vec<(usize, usize, bool)> = Vec::with_capacity(events.len());
     for (at, event, bar) in events.into_iter().rev() {

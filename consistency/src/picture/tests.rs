@@ -259,7 +259,8 @@ fn operation() -> impl Strategy<Value = Operation<RegisterInput<u32>, RegisterOu
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// Also for invalid times, the page is well formed, has each operation once, and bars do not overlap.
+    /// Also for invalid times, the page is well formed, has each operation once, and bars do not
+    /// overlap.
     #[test]
     fn any_history_can_be_drawn(operations in prop::collection::vec(operation(), 0..14)) {
         let history = Registers::from(operations);

@@ -31,18 +31,21 @@ pub enum Admit {
         /// The lowest sufficient index, in the replica's own epoch.
         until_index: u64,
     },
-    /// Waiting does not help: the replica is in an earlier epoch than the session, or the token no longer knows what
-    /// the session saw. Send the request to a replica that is certain to be current, for a linearizable read.
+    /// Waiting does not help: the replica is in an earlier epoch than the session, or the token no
+    /// longer knows what the session saw. Send the request to a replica that is certain to be
+    /// current, for a linearizable read.
     Redirect,
     /// The log that the session saw has ended, and its last part was lost or may have been lost.
     ///
-    /// Only the application can decide to continue without that part. It then calls [`Session::forget`].
+    /// Only the application can decide to continue without that part. It then calls
+    /// [`Session::forget`].
     EpochChanged {
         /// The shard in which the session saw it: the requested one, or one of its ancestors.
         shard: u64,
         /// What the session saw.
         seen: Position,
-        /// The last index of that epoch that was kept. It is lower than `seen`. `None` if it is unknown.
+        /// The last index of that epoch that was kept. It is lower than `seen`. `None` if it is
+        /// unknown.
         kept: Option<u64>,
     },
 }
@@ -55,7 +58,8 @@ impl Admit {
 
     /// Combines the answers for two positions that are both required.
     ///
-    /// `Redirect` wins, because a replica in an earlier epoch may not know of a loss that a current one would report.
+    /// `Redirect` wins, because a replica in an earlier epoch may not know of a loss that a current
+    /// one would report.
     fn and(self, other: Self) -> Self {
         let severity = |admit| match admit {
             Self::Serve => (0, 0),
@@ -73,19 +77,21 @@ impl Admit {
 }
 
 impl Session {
-    /// Whether a replica that has applied the log of `shard` up to `have` may run an operation of this session.
+    /// Whether a replica that has applied the log of `shard` up to `have` may run an operation of
+    /// this session.
     ///
     /// For a write, `have` is the end of the log to which the write will be appended.
     ///
-    /// This method knows nothing of earlier epochs, so it reports [`Admit::EpochChanged`] after each failover. If the
-    /// epochs of your store change, call [`admit_by`](Self::admit_by). If it splits or merges shards, you must.
+    /// This method knows nothing of earlier epochs, so it reports [`Admit::EpochChanged`] after
+    /// each failover. If the epochs of your store change, call [`admit_by`](Self::admit_by). If it
+    /// splits or merges shards, you must.
     pub fn admit(&self, op: Op, shard: u64, have: impl Into<Position>) -> Admit {
         let have: Position = have.into();
         self.admit_by(op, &Lineage::new(shard, have.epoch), have.index)
     }
 
-    /// Like [`admit`](Self::admit), for a replica that knows the [`Lineage`] of its log and has applied it up to
-    /// `index`.
+    /// Like [`admit`](Self::admit), for a replica that knows the [`Lineage`] of its log and has
+    /// applied it up to `index`.
     ///
     /// ```
     /// use quorate_consistency::session::{Admit, Indexes, Lineage, Op, Position, Session};

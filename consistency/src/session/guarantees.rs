@@ -26,7 +26,8 @@ pub enum Op {
 }
 
 impl Op {
-    /// The guarantee that concerns earlier reads of the session, and the one that concerns earlier writes.
+    /// The guarantee that concerns earlier reads of the session, and the one that concerns earlier
+    /// writes.
     pub(super) const fn guarantees(self) -> (Guarantees, Guarantees) {
         match self {
             Self::Read => (Guarantees::MONOTONIC_READS, Guarantees::READ_YOUR_WRITES),
@@ -38,7 +39,8 @@ impl Op {
     }
 }
 
-/// A set of session guarantees (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", 1994, §3).
+/// A set of session guarantees (Terry et al., "Session Guarantees for Weakly Consistent Replicated
+/// Data", 1994, §3).
 ///
 /// ```
 /// use quorate_consistency::Guarantee;
@@ -70,15 +72,17 @@ impl Guarantees {
     pub const MONOTONIC_READS: Self = Self::of(&[Guarantee::MonotonicReads]);
     /// Everybody sees the session's writes in the order in which it made them.
     pub const MONOTONIC_WRITES: Self = Self::of(&[Guarantee::MonotonicWrites]);
-    /// Everybody who sees a write of the session also sees what the session had read before that write.
+    /// Everybody who sees a write of the session also sees what the session had read before that
+    /// write.
     pub const WRITES_FOLLOW_READS: Self = Self::of(&[Guarantee::WritesFollowReads]);
-    /// Read your writes and monotonic reads. A client can provide these without help from the store.
+    /// Read your writes and monotonic reads. A client can provide these without help from the
+    /// store.
     pub const READS: Self = Self::of(&[Guarantee::ReadYourWrites, Guarantee::MonotonicReads]);
-    /// All guarantees except writes follow reads: everybody sees each session's operations in their order. Known as
-    /// pipelined RAM (Lipton and Sandberg, 1988) or FIFO consistency.
+    /// All guarantees except writes follow reads: everybody sees each session's operations in their
+    /// order. Known as pipelined RAM (Lipton and Sandberg, 1988) or FIFO consistency.
     pub const PRAM: Self = Self::READS.with(Self::MONOTONIC_WRITES);
-    /// All four guarantees. Together they are causal consistency (Brzeziński, Sobaniec and Wawrzyniak, "From session
-    /// causality to causal consistency", 2004).
+    /// All four guarantees. Together they are causal consistency (Brzeziński, Sobaniec and
+    /// Wawrzyniak, "From session causality to causal consistency", 2004).
     pub const CAUSAL: Self = Self::PRAM.with(Self::WRITES_FOLLOW_READS);
 
     /// A set of these guarantees.
@@ -114,14 +118,15 @@ impl Guarantees {
         self.0 == 0
     }
 
-    /// The guarantees that a client can provide alone, by refusing answers from replicas that are behind.
+    /// The guarantees that a client can provide alone, by refusing answers from replicas that are
+    /// behind.
     #[must_use]
     pub const fn by_client_alone(self) -> Self {
         Self(self.0 & Self::READS.0)
     }
 
-    /// The guarantees that need the store. They concern the order in which others see the session's writes, and a
-    /// client cannot control in which order replicas apply writes.
+    /// The guarantees that need the store. They concern the order in which others see the session's
+    /// writes, and a client cannot control in which order replicas apply writes.
     #[must_use]
     pub const fn by_store(self) -> Self {
         self.without(Self::READS)
@@ -179,21 +184,24 @@ pub enum WriteOrder {
     /// The order is unknown. A session can have at most [`Guarantees::READS`].
     #[default]
     Unordered,
-    /// Each shard has one log, and all replicas apply it in order. Before the store appends a write, it checks the
-    /// session's [`requirement`](super::Session::requirement) against that log.
+    /// Each shard has one log, and all replicas apply it in order. Before the store appends a
+    /// write, it checks the session's [`requirement`](super::Session::requirement) against that
+    /// log.
     ///
-    /// Monotonic writes and writes follow reads then hold **within each shard**. Writes to different shards can become
-    /// visible in any order.
+    /// Monotonic writes and writes follow reads then hold **within each shard**. Writes to
+    /// different shards can become visible in any order.
     WithinShard,
-    /// Like `WithinShard`, and also across shards: the store keeps the [prerequisites](super::Session::prerequisites)
-    /// of each write. Either no replica applies the write before its prerequisites, or everyone who reads the write
-    /// also gets the prerequisites and [merges](super::Session::merge) them into the session.
+    /// Like `WithinShard`, and also across shards: the store keeps the
+    /// [prerequisites](super::Session::prerequisites) of each write. Either no replica applies the
+    /// write before its prerequisites, or everyone who reads the write also gets the prerequisites
+    /// and [merges](super::Session::merge) them into the session.
     ///
     /// A store with a single log meets this without further work.
     Everywhere,
 }
 
-/// A session cannot have these guarantees, because they depend on the store and its [`WriteOrder`] is unknown.
+/// A session cannot have these guarantees, because they depend on the store and its [`WriteOrder`]
+/// is unknown.
 ///
 /// ```
 /// use quorate_consistency::session::{Guarantees, Session, WriteOrder};

@@ -1,14 +1,16 @@
-//! Session guarantees: users always see their own writes and never go back in time, whichever replica answers.
+//! Session guarantees: users always see their own writes and never go back in time, whichever
+//! replica answers.
 //!
 //! # The problem
 //!
-//! A user changes a name and reloads the page. The write went to the leader. The read goes to a replica nearby that has
-//! not received the write, and shows the old name. Or two reads go to two replicas, and the second shows an older state
-//! than the first.
+//! A user changes a name and reloads the page. The write went to the leader. The read goes to a
+//! replica nearby that has not received the write, and shows the old name. Or two reads go to two
+//! replicas, and the second shows an older state than the first.
 //!
-//! A linearizable read prevents this, but costs a round of messages. It is cheaper to remember **how far the user has
-//! seen**: a [`Token`] of a few bytes travels with each request, and a replica that has not applied enough of the log
-//! waits or redirects the request. A [`Session`] keeps the token and decides.
+//! A linearizable read prevents this, but costs a round of messages. It is cheaper to remember
+//! **how far the user has seen**: a [`Token`] of a few bytes travels with each request, and a
+//! replica that has not applied enough of the log waits or redirects the request. A [`Session`]
+//! keeps the token and decides.
 //!
 //! ```
 //! use quorate_consistency::session::{Admit, Op, Session, Token};
@@ -41,14 +43,16 @@
 //! | monotonic writes | everybody sees the session's writes in order | the token, and a store that [orders writes](WriteOrder) |
 //! | writes follow reads | everybody who sees a write also sees what its session had read before | the same |
 //!
-//! All four together are causal consistency. [`Session::new`] refuses guarantees that the store does not support.
+//! All four together are causal consistency. [`Session::new`] refuses guarantees that the store
+//! does not support.
 //!
 //! # Failovers, splits and merges
 //!
-//! A token says "index 17 of shard 0". After a lagging replica took over or a backup was restored, index 17 is another
-//! entry, and comparing the numbers would give wrong answers. So each [`Position`] has an **epoch**, and positions of
-//! different epochs do not compare. A replica keeps the [`Lineage`] of its log, which knows whether an earlier position
-//! was kept or lost. If the answer is unknown, the replica does not serve the session. The session gets
+//! A token says "index 17 of shard 0". After a lagging replica took over or a backup was restored,
+//! index 17 is another entry, and comparing the numbers would give wrong answers. So each
+//! [`Position`] has an **epoch**, and positions of different epochs do not compare. A replica keeps
+//! the [`Lineage`] of its log, which knows whether an earlier position was kept or lost. If the
+//! answer is unknown, the replica does not serve the session. The session gets
 //! [`Admit::EpochChanged`].
 //!
 //! | The store | Ask with | Record with |
@@ -59,8 +63,8 @@
 //!
 //! # With a policy
 //!
-//! A session only says whether a replica has what this user saw. A [policy](crate::choose::Policy) decides whether to
-//! wait, to redirect, or to answer with less:
+//! A session only says whether a replica has what this user saw. A [policy](crate::choose::Policy)
+//! decides whether to wait, to redirect, or to answer with less:
 //!
 //! ```
 //! use core::time::Duration;
@@ -86,9 +90,10 @@
 //!
 //! # Limits
 //!
-//! - A session only covers what it has seen itself. A new session may see any old state. To limit the age of what it
-//!   sees, use [`Newest`] (in versions) or [`Age`] (in time).
-//! - A token grows with the number of shards that the session uses. [`Token`] has a table, and ways to keep it small.
+//! - A session only covers what it has seen itself. A new session may see any old state. To limit
+//!   the age of what it sees, use [`Newest`] (in versions) or [`Age`] (in time).
+//! - A token grows with the number of shards that the session uses. [`Token`] has a table, and ways
+//!   to keep it small.
 //! - Clients can forge tokens. [`SealedToken`] prevents that.
 mod admit;
 mod guarantees;

@@ -3,18 +3,20 @@
 use core::cmp::Ordering;
 use core::fmt;
 
-/// A position in a shard's log. It stands for the state of a replica that has applied the log up to there.
+/// A position in a shard's log. It stands for the state of a replica that has applied the log up to
+/// there.
 ///
-/// A **shard** is anything with one log of growing indexes: a Raft group, a partition, or a primary with its standbys.
-/// Stores with a single log use shard 0.
+/// A **shard** is anything with one log of growing indexes: a Raft group, a partition, or a primary
+/// with its standbys. Stores with a single log use shard 0.
 ///
-/// An **epoch** identifies one log of the shard. A store must begin a new epoch whenever the end of the log may have
-/// been lost: when a lagging replica took over, when a backup was restored, when a shard was split or merged. Two logs
-/// of a shard never have the same epoch. PostgreSQL calls this a timeline, Kafka a leader epoch. A Raft group never
-/// loses acknowledged entries, so it stays in epoch 0 through all its terms. A bare index means epoch 0.
+/// An **epoch** identifies one log of the shard. A store must begin a new epoch whenever the end of
+/// the log may have been lost: when a lagging replica took over, when a backup was restored, when a
+/// shard was split or merged. Two logs of a shard never have the same epoch. PostgreSQL calls this
+/// a timeline, Kafka a leader epoch. A Raft group never loses acknowledged entries, so it stays in
+/// epoch 0 through all its terms. A bare index means epoch 0.
 ///
-/// Positions of different epochs do not compare: index 9 of one log says nothing about index 8 of another. A
-/// [`Lineage`](super::Lineage) knows how one epoch followed another.
+/// Positions of different epochs do not compare: index 9 of one log says nothing about index 8 of
+/// another. A [`Lineage`](super::Lineage) knows how one epoch followed another.
 ///
 /// ```
 /// use quorate_consistency::session::Position;
@@ -39,7 +41,8 @@ impl Position {
         Self { epoch, index }
     }
 
-    /// Whether this is where every original shard begins. A session that has seen only this has seen nothing.
+    /// Whether this is where every original shard begins. A session that has seen only this has
+    /// seen nothing.
     pub(super) fn is_beginning(self) -> bool {
         self.index == 0 && self.epoch == 0
     }

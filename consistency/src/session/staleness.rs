@@ -64,8 +64,8 @@ pub enum Newest {
 }
 
 impl Newest {
-    /// Whether a replica that has applied the log up to `have` misses at most `versions` versions. Unknown if the
-    /// epochs differ.
+    /// Whether a replica that has applied the log up to `have` misses at most `versions` versions.
+    /// Unknown if the epochs differ.
     pub fn is_within(self, versions: u64, have: impl Into<Position>) -> Certainty {
         let have: Position = have.into();
         let (Self::Exactly(newest) | Self::AtLeast(newest)) = self;
@@ -82,12 +82,12 @@ impl Newest {
 
 /// What a replica knows about the age of its state, for bounded staleness in time.
 ///
-/// A state is at most D old if it has every write that was acknowledged more than D ago. The replica can know two
-/// things, each with the uncertainty of some clock:
+/// A state is at most D old if it has every write that was acknowledged more than D ago. The
+/// replica can know two things, each with the uncertainty of some clock:
 ///
-/// - **Complete until** a time: a leader or a majority reads its clock, and *then* determines how far the log is
-///   acknowledged. When the replica has applied that much, it has everything that was acknowledged at that time.
-///   CockroachDB calls this a closed timestamp.
+/// - **Complete until** a time: a leader or a majority reads its clock, and *then* determines how
+///   far the log is acknowledged. When the replica has applied that much, it has everything that
+///   was acknowledged at that time. CockroachDB calls this a closed timestamp.
 /// - **Missing** a write that was acknowledged at some time.
 ///
 /// Get the intervals from an [`IntervalClock`](quorate_clocks::IntervalClock).
@@ -127,14 +127,16 @@ impl Age {
         }
     }
 
-    /// Adds that the state has every write that was acknowledged before some moment in this interval.
+    /// Adds that the state has every write that was acknowledged before some moment in this
+    /// interval.
     #[must_use]
     pub const fn complete_until(mut self, moment: TimeInterval) -> Self {
         self.complete_until = Some(moment);
         self
     }
 
-    /// Adds that the state misses a write that was acknowledged in this interval. Pass the earliest missing write.
+    /// Adds that the state misses a write that was acknowledged in this interval. Pass the earliest
+    /// missing write.
     #[must_use]
     pub const fn missing(mut self, acknowledged: TimeInterval) -> Self {
         self.missing = Some(acknowledged);
@@ -143,7 +145,8 @@ impl Age {
 
     /// Whether the state has every write that was acknowledged more than `age` ago.
     pub fn is_within(self, age: Duration, now: TimeInterval) -> Certainty {
-        // The highest possible age must be within the limit for a yes, and the lowest above the limit for a no.
+        // The highest possible age must be within the limit for a yes, and the lowest above the
+        // limit for a no.
         let oldest = self
             .complete_until
             .map(|complete| now.latest().since(complete.earliest()));

@@ -7,9 +7,9 @@ use super::{
 
 /// Tracks what a session has read and written, and decides which replica may serve it.
 ///
-/// Both ends use it. A client that chooses its replicas keeps one for the whole session. A server creates one from the
-/// [`Token`] of each request, asks whether it may serve the request, records the result, and sends the new token back.
-/// Both must use the same guarantees.
+/// Both ends use it. A client that chooses its replicas keeps one for the whole session. A server
+/// creates one from the [`Token`] of each request, asks whether it may serve the request, records
+/// the result, and sends the new token back. Both must use the same guarantees.
 ///
 /// ```
 /// use quorate_consistency::session::{Admit, Guarantees, Op, Session, Token, WriteOrder};
@@ -71,8 +71,8 @@ impl Session {
         Self { token, ..self }
     }
 
-    /// Selects the service to whose shards all other methods refer. The default is 0. The token keeps the entries of
-    /// the other services.
+    /// Selects the service to whose shards all other methods refer. The default is 0. The token
+    /// keeps the entries of the other services.
     ///
     /// ```
     /// use quorate_consistency::session::{Admit, Op, Session};
@@ -102,11 +102,12 @@ impl Session {
         self.token.observe_write(self.service, shard, at.into());
     }
 
-    /// Like [`observe_read`](Self::observe_read), on a replica that knows the [`Lineage`] of its log.
+    /// Like [`observe_read`](Self::observe_read), on a replica that knows the [`Lineage`] of its
+    /// log.
     ///
-    /// The session also records that the shard's ancestors have ended. Replicas of an ancestor that do not know this
-    /// cannot serve the session any more, because they miss newer writes. Each ancestor takes one entry in the token,
-    /// until you [drop](Token::drop_stable) it.
+    /// The session also records that the shard's ancestors have ended. Replicas of an ancestor that
+    /// do not know this cannot serve the session any more, because they miss newer writes. Each
+    /// ancestor takes one entry in the token, until you [drop](Token::drop_stable) it.
     ///
     /// ```
     /// use quorate_consistency::session::{Admit, Lineage, Op, Session};
@@ -123,8 +124,8 @@ impl Session {
         self.observe_by(lineage, index, Self::observe_read);
     }
 
-    /// Like [`observe_write`](Self::observe_write), on a replica that knows the [`Lineage`] of its log. See
-    /// [`observe_read_by`](Self::observe_read_by).
+    /// Like [`observe_write`](Self::observe_write), on a replica that knows the [`Lineage`] of its
+    /// log. See [`observe_read_by`](Self::observe_read_by).
     pub fn observe_write_by(&mut self, lineage: &Lineage, index: u64) {
         self.observe_by(lineage, index, Self::observe_write);
     }
@@ -144,8 +145,9 @@ impl Session {
 
     /// What must come before a write of this session, over all shards and services.
     ///
-    /// A store that orders writes [everywhere](WriteOrder::Everywhere) stores this token with the write, and returns it
-    /// to everyone who reads the write. For them it counts as something that they have read.
+    /// A store that orders writes [everywhere](WriteOrder::Everywhere) stores this token with the
+    /// write, and returns it to everyone who reads the write. For them it counts as something that
+    /// they have read.
     ///
     /// ```
     /// use quorate_consistency::session::{Admit, Guarantees, Op, Session, WriteOrder};
@@ -171,17 +173,18 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// Fails if the token would have more than [`Token::MAX_ENTRIES`] entries. The session is then unchanged.
+    /// Fails if the token would have more than [`Token::MAX_ENTRIES`] entries. The session is then
+    /// unchanged.
     pub fn merge(&mut self, other: &Token) -> Result<(), MergeError> {
         self.token.merge(other)
     }
 
-    /// Converts entries of the shard's earlier epochs to its current epoch, so that the token needs only one entry for
-    /// them. What was seen of its ancestors is added to that entry. Entries that were lost or are unknown stay, and so
-    /// do the ancestors' own entries.
+    /// Converts entries of the shard's earlier epochs to its current epoch, so that the token needs
+    /// only one entry for them. What was seen of its ancestors is added to that entry. Entries that
+    /// were lost or are unknown stay, and so do the ancestors' own entries.
     ///
-    /// Replicas that are still in an earlier epoch can then no longer serve the session, even if they have everything
-    /// that it saw.
+    /// Replicas that are still in an earlier epoch can then no longer serve the session, even if
+    /// they have everything that it saw.
     ///
     /// ```
     /// use quorate_consistency::session::{Indexes, Lineage, Op, Position, Session};
@@ -207,11 +210,11 @@ impl Session {
         }
     }
 
-    /// Continues without what the session saw in one epoch of a shard, after it was [lost](super::Admit::EpochChanged)
-    /// or may have been lost.
+    /// Continues without what the session saw in one epoch of a shard, after it was
+    /// [lost](super::Admit::EpochChanged) or may have been lost.
     ///
-    /// Only the application knows what that means: it may have to place an order again. Call [`follow`](Self::follow)
-    /// first, to keep what was not lost.
+    /// Only the application knows what that means: it may have to place an order again. Call
+    /// [`follow`](Self::follow) first, to keep what was not lost.
     pub fn forget(&mut self, shard: u64, epoch: u64) {
         self.token.forget(self.service, shard, epoch);
     }

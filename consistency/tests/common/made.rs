@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use quorate_consistency::{History, Model, Operation, Outcome};
 
-/// Creates a linearizable history: each operation takes effect at one moment within its span, with the answer of the model.
-/// Of the operations with an unknown outcome, every other one has no effect.
+/// Creates a linearizable history: each operation takes effect at one moment within its span, with
+/// the answer of the model. Of the operations with an unknown outcome, every other one has no
+/// effect.
 pub(crate) fn made_linearizable<M: Model>(
     model: &M,
     operations: Vec<Operation<M::Input, M::Output>>,

@@ -6,8 +6,10 @@ use std::path::PathBuf;
 
 /// Returns the folder that `QUORATE_HISTORIES` names, and the text of its `MANIFEST.md`.
 ///
-/// The manifest has a table of file, format, model and verdict. The tests that need it are ignored by default. Run them with
-/// `QUORATE_HISTORIES=FOLDER cargo test -p quorate-consistency --test consistency -- --ignored published_`.
+/// The manifest has a table of file, format, model and verdict. The tests that need it are ignored
+/// by default. Run them with
+/// `QUORATE_HISTORIES=FOLDER cargo test -p quorate-consistency --test consistency -- --ignored
+/// published_`.
 pub(crate) fn folder_and_manifest() -> (PathBuf, String) {
     let Some(folder) = std::env::var_os("QUORATE_HISTORIES").map(PathBuf::from) else {
         panic!("set QUORATE_HISTORIES to a folder with recorded histories and a MANIFEST.md");

@@ -1,7 +1,8 @@
-//! Compares the answers for random histories with the definitions, which try every order of the transactions.
+//! Compares the answers for random histories with the definitions, which try every order of the
+//! transactions.
 //!
-//! The definitions are those of Biswas and Enea (On the Complexity of Checking Transactional Consistency, 2019), extended with
-//! sessions, real time, PRAM and parallel snapshot isolation.
+//! The definitions are those of Biswas and Enea (On the Complexity of Checking Transactional
+//! Consistency, 2019), extended with sessions, real time, PRAM and parallel snapshot isolation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,8 @@ use quorate_consistency::isolation::{
 };
 use quorate_consistency::{Action, Operation, Outcome, Seen, Transactions, Verdict};
 
-/// What a transaction read from others: the key, the writer (`None` for the initial state), and the action.
+/// What a transaction read from others: the key, the writer (`None` for the initial state), and the
+/// action.
 type Reads = Vec<(u8, Option<usize>, usize)>;
 
 /// A history in which every transaction writes a key once at most, and sees its own writes.
@@ -190,10 +192,11 @@ fn any_order(all: &mut [usize], first: usize, holds: &mut impl FnMut(&[usize]) -
     false
 }
 
-/// Makes a history. Each key has an order of writers, and each read shows a beginning of it. Most orders follow the order of the
-/// transactions, and most reads follow a snapshot.
+/// Makes a history. Each key has an order of writers, and each read shows a beginning of it. Most
+/// orders follow the order of the transactions, and most reads follow a snapshot.
 fn random(random: &mut SplitMix64, has_lists: bool) -> Case {
-    // One of the kinds of anomalies that the test demands is rare. These numbers reach it, and those of `SplitMix64::index` do not.
+    // One of the kinds of anomalies that the test demands is rare. These numbers reach it, and
+    // those of `SplitMix64::index` do not.
     let mut below = |end: usize| (random.next_u64() % end as u64) as usize;
     let count = 2 + below(4);
     let keys = 1 + below(3) as u8;

@@ -13,7 +13,8 @@ pub(crate) struct Workload {
     pub(crate) actions: usize,
     /// With 20, one transaction in 20 has no answer. Half of those take effect.
     pub(crate) unanswered: u64,
-    /// Whether transactions read a snapshot from before their commit. Otherwise they run at one instant.
+    /// Whether transactions read a snapshot from before their commit. Otherwise they run at one
+    /// instant.
     pub(crate) has_snapshots: bool,
     pub(crate) seed: u64,
 }

@@ -22,7 +22,8 @@ fn the_monitor_agrees_with_diagnose() {
         {
             let ended = run.ended;
             run.step(run.ended >= 60);
-            // An unknown value of a register can be old, or come from a running transaction. All else is found at once.
+            // An unknown value of a register can be old, or come from a running transaction. All
+            // else is found at once.
             if run.ends_at_once && run.data != Data::Registers && run.ended > ended {
                 let diagnosis = diagnose(&run.known(), &options).unwrap();
                 let holds = diagnosis.verdict(promise).holds() || !run.known().has_answers();
@@ -48,7 +49,8 @@ fn the_monitor_agrees_with_diagnose() {
     assert!(found.len() > 8, "too few kinds of anomalies: {found:?}");
 }
 
-/// Two clients run at any time. One replaces a register, and the other one appends to lists of eight elements.
+/// Two clients run at any time. One replaces a register, and the other one appends to lists of
+/// eight elements.
 #[test]
 fn a_hundred_thousand_transactions_take_no_more_memory_than_a_thousand() {
     let mut monitor = Monitor::new(Isolation::Serializable, Options::default());

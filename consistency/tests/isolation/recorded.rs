@@ -17,7 +17,8 @@ use quorate_consistency::{Inconclusive, ReadLimits, Transactions, Verdict};
 
 use crate::common::published::folder_and_manifest;
 
-/// Returns the promises of a verdict such as `read committed: holds; serializable: violated`, and whether they hold.
+/// Returns the promises of a verdict such as `read committed: holds; serializable: violated`, and
+/// whether they hold.
 fn published(verdict: &str) -> Vec<(Promise, bool)> {
     let mut all = Vec::new();
     let mut names: Vec<&str> = Vec::new();

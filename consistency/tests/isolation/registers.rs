@@ -51,7 +51,8 @@ fn verified(history: &Transactions, diagnosis: &Diagnosis, promise: Promise) -> 
     }
 }
 
-/// Adds transactions in the middle of a history. They use its keys 0 and 1, and `rx-` reads what that key has then.
+/// Adds transactions in the middle of a history. They use its keys 0 and 1, and `rx-` reads what
+/// that key has then.
 fn with_planted(history: &Transactions, planted: &str) -> Transactions {
     let middle = history.len() / 2;
     let current = |key| {
@@ -184,7 +185,8 @@ fn sessions_that_are_listed_one_after_the_other_need_no_times() {
     }
 }
 
-/// These are too long to try every order. But each anomaly is verified, and the search checks each order against the whole graph.
+/// These are too long to try every order. But each anomaly is verified, and the search checks each
+/// order against the whole graph.
 #[test]
 fn every_promise_is_decided_when_some_reads_return_other_values() {
     let (mut kept, mut broken) = (0, 0);

@@ -1,11 +1,12 @@
 //! Small histories with known answers, from the theory of Adya and from bugs of other checkers.
 //!
-//! `A:` is a process, `;` separates its transactions, `/` separates processes that run at the same time, and at `>` all before it had
-//! returned. `ax1` appends 1 to x, `wx1` writes it, `rx12` reads the list [1 2], `rx1` the value 1 or the list [1], and `rx-`
-//! nothing. A transaction with `!` failed, and one with `?` has no answer.
+//! `A:` is a process, `;` separates its transactions, `/` separates processes that run at the same
+//! time, and at `>` all before it had returned. `ax1` appends 1 to x, `wx1` writes it, `rx12` reads
+//! the list [1 2], `rx1` the value 1 or the list [1], and `rx-` nothing. A transaction with `!`
+//! failed, and one with `?` has no answer.
 
-/// What a history is called, the history, and the strongest isolation that it keeps: in any order, with sessions and in real time, or
-/// once if they are equal.
+/// What a history is called, the history, and the strongest isolation that it keeps: in any order,
+/// with sessions and in real time, or once if they are equal.
 pub(crate) const SMALL: [(&str, &str, &str); 70] = [
     ("G0", "A: ax1 ay1 / B: ax2 ay2 > C: rx12 ry21", "-"),
     (

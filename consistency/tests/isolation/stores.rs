@@ -53,7 +53,8 @@ fn answer(kind: Kind, mut values: Vec<i64>) -> Seen {
     }
 }
 
-/// Runs transactions of 1 to 3 actions in 8 processes. With snapshots, concurrent transactions may only write different keys.
+/// Runs transactions of 1 to 3 actions in 8 processes. With snapshots, concurrent transactions may
+/// only write different keys.
 fn record(kind: Kind, transactions: usize, has_snapshots: bool) -> Transactions {
     let mut random = SplitMix64::new(7);
     let mut store = Store::default();

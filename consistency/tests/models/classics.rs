@@ -10,7 +10,8 @@ use quorate_consistency::{
     Verdict, check,
 };
 
-/// Creates a history from processes, inputs, outputs, calls and returns. An output of `None` is an unknown outcome.
+/// Creates a history from processes, inputs, outputs, calls and returns. An output of `None` is an
+/// unknown outcome.
 fn history<I, O>(
     operations: impl IntoIterator<Item = (u64, I, Option<O>, u64, u64)>,
 ) -> History<I, O> {

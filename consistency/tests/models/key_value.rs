@@ -1,6 +1,8 @@
-//! Checks the key-value model against small stores with revisions, one for each behaviour that its documentation allows.
+//! Checks the key-value model against small stores with revisions, one for each behaviour that its
+//! documentation allows.
 //!
-//! Histories that the model itself creates cannot show that the model is wrong. Here the stores create them.
+//! Histories that the model itself creates cannot show that the model is wrong. Here the stores
+//! create them.
 
 use std::collections::BTreeMap;
 
@@ -60,7 +62,8 @@ impl Store {
         (Entry { value, revision }, Some(revision))
     }
 
-    /// Returns the next entry and the answer, or `None` if the operation is impossible. A write gets the revision `next`.
+    /// Returns the next entry and the answer, or `None` if the operation is impossible. A write
+    /// gets the revision `next`.
     fn ask(self, entry: &Entry, input: &In, next: u64) -> Option<(Entry, Out)> {
         let found = Some(self.shown(entry));
         let sum = |by| {
@@ -153,9 +156,9 @@ fn question(random: &mut SplitMix64, key: Bytes, revision: u64) -> In {
     }
 }
 
-/// Records three clients of a store. Each operation takes effect at one moment between its call and its return, so the
-/// history is linearizable. Some answers are lost, of operations that take effect much later or never, and some answers are
-/// incomplete.
+/// Records three clients of a store. Each operation takes effect at one moment between its call and
+/// its return, so the history is linearizable. Some answers are lost, of operations that take
+/// effect much later or never, and some answers are incomplete.
 fn recorded(random: &mut SplitMix64, store: Store, keys: u64, operations: u64) -> History<In, Out> {
     let mut free = [0; 3];
     let mut calls: Vec<_> = (0..operations)
@@ -268,7 +271,8 @@ impl Nondeterministic for AnyStore {
     }
 }
 
-/// Changes at most one answer of a history, and compares the verdict with a search that tries every revision.
+/// Changes at most one answer of a history, and compares the verdict with a search that tries every
+/// revision.
 #[test]
 fn what_is_known_of_a_revision_is_all_that_it_may_be() {
     let mut verdicts = [0; 2];

@@ -1,4 +1,5 @@
-//! Tests the lease with fencing tokens: against a lease that expires at any time, and on histories with known verdicts.
+//! Tests the lease with fencing tokens: against a lease that expires at any time, and on histories
+//! with known verdicts.
 
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
@@ -15,7 +16,8 @@ struct Choosing {
     greatest: u64,
 }
 
-/// The holder, the greatest granted token, the greatest token that the resource has seen, and the value.
+/// The holder, the greatest granted token, the greatest token that the resource has seen, and the
+/// value.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 struct Lease {
     holder: Option<u64>,

@@ -1,4 +1,5 @@
-//! Tests of the models: against simple objects, against a search that tries every order, and on well-known histories.
+//! Tests of the models: against simple objects, against a search that tries every order, and on
+//! well-known histories.
 
 mod classics;
 mod differential;

@@ -60,8 +60,8 @@ fn has_order<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> boo
     extend(model, &history.operations, &mut placed, &BTreeMap::new())
 }
 
-/// Checks a history with and without the fast algorithm, and compares the verdicts with the oracle and the evidence with the
-/// history. Returns whether the history is linearizable.
+/// Checks a history with and without the fast algorithm, and compares the verdicts with the oracle
+/// and the evidence with the history. Returns whether the history is linearizable.
 pub(crate) fn compare<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> bool
 where
     M::Input: Debug,
@@ -125,8 +125,9 @@ where
 /// An input with an output, which may be wrong.
 pub(crate) type Asked<M> = (<M as Model>::Input, <M as Model>::Output);
 
-/// Compares the checker with the oracle on histories of these operations: with random answers, with right ones, and with one
-/// wrong answer. Returns how often the fast algorithm had an answer. `QUORATE_SCALE` multiplies the number of cases.
+/// Compares the checker with the oracle on histories of these operations: with random answers, with
+/// right ones, and with one wrong answer. Returns how often the fast algorithm had an answer.
+/// `QUORATE_SCALE` multiplies the number of cases.
 #[allow(clippy::disallowed_methods)] // a test may be told how long to run
 pub(crate) fn agrees<M: Model>(
     cases: u32,

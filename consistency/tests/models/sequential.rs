@@ -15,8 +15,9 @@ use quorate_consistency::{
 use super::differential as draw;
 use super::oracle::Asked;
 
-/// Sends the same requests to a model and an object. The model must give and accept the answer of the object, and refuse
-/// every other one, except incomplete answers, for which `is_vague` returns `true`.
+/// Sends the same requests to a model and an object. The model must give and accept the answer of
+/// the object, and refuse every other one, except incomplete answers, for which `is_vague` returns
+/// `true`.
 fn does_what<M: Model, O>(
     model: &M,
     asked: impl Strategy<Value = Asked<M>>,

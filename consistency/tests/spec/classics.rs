@@ -89,7 +89,8 @@ fn a_stale_read_is_found_and_explained() {
 
 #[test]
 fn a_write_takes_effect_once_it_is_seen_and_not_before_it_is_called() {
-    // During the write, readers may see the old or the new value, but not the old one after the new one.
+    // During the write, readers may see the old or the new value, but not the old one after the new
+    // one.
     let during = |first, second| {
         vec![
             write(1, 0, 5),
@@ -164,8 +165,8 @@ fn an_unknown_outcome_may_come_late_or_never_but_not_twice_or_too_early() {
 
 #[test]
 fn what_was_tried_in_one_order_is_not_held_against_another() {
-    // If the write that timed out took effect between 1 and the compare-and-set, the first operations are valid too, but
-    // then the last read is not.
+    // If the write that timed out took effect between 1 and the compare-and-set, the first
+    // operations are valid too, but then the last read is not.
     let operations = vec![
         write(0, 0, 5),
         timed_out(0, 6),

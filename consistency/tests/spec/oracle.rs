@@ -12,8 +12,8 @@ use quorate_consistency::{
 
 use crate::common::made::made_linearizable;
 
-/// Returns the most answered operations that a valid order can begin with, by trying all. The history is linearizable if
-/// this is all of them.
+/// Returns the most answered operations that a valid order can begin with, by trying all. The
+/// history is linearizable if this is all of them.
 fn most_placed<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> usize {
     fn extend<M: Model>(
         model: &M,
@@ -111,7 +111,8 @@ fn of_core<I: Clone, O: Clone>(history: &History<I, O>, core: &Core) -> History<
     kept.chain(perhaps).collect()
 }
 
-/// Compares the verdict with the oracle, and verifies the evidence. Returns whether the history is linearizable.
+/// Compares the verdict with the oracle, and verifies the evidence. Returns whether the history is
+/// linearizable.
 fn compare<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> bool
 where
     M::Input: Clone + std::fmt::Debug,
@@ -389,8 +390,8 @@ proptest! {
 proptest! {
     #![proptest_config(config(1_000))]
 
-    /// Uses more operations than the first oracle can permute. Half of them have an unknown outcome, and the bits of the
-    /// search span several words.
+    /// Uses more operations than the first oracle can permute. Half of them have an unknown
+    /// outcome, and the bits of the search span several words.
     #[test]
     fn agrees_with_visiting_everything(
         mut operations in prop::collection::vec(register_operation(), 6..13),

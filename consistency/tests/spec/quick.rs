@@ -24,7 +24,8 @@ fn long<I, O>(mut next: impl FnMut(u64, u64) -> (I, O)) -> History<I, O> {
         .collect()
 }
 
-/// Checks the history, and one with two answers exchanged, with little more work than looking at each operation once.
+/// Checks the history, and one with two answers exchanged, with little more work than looking at
+/// each operation once.
 fn decides<M: Model>(
     model: &M,
     history: History<M::Input, M::Output>,
@@ -77,7 +78,8 @@ fn a_long_register_is_decided() {
     });
 }
 
-/// Gets, puts and compare-and-sets of one key, and deletes where `is_delete` says so. Some puts have no answer.
+/// Gets, puts and compare-and-sets of one key, and deletes where `is_delete` says so. Some puts
+/// have no answer.
 fn busy_key(
     has_revisions: bool,
     is_delete: impl Fn(u64) -> bool,

@@ -1,4 +1,5 @@
-//! Checks histories that others recorded from real systems, and compares the verdicts with those that they published.
+//! Checks histories that others recorded from real systems, and compares the verdicts with those
+//! that they published.
 //!
 //! The histories are not part of this repository: see [`folder_and_manifest`].
 #![cfg(feature = "std")]

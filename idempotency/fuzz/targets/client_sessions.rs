@@ -1,4 +1,5 @@
-//! Snapshots of `ClientSessions`, arbitrary and damaged. What is read is written back the same, and works.
+//! Snapshots of `ClientSessions`, arbitrary and damaged. What is read is written back the same, and
+//! works.
 
 use std::time::Duration;
 

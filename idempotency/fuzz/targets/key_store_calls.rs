@@ -1,5 +1,6 @@
-//! Calls on a `KeyStore` in any order, with any times. A second store that frees expired keys at once, and is restored from
-//! its snapshot at every step, gives the same answers. Both keep the limits.
+//! Calls on a `KeyStore` in any order, with any times. A second store that frees expired keys at
+//! once, and is restored from its snapshot at every step, gives the same answers. Both keep the
+//! limits.
 
 use quorate_idempotency::KeyStore;
 use quorate_idempotency_fuzz::{Caller, Input, small_store};

@@ -1,4 +1,5 @@
-//! Snapshots of a `KeyStore`, arbitrary and damaged. What is read is written back the same, and works.
+//! Snapshots of a `KeyStore`, arbitrary and damaged. What is read is written back the same, and
+//! works.
 
 use bytes::Bytes;
 use quorate_clocks::Instant;

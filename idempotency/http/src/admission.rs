@@ -29,7 +29,8 @@ pub(crate) enum Admission<'a> {
 }
 
 impl IdempotencyLayer {
-    /// Claims the key of a request. If another request runs, this waits for its answer as long as the layer allows.
+    /// Claims the key of a request. If another request runs, this waits for its answer as long as
+    /// the layer allows.
     pub(crate) async fn admit<'a>(&'a self, identity: &'a Identity) -> Admission<'a> {
         let Identity {
             key, fingerprint, ..

@@ -54,8 +54,8 @@ impl Answer {
         layer: &IdempotencyLayer,
         is_grpc: bool,
     ) -> Read {
-        // The transaction has the record. The one of a failure counts only if the transaction was not committed, and makes
-        // sure that it never will be.
+        // The transaction has the record. The one of a failure counts only if the transaction was
+        // not committed, and makes sure that it never will be.
         if response.extensions().get::<RecordedIn>().is_some() {
             let failed = Self::failed(is_grpc);
             return Read::Ended(Self { response, ..failed });
@@ -81,8 +81,9 @@ impl Answer {
                 .ok()
         };
         let has_ended = matches!(end, Some(End::Complete | End::Broken)) || body.is_end_stream();
-        // The outcome of gRPC comes last. Any other answer has its outcome in the head, which is recorded before the client
-        // gets a byte. So neither a client that stops reading nor a crash leaves finished work in doubt.
+        // The outcome of gRPC comes last. Any other answer has its outcome in the head, which is
+        // recorded before the client gets a byte. So neither a client that stops reading nor a
+        // crash leaves finished work in doubt.
         if !has_ended && grpc::is_grpc(&parts.headers) {
             let (response, stream, finish) = Stream::begin(parts, buffer, body, room);
             return Read::Begun(response, Box::new(stream), finish);

@@ -17,8 +17,8 @@ use crate::{BoxError, IdempotencyLayer, grpc, recorded};
 
 /// A request that runs under its `Idempotency-Key`.
 ///
-/// A handler of axum takes it as an argument. Then requests without a key get status 400; take an `Option<Attempt>` to
-/// allow them. Other services find it in the extensions of the request.
+/// A handler of axum takes it as an argument. Then requests without a key get status 400; take an
+/// `Option<Attempt>` to allow them. Other services find it in the extensions of the request.
 #[derive(Clone)]
 pub struct Attempt {
     pub(crate) run: Run,
@@ -42,8 +42,8 @@ impl Attempt {
         }
     }
 
-    /// The number of this attempt. Later attempts at the request have larger ones, so other services can use it to refuse
-    /// an attempt that was replaced.
+    /// The number of this attempt. Later attempts at the request have larger ones, so other
+    /// services can use it to refuse an attempt that was replaced.
     pub fn token(&self) -> AttemptToken {
         self.run.token()
     }
@@ -54,18 +54,20 @@ impl Attempt {
         self.run.in_doubt()
     }
 
-    /// The key. [`Key::downstream`] derives keys for calls to other services from it, which are the same in all attempts.
+    /// The key. [`Key::downstream`] derives keys for calls to other services from it, which are the
+    /// same in all attempts.
     pub fn key(&self) -> &Key {
         self.run.key()
     }
 
-    /// Records the answer in a transaction of the caller, so that the work and its record become durable together. After
-    /// a crash a retry either gets this answer, or runs when nothing was done.
+    /// Records the answer in a transaction of the caller, so that the work and its record become
+    /// durable together. After a crash a retry either gets this answer, or runs when nothing was
+    /// done.
     ///
-    /// Call this last, then commit and return the response. `store` must be the layer's store, and `connection` the one
-    /// with the open transaction. If the body has no known length or is larger than the
-    /// [limit](crate::IdempotencyLayer::body_limit), only its status and its headers are recorded. Methods of gRPC use
-    /// [`record_grpc_in`](Self::record_grpc_in).
+    /// Call this last, then commit and return the response. `store` must be the layer's store, and
+    /// `connection` the one with the open transaction. If the body has no known length or is larger
+    /// than the [limit](crate::IdempotencyLayer::body_limit), only its status and its headers are
+    /// recorded. Methods of gRPC use [`record_grpc_in`](Self::record_grpc_in).
     ///
     /// ```
     /// # #[cfg(feature = "axum")] mod example {
@@ -122,11 +124,12 @@ impl Attempt {
 
     /// Like [`record_in`](Self::record_in), for a gRPC method that succeeds with one message.
     ///
-    /// `message` is the encoded message, such as the result of prost's `encode_to_vec`. Call this last, then commit, and
-    /// answer with the same metadata and message. Put the returned extensions into that answer: they make the layer check
-    /// that the transaction was committed.
+    /// `message` is the encoded message, such as the result of prost's `encode_to_vec`. Call this
+    /// last, then commit, and answer with the same metadata and message. Put the returned
+    /// extensions into that answer: they make the layer check that the transaction was committed.
     ///
-    // The package in `grpc` compiles this example, so that the tests of this crate do not need tonic.
+    // The package in `grpc` compiles this example, so that the tests of this crate do not need
+    // tonic.
     /// ```ignore
     #[doc = include_str!("../docs/tonic_method.rs")]
     /// ```
@@ -188,7 +191,8 @@ impl fmt::Debug for Attempt {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RecordError {
-    /// Another attempt took over because the lease of this one was not renewed, or this one has recorded an answer before.
+    /// Another attempt took over because the lease of this one was not renewed, or this one has
+    /// recorded an answer before.
     #[error(
         "{token} was replaced or has recorded an answer before, unless this is not the layer's store. Roll back the transaction"
     )]

@@ -19,7 +19,8 @@ impl<S: Sync> FromRequestParts<S> for Attempt {
     }
 }
 
-/// `None` if the request has no key, or if it runs [without protection](crate::IdempotencyLayer::fail_open).
+/// `None` if the request has no key, or if it runs [without
+/// protection](crate::IdempotencyLayer::fail_open).
 impl<S: Sync> OptionalFromRequestParts<S> for Attempt {
     type Rejection = Problem;
 

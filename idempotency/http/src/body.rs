@@ -107,7 +107,8 @@ impl Buffer {
         self.data.len() <= taken.min(room.most)
     }
 
-    /// Reads until the end of the body or of the room. What was read stays in the buffer, also if the future is dropped.
+    /// Reads until the end of the body or of the room. What was read stays in the buffer, also if
+    /// the future is dropped.
     pub(crate) async fn fill(&mut self, body: &mut Body, room: &Room) -> End {
         loop {
             if let Some(end) = self.add(body.frame().await, room) {

@@ -22,7 +22,8 @@ pub(crate) fn class_of(
     )
 }
 
-/// The class of an answer that is committed together with the work. A corrected or redirected request must not do that work again.
+/// The class of an answer that is committed together with the work. A corrected or redirected
+/// request must not do that work again.
 pub(crate) fn class_in_transaction(answer: &response::Parts) -> Class {
     let is_chosen = answer.extensions.get::<Class>().is_some();
     match answer.status {
@@ -32,8 +33,9 @@ pub(crate) fn class_in_transaction(answer: &response::Parts) -> Class {
     }
 }
 
-/// Whether the client can correct its headers, its connection or the address, and send the same request again. The fingerprint covers
-/// no headers, so the corrected request would get the first answer as a replay.
+/// Whether the client can correct its headers, its connection or the address, and send the same
+/// request again. The fingerprint covers no headers, so the corrected request would get the first
+/// answer as a replay.
 fn asks_for_correction(status: StatusCode) -> bool {
     matches!(
         status,
@@ -55,7 +57,8 @@ fn asks_for_correction(status: StatusCode) -> bool {
 
 pub(crate) fn class_of_http(status: StatusCode) -> Class {
     match status {
-        // The next try can be answered otherwise, and the handler refused this one before it did anything.
+        // The next try can be answered otherwise, and the handler refused this one before it did
+        // anything.
         StatusCode::UNAUTHORIZED
         | StatusCode::FORBIDDEN
         | StatusCode::CONFLICT
@@ -63,7 +66,8 @@ pub(crate) fn class_of_http(status: StatusCode) -> Class {
         | StatusCode::TOO_EARLY
         | StatusCode::TOO_MANY_REQUESTS => Class::Transient,
         _ if asks_for_correction(status) => Class::Transient,
-        // Layers that limit the time of a handler answer this when they cancel it, which may be in the middle of its work.
+        // Layers that limit the time of a handler answer this when they cancel it, which may be in
+        // the middle of its work.
         StatusCode::REQUEST_TIMEOUT => Class::Indeterminate,
         _ if status.is_client_error() => Class::Rejection,
         _ if status.is_server_error() => Class::Indeterminate,
@@ -79,7 +83,8 @@ pub(crate) fn class_of_grpc(code: &[u8], had_data: bool) -> Class {
         _ if had_data => Class::Indeterminate,
         // PERMISSION_DENIED, RESOURCE_EXHAUSTED, ABORTED, UNAUTHENTICATED
         b"7" | b"8" | b"10" | b"16" => Class::Transient,
-        // INVALID_ARGUMENT, NOT_FOUND, ALREADY_EXISTS, FAILED_PRECONDITION, OUT_OF_RANGE, UNIMPLEMENTED
+        // INVALID_ARGUMENT, NOT_FOUND, ALREADY_EXISTS, FAILED_PRECONDITION, OUT_OF_RANGE,
+        // UNIMPLEMENTED
         b"3" | b"5" | b"6" | b"9" | b"11" | b"12" => Class::Rejection,
         _ => Class::Indeterminate,
     }

@@ -1,4 +1,5 @@
-//! What the layer knows about gRPC: its content types, its standard services, and where its messages end.
+//! What the layer knows about gRPC: its content types, its standard services, and where its
+//! messages end.
 //!
 //! The protocol is described in <https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>.
 
@@ -17,7 +18,8 @@ pub(crate) const STATUS: &str = "grpc-status";
 
 /// Each message starts with a flag for compression and its length, a big-endian `u32`.
 const PREFIX_BYTES: usize = 5;
-/// A unary client ends its request right after its message, and flow control does not delay that end.
+/// A unary client ends its request right after its message, and flow control does not delay that
+/// end.
 const PAUSE_AFTER_MESSAGE: Duration = Duration::from_secs(3);
 /// Flow control can delay the first byte of a unary call while other calls use the connection.
 const PAUSE_BEFORE_FIRST_BYTE: Duration = Duration::from_secs(30);
@@ -50,8 +52,9 @@ pub(crate) fn code_of<'a>(
     Some(code.or_else(|| headers.get(STATUS))?.as_bytes())
 }
 
-/// Like [`Buffer::fill`], but returns `None` if the client pauses between messages, as it does when it waits for an answer
-/// in a bidirectional call. A pause inside of a message only shows a slow client, so it may take any time.
+/// Like [`Buffer::fill`], but returns `None` if the client pauses between messages, as it does when
+/// it waits for an answer in a bidirectional call. A pause inside of a message only shows a slow
+/// client, so it may take any time.
 pub(crate) async fn fill_unless_paused(
     buffer: &mut Buffer,
     body: &mut Body,
@@ -97,7 +100,8 @@ pub(crate) fn status(code: u16, message: &str) -> Response<Body> {
 
 /// Makes these the headers of a retry whose call has run, and whose messages are not kept.
 ///
-/// The code is not OK, since OK without a message is a protocol error in a unary call, and a wrong result in a stream.
+/// The code is not OK, since OK without a message is a protocol error in a unary call, and a wrong
+/// result in a stream.
 pub(crate) fn set_not_kept(headers: &mut HeaderMap) {
     const ALREADY_EXISTS: u16 = 6;
     let message = if code_of(headers, None) == Some(b"0") {

@@ -22,12 +22,14 @@ type FingerprintOf = dyn Fn(&Parts, &Bytes) -> Fingerprint + Send + Sync;
 
 /// Runs each request with an `Idempotency-Key` once, and gives every retry the same answer.
 ///
-/// The layer looks at requests that have the header and one of its [methods](Self::methods). All others pass. Place it
-/// inside of the authentication, of compression and of layers that limit the time of a request.
+/// The layer looks at requests that have the header and one of its [methods](Self::methods). All
+/// others pass. Place it inside of the authentication, of compression and of layers that limit the
+/// time of a request.
 ///
 /// If two layers are around a route, the outer one claims the keys.
 ///
-/// Clones share the store, the limits and the running requests, so the settings can differ from route to route:
+/// Clones share the store, the limits and the running requests, so the settings can differ from
+/// route to route:
 ///
 /// ```
 /// use axum::{Router, routing::post};
@@ -64,9 +66,9 @@ pub struct IdempotencyLayer {
 impl IdempotencyLayer {
     /// A layer that keeps its records in `store`.
     ///
-    /// `scope` returns the user of a request, as the authentication has found it. Users never see the answers of each
-    /// other. If it returns `None` or an empty text, a request with a key gets status 500, because a shared scope would
-    /// show the answers of one user to another.
+    /// `scope` returns the user of a request, as the authentication has found it. Users never see
+    /// the answers of each other. If it returns `None` or an empty text, a request with a key gets
+    /// status 500, because a shared scope would show the answers of one user to another.
     pub fn new(
         store: impl CellStore + 'static,
         scope: impl Fn(&Parts) -> Option<String> + Send + Sync + 'static,
@@ -88,7 +90,8 @@ impl IdempotencyLayer {
 
     /// Refuses requests without a key, with status 400. By default they run like without the layer.
     ///
-    /// This applies to the layer's [methods](Self::methods). Health checks and reflection of gRPC always pass.
+    /// This applies to the layer's [methods](Self::methods). Health checks and reflection of gRPC
+    /// always pass.
     #[must_use]
     pub fn required(mut self) -> Self {
         self.is_required = true;
@@ -104,62 +107,69 @@ impl IdempotencyLayer {
         self
     }
 
-    /// Sets the headers and trailers that are recorded besides the [standard ones](crate#what-a-replay-contains), such as
-    /// `x-order-id`. Default: none.
+    /// Sets the headers and trailers that are recorded besides the [standard
+    /// ones](crate#what-a-replay-contains), such as `x-order-id`. Default: none.
     ///
-    /// Their values are written to the store, unless they are [sensitive](http::HeaderValue::set_sensitive).
+    /// Their values are written to the store, unless they are
+    /// [sensitive](http::HeaderValue::set_sensitive).
     #[must_use]
     pub fn keep_headers(mut self, names: impl IntoIterator<Item = HeaderName>) -> Self {
         self.own_headers = names.into_iter().collect();
         self
     }
 
-    /// Lists all bidirectional gRPC methods of the server, by paths such as `/chat.Chat/Talk`. The list may be empty.
+    /// Lists all bidirectional gRPC methods of the server, by paths such as `/chat.Chat/Talk`. The
+    /// list may be empty.
     ///
-    /// The layer reads a request to its end before the method runs, so a bidirectional call cannot have a key. A listed
-    /// method refuses calls with a key at once, and runs calls without one, also if keys are [required](Self::required).
-    /// The clients of all other methods may pause for any time.
+    /// The layer reads a request to its end before the method runs, so a bidirectional call cannot
+    /// have a key. A listed method refuses calls with a key at once, and runs calls without one,
+    /// also if keys are [required](Self::required). The clients of all other methods may pause for
+    /// any time.
     ///
-    /// By default the layer has to guess, since a request does not show its kind. A call with a key gets
-    /// [`Problem::Paused`](crate::Problem::Paused) if its request stays open and silent for 3 seconds after a complete
-    /// message, or for 30 seconds before its first byte.
+    /// By default the layer has to guess, since a request does not show its kind. A call with a key
+    /// gets [`Problem::Paused`](crate::Problem::Paused) if its request stays open and silent for 3
+    /// seconds after a complete message, or for 30 seconds before its first byte.
     #[must_use]
     pub fn bidirectional<'a>(mut self, paths: impl IntoIterator<Item = &'a str>) -> Self {
         self.bidirectional = Some(paths.into_iter().map(str::to_owned).collect());
         self
     }
 
-    /// Lets a retry run the handler again if the first attempt did not report its outcome, such as after a crash or an
-    /// answer with status 500. By default the retry gets status 409, and a person must [find out what happened](Self::once).
+    /// Lets a retry run the handler again if the first attempt did not report its outcome, such as
+    /// after a crash or an answer with status 500. By default the retry gets status 409, and a
+    /// person must [find out what happened](Self::once).
     ///
     /// Use this only if the handler may run twice: because all its work is in the transaction of
-    /// [`Attempt::record_in`](crate::Attempt::record_in), or because it checks [`Attempt::in_doubt`](crate::Attempt::in_doubt).
+    /// [`Attempt::record_in`](crate::Attempt::record_in), or because it checks
+    /// [`Attempt::in_doubt`](crate::Attempt::in_doubt).
     #[must_use]
     pub fn repeatable(mut self) -> Self {
         self.once = self.once.repeatable();
         self
     }
 
-    /// Runs requests without protection while the store does not answer. Retries may then run twice. By default they get
-    /// status 503 and do not run.
+    /// Runs requests without protection while the store does not answer. Retries may then run
+    /// twice. By default they get status 503 and do not run.
     #[must_use]
     pub fn fail_open(mut self) -> Self {
         self.fails_open = true;
         self
     }
 
-    /// Lets a retry wait for the answer of the first request, at most this long. By default it gets status 409 at once.
+    /// Lets a retry wait for the answer of the first request, at most this long. By default it gets
+    /// status 409 at once.
     #[must_use]
     pub fn wait(mut self, longest: Duration) -> Self {
         self.once = self.once.wait(longest);
         self
     }
 
-    /// Sets for how long the lease of a running request is renewed. Default: 10 minutes. At most [`Policy::abandoned`] counts,
-    /// and zero disables renewals.
+    /// Sets for how long the lease of a running request is renewed. Default: 10 minutes. At most
+    /// [`Policy::abandoned`] counts, and zero disables renewals.
     ///
-    /// A handler that runs longer counts as hung. It goes on, but within one more [lease](Policy::lease) its request is in doubt,
-    /// and on a [`repeatable`](Self::repeatable) route a retry replaces it.
+    /// A handler that runs longer counts as hung. It goes on, but within one more
+    /// [lease](Policy::lease) its request is in doubt, and on a [`repeatable`](Self::repeatable)
+    /// route a retry replaces it.
     #[must_use]
     pub fn longest_run(mut self, longest: Duration) -> Self {
         self.once = self.once.longest_run(longest);
@@ -168,19 +178,21 @@ impl IdempotencyLayer {
 
     /// Sets the most bytes of a request and of a recorded answer. Default: 1 MiB.
     ///
-    /// A larger request gets status 413. A larger answer reaches its client, and retries get its status without the body.
-    /// All requests and all answers that are being recorded take at most 64 times as much, or 64 MiB if that is more. If
-    /// requests need more, they get status 503.
+    /// A larger request gets status 413. A larger answer reaches its client, and retries get its
+    /// status without the body. All requests and all answers that are being recorded take at most
+    /// 64 times as much, or 64 MiB if that is more. If requests need more, they get status 503.
     #[must_use]
     pub fn body_limit(mut self, bytes: usize) -> Self {
         self.room = Room::new(bytes);
         self
     }
 
-    /// Sets how long answers are kept, which ones, and how long after a crash a request counts as running.
+    /// Sets how long answers are kept, which ones, and how long after a crash a request counts as
+    /// running.
     ///
-    /// Default: success and final refusals for 24 hours, and a lease of 30 seconds. For answers that contain secrets, set
-    /// [`Policy::success`] to [`Remember::Applied`](crate::Remember::Applied).
+    /// Default: success and final refusals for 24 hours, and a lease of 30 seconds. For answers
+    /// that contain secrets, set [`Policy::success`] to
+    /// [`Remember::Applied`](crate::Remember::Applied).
     ///
     /// # Errors
     ///
@@ -190,11 +202,11 @@ impl IdempotencyLayer {
         Ok(self)
     }
 
-    /// Sets what tells a retry from another request with the same key, besides method, path and query. By default all
-    /// bytes of the body.
+    /// Sets what tells a retry from another request with the same key, besides method, path and
+    /// query. By default all bytes of the body.
     ///
-    /// Use this if a retry has other bytes, such as another order of JSON fields, a boundary between parts, or a signature
-    /// with a time.
+    /// Use this if a retry has other bytes, such as another order of JSON fields, a boundary
+    /// between parts, or a signature with a time.
     ///
     /// ```
     /// use quorate_cells::MemoryCells;
@@ -223,10 +235,11 @@ impl IdempotencyLayer {
         &self.once
     }
 
-    /// Waits until all running requests and their streams have ended and are recorded, of all clones of this layer.
+    /// Waits until all running requests and their streams have ended and are recorded, of all
+    /// clones of this layer.
     ///
-    /// A request goes on when its client hangs up, and a server that shuts down only waits for its clients. So call this
-    /// after the server has stopped, and before the program ends.
+    /// A request goes on when its client hangs up, and a server that shuts down only waits for its
+    /// clients. So call this after the server has stopped, and before the program ends.
     pub async fn drain(&self) {
         self.tasks.close();
         self.tasks.wait().await;

@@ -12,8 +12,9 @@ use crate::{IDEMPOTENT_PROBLEM, IdempotencyLayer, Retry, grpc};
 
 /// Why the layer answered in place of the handler.
 ///
-/// The client gets it as a problem document (RFC 9457), whose `type` is the address of the variant below. Clients of gRPC
-/// get a status. Each answer [says whether to retry](crate#whether-and-when-to-retry).
+/// The client gets it as a problem document (RFC 9457), whose `type` is the address of the variant
+/// below. Clients of gRPC get a status. Each answer [says whether to
+/// retry](crate#whether-and-when-to-retry).
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 pub enum Problem {
@@ -59,8 +60,8 @@ pub enum Problem {
     /// 500: the handler panicked, or the server shut down.
     #[error("the request failed, and may have taken effect")]
     Failed,
-    /// 500: the handler answered with success, but the transaction of [`record_in`](crate::Attempt::record_in) was not
-    /// committed.
+    /// 500: the handler answered with success, but the transaction of
+    /// [`record_in`](crate::Attempt::record_in) was not committed.
     #[error("the request was not committed")]
     NotCommitted,
     /// 503: too many requests run or wait at once. Nothing was done.
@@ -71,16 +72,18 @@ pub enum Problem {
         "the server cannot look up the Idempotency-Key, so the request did not run; send it again later"
     )]
     StoreDown,
-    /// `UNIMPLEMENTED`: the gRPC method is [bidirectional](crate::IdempotencyLayer::bidirectional). The call did not run.
+    /// `UNIMPLEMENTED`: the gRPC method is [bidirectional](crate::IdempotencyLayer::bidirectional).
+    /// The call did not run.
     #[error("a bidirectional call cannot have an Idempotency-Key; call this method without one")]
     Bidirectional,
-    /// `UNIMPLEMENTED`: the gRPC client [paused](crate::IdempotencyLayer::bidirectional) without ending its request. The call
-    /// did not run.
+    /// `UNIMPLEMENTED`: the gRPC client [paused](crate::IdempotencyLayer::bidirectional) without
+    /// ending its request. The call did not run.
     #[error(
         "the request paused without ending, so it did not run. Send it again without a pause, or without an Idempotency-Key if the call is bidirectional"
     )]
     Paused,
-    /// `UNIMPLEMENTED`: a call of gRPC-Web reached the layer without translation. The call did not run.
+    /// `UNIMPLEMENTED`: a call of gRPC-Web reached the layer without translation. The call did not
+    /// run.
     #[error(
         "the server cannot use an Idempotency-Key with gRPC-Web. Its IdempotencyLayer must be inside of the layer that translates gRPC-Web"
     )]
@@ -91,7 +94,8 @@ const DOCUMENTATION: &str =
     "https://docs.rs/quorate-idempotency-http/latest/quorate_idempotency_http/enum.Problem.html";
 
 impl Problem {
-    /// The variant's name, the status, the code for gRPC (<https://grpc.io/docs/guides/status-codes/>), and the title.
+    /// The variant's name, the status, the code for gRPC
+    /// (<https://grpc.io/docs/guides/status-codes/>), and the title.
     const fn parts(&self) -> (&'static str, u16, u16, &'static str) {
         match self {
             Self::Missing => ("Missing", 400, 3, "Idempotency-Key is missing"),
@@ -133,7 +137,8 @@ impl Problem {
         self.answer_with(retry, is_grpc)
     }
 
-    /// The answer to a request that failed in its handler. Whether a retry runs depends on the settings of the layer.
+    /// The answer to a request that failed in its handler. Whether a retry runs depends on the
+    /// settings of the layer.
     pub(crate) fn answer_of(&self, layer: &IdempotencyLayer, is_grpc: bool) -> Response<Body> {
         let runs_again = match shell::policy(&layer.once).indeterminate {
             Remember::InDoubt => shell::is_repeatable(&layer.once),

@@ -8,8 +8,8 @@
 //! body: the rest
 //! ```
 //!
-//! A reader replays every header of a record. So [`IDEMPOTENT_OMITTED`] and the headers that a user keeps are ordinary
-//! headers here, and servers that do not know them replay them too.
+//! A reader replays every header of a record. So [`IDEMPOTENT_OMITTED`] and the headers that a user
+//! keeps are ordinary headers here, and servers that do not know them replay them too.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http::header::CONTENT_TYPE;
@@ -23,8 +23,8 @@ use crate::{IDEMPOTENT_OMITTED, Problem, grpc};
 
 const VERSION: u8 = 1;
 
-/// The headers and trailers that are recorded, since they describe the answer. All others may be secrets, such as
-/// `Set-Cookie`. The README lists these.
+/// The headers and trailers that are recorded, since they describe the answer. All others may be
+/// secrets, such as `Set-Cookie`. The README lists these.
 const KEPT: [&str; 19] = [
     "cache-control",
     "content-disposition",
@@ -66,7 +66,8 @@ const OF_BODY: [&str; 5] = [
     "repr-digest",
 ];
 
-/// Writes an answer with the headers that are [`KEPT`] or the user's `own`. `body` is `None` if it is not kept.
+/// Writes an answer with the headers that are [`KEPT`] or the user's `own`. `body` is `None` if it
+/// is not kept.
 pub(crate) fn encode(
     answer: &response::Parts,
     body: Option<&Bytes>,
@@ -93,7 +94,8 @@ pub(crate) fn encode(
 pub(crate) fn ending(class: Class, record: Bytes) -> Ending {
     Ending {
         class,
-        // A transient outcome keeps the key for the same fingerprint, but a redirected request returns with another path.
+        // A transient outcome keeps the key for the same fingerprint, but a redirected request
+        // returns with another path.
         frees_key: class == Class::Transient && is_redirect(&record),
         record: Some(record),
         shorten: |long| Some(ending(long.class, without_body(long.record.as_ref()?)?)),
@@ -153,7 +155,8 @@ struct Record {
 }
 
 impl Record {
-    /// Removes the body, and the headers that describe it. Retries get the status and where to find the result.
+    /// Removes the body, and the headers that describe it. Retries get the status and where to find
+    /// the result.
     fn drop_body(&mut self) {
         self.body.clear();
         let trailers = std::mem::take(&mut self.trailers);
@@ -193,7 +196,8 @@ impl Record {
         out.put_u8(VERSION);
         out.put_u16_le(self.status.as_u16());
         for headers in [&self.headers, &self.trailers] {
-            // `http` limits a map to 32,768 headers, and names to 64 KiB. Longer values than 4 GiB do not exist.
+            // `http` limits a map to 32,768 headers, and names to 64 KiB. Longer values than 4 GiB
+            // do not exist.
             out.put_u16_le(headers.len() as u16);
             for (name, value) in headers {
                 out.put_u16_le(name.as_str().len() as u16);
@@ -277,7 +281,8 @@ mod tests {
         assert_eq!(without_body(&whole).unwrap(), expected[..]);
     }
 
-    /// Release 0.1.0 wrote these bytes for a large answer, a slow gRPC answer, and a gRPC method that panicked.
+    /// Release 0.1.0 wrote these bytes for a large answer, a slow gRPC answer, and a gRPC method
+    /// that panicked.
     #[test]
     fn heads_of_an_earlier_release_are_replayed() {
         let large = b"\x01\xc9\x00\x01\x00\x04\x00etag\x01\x00\x00\x00e\x00\x00";

@@ -9,11 +9,13 @@ use quorate_idempotency::Class;
 use crate::class::{class_of_grpc, class_of_http};
 use crate::{IDEMPOTENT_REPLAYED, grpc};
 
-/// Has the name of the [`Problem`](crate::Problem), such as `InProgress`, in each answer of the layer itself.
+/// Has the name of the [`Problem`](crate::Problem), such as `InProgress`, in each answer of the
+/// layer itself.
 pub const IDEMPOTENT_PROBLEM: HeaderName = HeaderName::from_static("idempotent-problem");
 /// Is `later`, `no` or `in-doubt` in each answer of the layer itself. [`Retry::of`] reads it.
 pub const IDEMPOTENT_RETRY: HeaderName = HeaderName::from_static("idempotent-retry");
-/// gRPC's form of `Retry-After`: <https://github.com/grpc/proposal/blob/master/A6-client-retries.md#pushback>.
+/// gRPC's form of `Retry-After`:
+/// <https://github.com/grpc/proposal/blob/master/A6-client-retries.md#pushback>.
 const PUSHBACK: HeaderName = HeaderName::from_static("grpc-retry-pushback-ms");
 
 const LATER: &str = "later";
@@ -31,16 +33,19 @@ pub enum Retry {
     No,
     /// Send the same request with the same key after this time.
     After(Duration),
-    /// The request may have taken effect, and retries do not run until a person has [resolved](crate#keys-in-doubt) its key.
+    /// The request may have taken effect, and retries do not run until a person has
+    /// [resolved](crate#keys-in-doubt) its key.
     InDoubt,
 }
 
 impl Retry {
-    /// Judges an answer by its status and its headers. For gRPC, pass status 200 and the metadata of the error.
+    /// Judges an answer by its status and its headers. For gRPC, pass status 200 and the metadata
+    /// of the error.
     ///
-    /// An answer of a handler or of a proxy is retried if its status is 408, 425, 429 or 5xx, or if it is a temporary refusal with
-    /// `Retry-After`. The key makes that safe. A replay is never retried. The delay is 1 second unless the answer names one as a
-    /// number. A client should limit the delay and the number of its retries.
+    /// An answer of a handler or of a proxy is retried if its status is 408, 425, 429 or 5xx, or if
+    /// it is a temporary refusal with `Retry-After`. The key makes that safe. A replay is never
+    /// retried. The delay is 1 second unless the answer names one as a number. A client should
+    /// limit the delay and the number of its retries.
     ///
     /// ```
     /// use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Runs one request with a key: claims the key, calls the handler, records its answer, and then answers.
+//! Runs one request with a key: claims the key, calls the handler, records its answer, and then
+//! answers.
 //!
 //! All this happens in a [`Task`](crate::task::Task), so it goes on when the client hangs up.
 
@@ -44,7 +45,8 @@ pub(crate) async fn run<E>(
         Admission::Late(claiming) => {
             tracing::error!("the store of idempotency keys does not answer");
             reply(Ok(Problem::StoreDown.answer(identity.is_grpc)));
-            // If the claim arrives, the request did not run. Without this, its retries would find it in doubt.
+            // If the claim arrives, the request did not run. Without this, its retries would find
+            // it in doubt.
             if let Ok(_place) = layer.late.try_acquire()
                 && let Ok(Ok(run)) = claiming.await
             {
@@ -90,8 +92,8 @@ async fn work<E>(
     record(layer, attempt, answer, is_grpc, reply).await;
 }
 
-/// Records an answer before it is sent. If the store does not answer in time, the client gets its answer, and this goes on
-/// for the lease of the attempt.
+/// Records an answer before it is sent. If the store does not answer in time, the client gets its
+/// answer, and this goes on for the lease of the attempt.
 async fn record(
     layer: &IdempotencyLayer,
     attempt: &Attempt,

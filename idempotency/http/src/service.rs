@@ -1,4 +1,5 @@
-//! The service that the layer wraps around another one. Decides which requests have a key, and reads their bodies.
+//! The service that the layer wraps around another one. Decides which requests have a key, and
+//! reads their bodies.
 
 use std::future::{poll_fn, ready};
 use std::sync::Arc;
@@ -25,10 +26,11 @@ use crate::{BoxError, IdempotencyLayer, Problem, grpc};
 
 /// The request header with the key. Browsers send it to other origins only if CORS allows it.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
-/// Is `true` in an answer that was recorded earlier. Scripts in browsers see it only if CORS exposes it.
+/// Is `true` in an answer that was recorded earlier. Scripts in browsers see it only if CORS
+/// exposes it.
 pub const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
-/// Lists what a replay lacks of the first answer, separated by commas: the names of headers and trailers, and `body`.
-/// Scripts in browsers see it only if CORS exposes it.
+/// Lists what a replay lacks of the first answer, separated by commas: the names of headers and
+/// trailers, and `body`. Scripts in browsers see it only if CORS exposes it.
 pub const IDEMPOTENT_OMITTED: HeaderName = HeaderName::from_static("idempotent-omitted");
 
 /// What a running request takes of the room for bodies, besides its body.
@@ -36,9 +38,10 @@ const TASK_BYTES: usize = 4 << 10;
 
 /// A service with an [`IdempotencyLayer`].
 ///
-/// It is ready when the inner service is. A request with a key gives that capacity back while its body arrives and while
-/// it waits for its key. If it runs, it waits for the inner service again. So a layer that sheds load belongs inside of
-/// this one: outside, it does not see the requests that wait.
+/// It is ready when the inner service is. A request with a key gives that capacity back while its
+/// body arrives and while it waits for its key. If it runs, it waits for the inner service again.
+/// So a layer that sheds load belongs inside of this one: outside, it does not see the requests
+/// that wait.
 #[derive(Clone, Debug)]
 pub struct Idempotent<S> {
     handler: S,
@@ -106,7 +109,8 @@ where
 
 /// Waits until the service is ready, and then calls it.
 ///
-/// The type of the request is a parameter, because with `Request<Body>` the compiler cannot prove that the future is `Send`.
+/// The type of the request is a parameter, because with `Request<Body>` the compiler cannot prove
+/// that the future is `Send`.
 fn call_when_ready<S, R>(
     mut service: S,
     request: R,
@@ -257,7 +261,8 @@ impl IdempotencyLayer {
     }
 }
 
-/// The scope for a user. The scope of a key is short and printable ASCII, so other names are hashed.
+/// The scope for a user. The scope of a key is short and printable ASCII, so other names are
+/// hashed.
 fn scope_named(user: String) -> String {
     let is_plain = !user.starts_with('#') && Key::new(&user, "any").is_ok();
     if is_plain {

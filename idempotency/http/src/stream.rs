@@ -1,7 +1,8 @@
 //! Passes a long or slow answer of gRPC on as it comes, and finds out its status.
 //!
-//! The task of the attempt reads the handler's body and sends its data to the client's body. The trailers are held
-//! back until the outcome is recorded, so a client that has seen the status finds the record when it retries.
+//! The task of the attempt reads the handler's body and sends its data to the client's body. The
+//! trailers are held back until the outcome is recorded, so a client that has seen the status finds
+//! the record when it retries.
 
 use std::future::poll_fn;
 use std::ops::ControlFlow;
@@ -31,7 +32,8 @@ pub(crate) struct Stream {
     client: mpsc::Sender<Bytes>,
 }
 
-/// Takes the response that [`Stream::pass_on`] returned. Any other response breaks the client's stream.
+/// Takes the response that [`Stream::pass_on`] returned. Any other response breaks the client's
+/// stream.
 pub(crate) type Finish = oneshot::Sender<Response<Body>>;
 
 /// Marks the response whose body is the end of a stream.
@@ -66,7 +68,8 @@ impl Stream {
         (response, stream, finish)
     }
 
-    /// Runs until the body ends or the client hangs up. The response of the result is for the [`Finish`].
+    /// Runs until the body ends or the client hangs up. The response of the result is for the
+    /// [`Finish`].
     pub(crate) async fn pass_on(mut self, layer: &IdempotencyLayer, is_grpc: bool) -> Answer {
         let room = &layer.room;
         let reading = async {
@@ -113,7 +116,8 @@ impl Stream {
         }
     }
 
-    /// Reads on without a client, since the end may be near. `None` if more than the limit of a body follows.
+    /// Reads on without a client, since the end may be near. `None` if more than the limit of a
+    /// body follows.
     async fn discard(&mut self, room: &Room) -> Option<Buffer> {
         let most = self.read.saturating_add(room.most as u64);
         while self.read <= most {

@@ -6,8 +6,8 @@ use std::pin::pin;
 use quorate_cells::BoxFuture;
 use tokio::runtime::Handle;
 
-/// Runs in the task of its caller, which saves a change of the thread. When this is dropped before the work is done, the rest
-/// runs in a task of its own.
+/// Runs in the task of its caller, which saves a change of the thread. When this is dropped before
+/// the work is done, the rest runs in a task of its own.
 pub(crate) struct Task {
     work: Option<BoxFuture<'static, ()>>,
     runtime: Handle,

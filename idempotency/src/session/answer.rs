@@ -8,8 +8,8 @@ use crate::Fingerprint;
 
 /// Identifies a session. Later sessions have larger ids, and an id is never used again.
 ///
-/// So it can be a fencing token for what the client changes elsewhere: a resource that has seen a later session refuses
-/// the earlier ones.
+/// So it can be a fencing token for what the client changes elsewhere: a resource that has seen a
+/// later session refuses the earlier ones.
 ///
 /// ```
 /// use quorate_clocks::Instant;
@@ -50,8 +50,8 @@ pub struct SessionRequest {
     pub session: SessionId,
     /// The number of the request, unique in its session. The first one is usually 0.
     pub sequence: u64,
-    /// The lowest number whose answer the client still waits for, this request included. The client will not retry any
-    /// request below it.
+    /// The lowest number whose answer the client still waits for, this request included. The client
+    /// will not retry any request below it.
     pub first_unacknowledged: u64,
     /// Reveals a client that uses one number for two requests. `None` skips the check.
     pub fingerprint: Option<Fingerprint>,
@@ -77,8 +77,8 @@ pub struct SessionRequest {
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub enum SessionBegin {
-    /// Run the request, then call [`complete`](crate::ClientSessions::complete). Returned at most once for each number
-    /// of a session.
+    /// Run the request, then call [`complete`](crate::ClientSessions::complete). Returned at most
+    /// once for each number of a session.
     Run,
     /// The request has run. Answer with this response.
     Replay(Bytes),
@@ -93,7 +93,8 @@ pub enum SessionBegin {
     },
 }
 
-/// What became of a response. Returned by [`ClientSessions::complete`](crate::ClientSessions::complete).
+/// What became of a response. Returned by
+/// [`ClientSessions::complete`](crate::ClientSessions::complete).
 ///
 /// ```
 /// use bytes::Bytes;

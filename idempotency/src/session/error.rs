@@ -1,4 +1,5 @@
-//! The errors of [`ClientSessions`](crate::ClientSessions), one for each call. A call that fails starts no request.
+//! The errors of [`ClientSessions`](crate::ClientSessions), one for each call. A call that fails
+//! starts no request.
 
 use bytes::Bytes;
 use quorate_clocks::codec::Truncated;
@@ -140,7 +141,8 @@ pub enum SessionBeginError {
     Full { used: u64, limit: u64 },
 }
 
-/// Why [`ClientSessions::complete`](crate::ClientSessions::complete) failed. Every variant contains the response.
+/// Why [`ClientSessions::complete`](crate::ClientSessions::complete) failed. Every variant contains
+/// the response.
 ///
 /// ```
 /// use bytes::Bytes;
@@ -240,7 +242,8 @@ pub enum SessionKeepAliveError {
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum SessionCloseError {
-    /// The session was closed before or has ended. This is also the answer if a successful call is repeated.
+    /// The session was closed before or has ended. This is also the answer if a successful call is
+    /// repeated.
     #[error("{session} was closed before or has ended")]
     NoSession { session: SessionId },
     /// Another session replaced this one, which closed it.

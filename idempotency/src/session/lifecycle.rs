@@ -22,16 +22,18 @@ impl ClientSessions {
         self.start(now, None)
     }
 
-    /// Opens a session that replaces `earlier`, for a client that restarts and knows its last session.
+    /// Opens a session that replaces `earlier`, for a client that restarts and knows its last
+    /// session.
     ///
-    /// No delayed request of `earlier` runs after this. Requests that were in flight may have run or not: the client
-    /// must find out before it sends them again.
+    /// No delayed request of `earlier` runs after this. Requests that were in flight may have run
+    /// or not: the client must find out before it sends them again.
     ///
     /// # Errors
     ///
-    /// Fails if a live session has replaced `earlier` already. Then two processes use the same client state, and this
-    /// one came later. If that session was replaced too, the call does not notice the second process. So a client must
-    /// store its latest id, and never start from an old copy of it.
+    /// Fails if a live session has replaced `earlier` already. Then two processes use the same
+    /// client state, and this one came later. If that session was replaced too, the call does not
+    /// notice the second process. So a client must store its latest id, and never start from an old
+    /// copy of it.
     ///
     /// Also fails if `earlier` was never opened, or if there is no room.
     pub fn reopen(
@@ -68,12 +70,13 @@ impl ClientSessions {
         Ok(opened)
     }
 
-    /// Closes a session whose client is done. Returns the number of its requests that still run. Their completions will
-    /// fail.
+    /// Closes a session whose client is done. Returns the number of its requests that still run.
+    /// Their completions will fail.
     ///
     /// # Errors
     ///
-    /// Fails if the session does not exist. This is also the answer if a successful call is repeated.
+    /// Fails if the session does not exist. This is also the answer if a successful call is
+    /// repeated.
     pub fn close(&mut self, now: Instant, session: SessionId) -> Result<u64, SessionCloseError> {
         self.advance(now);
         if self.live(session).is_none() {
@@ -84,10 +87,11 @@ impl ClientSessions {
         Ok(ended.map_or(0, |session| session.running.len()))
     }
 
-    /// Frees the memory of sessions that have ended. Checks at most `most` sessions, and at least one. Returns whether
-    /// there are more to check.
+    /// Frees the memory of sessions that have ended. Checks at most `most` sessions, and at least
+    /// one. Returns whether there are more to check.
     ///
-    /// In a replicated state machine this is a command in the log, since it decides whether there is room.
+    /// In a replicated state machine this is a command in the log, since it decides whether there
+    /// is room.
     pub fn expire(&mut self, now: Instant, most: usize) -> bool {
         let now = self.advance(now);
         self.collect(now, most.max(1));

@@ -5,7 +5,8 @@ use core::time::Duration;
 /// How much [`ClientSessions`](crate::ClientSessions) may hold.
 ///
 /// All replicas must have the same limits. A snapshot contains them. Change them with
-/// [`ClientSessions::set_limits`](crate::ClientSessions::set_limits), at the same place in the log everywhere.
+/// [`ClientSessions::set_limits`](crate::ClientSessions::set_limits), at the same place in the log
+/// everywhere.
 ///
 /// ```
 /// use quorate_idempotency::{ClientSessions, SessionLimits};
@@ -15,17 +16,18 @@ use core::time::Duration;
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct SessionLimits {
-    /// Number of open sessions. At the limit [`open`](crate::ClientSessions::open) fails; no live session is closed.
-    /// Default: 100,000.
+    /// Number of open sessions. At the limit [`open`](crate::ClientSessions::open) fails; no live
+    /// session is closed. Default: 100,000.
     pub sessions: u64,
-    /// How long a session lives after its client's last call. It must be longer than clients retry or are idle: the
-    /// client of an ended session cannot know whether its last request ran. Default: 1 hour. At most 584 years.
+    /// How long a session lives after its client's last call. It must be longer than clients retry
+    /// or are idle: the client of an ended session cannot know whether its last request ran.
+    /// Default: 1 hour. At most 584 years.
     pub idle: Duration,
-    /// How far the number of a request may be ahead of the first unacknowledged one. So it is also the number of
-    /// requests that are remembered for one session. Default: 512, as in RIFL.
+    /// How far the number of a request may be ahead of the first unacknowledged one. So it is also
+    /// the number of requests that are remembered for one session. Default: 512, as in RIFL.
     pub window: u64,
-    /// Number of requests that are remembered for all sessions together. At the limit, no new request runs. Default:
-    /// 4,000,000.
+    /// Number of requests that are remembered for all sessions together. At the limit, no new
+    /// request runs. Default: 4,000,000.
     pub requests: u64,
     /// Number of responses that are kept for one session. Default: 512.
     pub responses_per_session: u64,

@@ -19,9 +19,9 @@ pub(super) const SLICE: usize = 64;
 
 /// Runs each request once, for clients that open a session and number their requests.
 ///
-/// A client opens a session and gives each request the next **sequence number**. With each request it sends the lowest
-/// number whose answer it still waits for. This **acknowledges** all lower numbers, and the sessions forget them at
-/// once.
+/// A client opens a session and gives each request the next **sequence number**. With each request
+/// it sends the lowest number whose answer it still waits for. This **acknowledges** all lower
+/// numbers, and the sessions forget them at once.
 ///
 /// ```
 /// use bytes::Bytes;
@@ -44,35 +44,38 @@ pub(super) const SLICE: usize = 64;
 ///
 /// # In a replicated state machine
 ///
-/// Each call is a command in the log, with the leader's time in it. So all replicas decide alike, even one that catches
-/// up days later. Apply [`begin`](Self::begin), the change and [`complete`](Self::complete) in one entry of the log: a
-/// replica that has the change then also knows the request. `examples/replicated_counter.rs` in the repository shows
-/// this.
+/// Each call is a command in the log, with the leader's time in it. So all replicas decide alike,
+/// even one that catches up days later. Apply [`begin`](Self::begin), the change and
+/// [`complete`](Self::complete) in one entry of the log: a replica that has the change then also
+/// knows the request. `examples/replicated_counter.rs` in the repository shows this.
 ///
 /// # Guarantees
 ///
-/// * [`SessionBegin::Run`] is returned at most once for each number of a session. A request that fails has an outcome
-///   too: complete it with the refusal, and let the client try again with the next number.
-/// * A request of a session that has ended, was closed, was replaced or was never opened never runs. Session ids are
-///   never used again.
-/// * A session ends when the client has been silent for [`SessionLimits::idle`]. It does not end while one of its
-///   requests runs.
-/// * At a limit, new sessions and requests are refused. Responses may be dropped to make room, but only by later
-///   responses of the same session, and the sessions still know that the requests ran.
-/// * Time never goes back: if a call passes an earlier time than a call before it, the later of the two counts.
-/// * A call takes logarithmic time in the number of sessions. It takes constant time in the number of requests if they
-///   come in order, and else at most linear time in [`SessionLimits::window`].
+/// * [`SessionBegin::Run`] is returned at most once for each number of a session. A request that
+///   fails has an outcome too: complete it with the refusal, and let the client try again with the
+///   next number.
+/// * A request of a session that has ended, was closed, was replaced or was never opened never
+///   runs. Session ids are never used again.
+/// * A session ends when the client has been silent for [`SessionLimits::idle`]. It does not end
+///   while one of its requests runs.
+/// * At a limit, new sessions and requests are refused. Responses may be dropped to make room, but
+///   only by later responses of the same session, and the sessions still know that the requests
+///   ran.
+/// * Time never goes back: if a call passes an earlier time than a call before it, the later of the
+///   two counts.
+/// * A call takes logarithmic time in the number of sessions. It takes constant time in the number
+///   of requests if they come in order, and else at most linear time in [`SessionLimits::window`].
 ///
 /// # When a session has ended
 ///
-/// The client cannot know whether its last request ran. It must find out before it sends the request again in a new
-/// session. To avoid this, set `idle` longer than clients retry, and let idle clients call
-/// [`keep_alive`](Self::keep_alive).
+/// The client cannot know whether its last request ran. It must find out before it sends the
+/// request again in a new session. To avoid this, set `idle` longer than clients retry, and let
+/// idle clients call [`keep_alive`](Self::keep_alive).
 ///
 /// # Sources
 ///
-/// Ongaro, "Consensus: bridging theory and practice", 2014, section 6.3. Lee et al., "Implementing linearizability at
-/// large scale and low latency" (RIFL), SOSP 2015, sections 3 and 4.
+/// Ongaro, "Consensus: bridging theory and practice", 2014, section 6.3. Lee et al., "Implementing
+/// linearizability at large scale and low latency" (RIFL), SOSP 2015, sections 3 and 4.
 #[derive(Clone, Debug)]
 pub struct ClientSessions {
     pub(super) limits: SessionLimits,
@@ -101,14 +104,17 @@ impl ClientSessions {
         }
     }
 
-    /// Decides whether a request runs. Call this first for every request, and follow the returned [`SessionBegin`].
+    /// Decides whether a request runs. Call this first for every request, and follow the returned
+    /// [`SessionBegin`].
     ///
-    /// This also renews the session and forgets what the request acknowledges, even if the request is then refused.
+    /// This also renews the session and forgets what the request acknowledges, even if the request
+    /// is then refused.
     ///
     /// # Errors
     ///
-    /// Fails if the session does not exist, if the number is too far ahead or belongs to another request, or if there
-    /// is no room. The request must not run then. The client can safely send it again.
+    /// Fails if the session does not exist, if the number is too far ahead or belongs to another
+    /// request, or if there is no room. The request must not run then. The client can safely send
+    /// it again.
     pub fn begin(
         &mut self,
         now: Instant,
@@ -232,8 +238,8 @@ impl ClientSessions {
         Ok(completed)
     }
 
-    /// Renews a session and acknowledges all answers below `first_unacknowledged`, or none if it is 0. Returns when the
-    /// session ends if the client stays silent.
+    /// Renews a session and acknowledges all answers below `first_unacknowledged`, or none if it
+    /// is 0. Returns when the session ends if the client stays silent.
     ///
     /// A request that still runs and is acknowledged is cancelled: its completion will fail.
     ///

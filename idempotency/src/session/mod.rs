@@ -1,8 +1,8 @@
 //! Recognises retries of clients that number their requests.
 //!
-//! Use sessions for clients that stay connected to a replicated service. Compared with a [`KeyStore`](crate::KeyStore),
-//! a request costs less memory and time, and no key is forgotten by a timeout: the client says which answers it has
-//! received.
+//! Use sessions for clients that stay connected to a replicated service. Compared with a
+//! [`KeyStore`](crate::KeyStore), a request costs less memory and time, and no key is forgotten by
+//! a timeout: the client says which answers it has received.
 
 mod answer;
 mod error;

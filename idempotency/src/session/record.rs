@@ -14,8 +14,8 @@ pub(super) struct Session {
     pub(super) id: SessionId,
     /// When the session ends, unless one of its requests runs.
     pub(super) deadline: Instant,
-    /// When the queue checks this session: at its deadline or before. `None` if a request ran at the last check; the
-    /// session is queued again when its last request completes.
+    /// When the queue checks this session: at its deadline or before. `None` if a request ran at
+    /// the last check; the session is queued again when its last request completes.
     pub(super) queued: Option<Instant>,
     /// The session that this one replaced.
     pub(super) replaced: Option<SessionId>,

@@ -15,7 +15,8 @@ pub(super) struct Table {
     free: Vec<u32>,
 }
 
-/// The mixer of `splitmix64` (Steele, Lea and Flood, 2014). It needs no secret, as clients cannot choose their ids.
+/// The mixer of `splitmix64` (Steele, Lea and Flood, 2014). It needs no secret, as clients cannot
+/// choose their ids.
 const fn hash(id: SessionId) -> u32 {
     let mixed = (id.0 ^ (id.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -22,18 +22,21 @@ impl ClientSessions {
         self.now
     }
 
-    /// When a session ends if its client stays silent and none of its requests runs. `None` if it does not exist.
+    /// When a session ends if its client stays silent and none of its requests runs. `None` if it
+    /// does not exist.
     pub fn deadline(&self, session: SessionId) -> Option<Instant> {
         self.live(session).map(|session| session.deadline)
     }
 
-    /// The lowest number whose answer the session's client waits for. `None` if the session does not exist.
+    /// The lowest number whose answer the session's client waits for. `None` if the session does
+    /// not exist.
     pub fn first_unacknowledged(&self, session: SessionId) -> Option<u64> {
         self.live(session)
             .map(|session| session.first_unacknowledged)
     }
 
-    /// The number of sessions in memory. Ended sessions count until [`expire`](Self::expire) frees them.
+    /// The number of sessions in memory. Ended sessions count until [`expire`](Self::expire) frees
+    /// them.
     pub fn len(&self) -> u64 {
         self.table.len()
     }

@@ -1,7 +1,7 @@
 //! Writes sessions as bytes, and reads them.
 //!
-//! All numbers are little-endian. Durations and instants are nanoseconds in a `u64`. An `option` is `0u8`, or `1u8` and
-//! the value.
+//! All numbers are little-endian. Durations and instants are nanoseconds in a `u64`. An `option` is
+//! `0u8`, or `1u8` and the value.
 //!
 //! ```text
 //! version u8 = 1
@@ -15,7 +15,8 @@
 //!   dropped u64: that many sequence u64, strictly ascending
 //! ```
 //!
-//! Sessions that have ended are written too until their memory is freed, since they decide whether there is room.
+//! Sessions that have ended are written too until their memory is freed, since they decide whether
+//! there is room.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -36,7 +37,8 @@ const MIN_REPLIED_BYTES: u64 = 8 + 1 + 8;
 const DROPPED_BYTES: u64 = 8;
 
 impl ClientSessions {
-    /// Writes the sessions as bytes, with their limits. Replicas that applied the same commands write the same bytes.
+    /// Writes the sessions as bytes, with their limits. Replicas that applied the same commands
+    /// write the same bytes.
     pub fn snapshot(&self) -> Bytes {
         let mut out = Vec::new();
         out.push(VERSION);
@@ -61,15 +63,17 @@ impl ClientSessions {
         out.into()
     }
 
-    /// A short hash of the [`snapshot`](Self::snapshot). Replicas compare it to notice early that they disagree.
+    /// A short hash of the [`snapshot`](Self::snapshot). Replicas compare it to notice early that
+    /// they disagree.
     pub fn digest(&self) -> SnapshotDigest {
         SnapshotDigest::of(&self.snapshot())
     }
 
     /// Reads sessions that [`snapshot`](Self::snapshot) wrote, with their limits.
     ///
-    /// Responses are copied, so the sessions do not keep the memory of `snapshot`. The memory that they allocate is
-    /// proportional to the length of `snapshot`, whatever lengths damaged bytes claim.
+    /// Responses are copied, so the sessions do not keep the memory of `snapshot`. The memory that
+    /// they allocate is proportional to the length of `snapshot`, whatever lengths damaged bytes
+    /// claim.
     ///
     /// # Errors
     ///

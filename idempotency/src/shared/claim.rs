@@ -14,11 +14,13 @@ use crate::{AttemptToken, Fingerprint, Key};
 pub enum SharedClaim {
     /// Run the request, then [`complete`](Running::complete) it.
     Run(Running),
-    /// An earlier attempt did not report its outcome and may have taken effect. Run the request only if that is safe.
+    /// An earlier attempt did not report its outcome and may have taken effect. Run the request
+    /// only if that is safe.
     TakeOver(SharedInDoubt),
     /// The request has run. Answer with this response.
     Replay(Bytes),
-    /// The request has run, and its response is not kept. Do not run it again. Tell the client that it is done.
+    /// The request has run, and its response is not kept. Do not run it again. Tell the client that
+    /// it is done.
     AlreadyApplied,
     /// Another attempt runs the request. Wait for its answer, or tell the client to retry later.
     InProgress(Waiting),
@@ -29,7 +31,8 @@ pub enum SharedClaim {
         /// Whether the other request has completed. If `false`, it may have taken effect or not.
         applied: bool,
     },
-    /// The request may have run and been forgotten. Do not run it. See [`Claim::TooOld`](crate::Claim::TooOld).
+    /// The request may have run and been forgotten. Do not run it. See
+    /// [`Claim::TooOld`](crate::Claim::TooOld).
     TooOld {
         /// The earliest creation time with which an unknown key can still run.
         horizon: Instant,
@@ -38,8 +41,9 @@ pub enum SharedClaim {
 
 /// Permission to run a request that may have taken effect already.
 ///
-/// Call [`accept`](Self::accept) only if it is safe to do the work twice: [`InDoubt`](crate::InDoubt) says when. If you
-/// drop this instead, nothing runs, and the next request can take over at once.
+/// Call [`accept`](Self::accept) only if it is safe to do the work twice:
+/// [`InDoubt`](crate::InDoubt) says when. If you drop this instead, nothing runs, and the next
+/// request can take over at once.
 ///
 /// ```
 /// use core::time::Duration;
@@ -78,7 +82,8 @@ impl SharedInDoubt {
         Self { running }
     }
 
-    /// Returns the attempt. Call this only if it is safe to do the work twice: see [`InDoubt`](crate::InDoubt).
+    /// Returns the attempt. Call this only if it is safe to do the work twice: see
+    /// [`InDoubt`](crate::InDoubt).
     pub fn accept(self) -> Running {
         self.running.accepted()
     }

@@ -1,4 +1,5 @@
-//! The errors of [`SharedStore`](crate::SharedStore) that [`KeyStore`](crate::KeyStore) does not have.
+//! The errors of [`SharedStore`](crate::SharedStore) that [`KeyStore`](crate::KeyStore) does not
+//! have.
 
 use alloc::boxed::Box;
 
@@ -15,7 +16,8 @@ pub enum SharedStoreError {
     /// The policy would run a request twice.
     #[error(transparent)]
     Policy(#[from] PolicyError),
-    /// [`SharedOptions::first_token`](crate::SharedOptions::first_token) is so large that tokens could run out.
+    /// [`SharedOptions::first_token`](crate::SharedOptions::first_token) is so large that tokens
+    /// could run out.
     #[error("`SharedOptions::first_token` is {}; the limit is {}", first.0, limit.0)]
     #[allow(missing_docs)]
     FirstToken {
@@ -28,7 +30,8 @@ pub enum SharedStoreError {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SharedCompleteError {
-    /// The response is larger than [`Limits::response_bytes`](crate::Limits::response_bytes). The attempt still runs.
+    /// The response is larger than [`Limits::response_bytes`](crate::Limits::response_bytes). The
+    /// attempt still runs.
     #[error(
         "the response has {} bytes, and `Limits::response_bytes` is {limit}. Complete the attempt with a shorter one",
         response.len()
@@ -39,8 +42,8 @@ pub enum SharedCompleteError {
         response: Bytes,
         running: Box<Running>,
     },
-    /// Another attempt took over, or the attempt is unknown. Do not send the response to the client: claim the key
-    /// again to get the one that counts.
+    /// Another attempt took over, or the attempt is unknown. Do not send the response to the
+    /// client: claim the key again to get the one that counts.
     #[error(transparent)]
     Ended(CompleteError),
 }

@@ -9,7 +9,8 @@ use crate::sync::Mutex;
 
 /// The tasks that wait for an attempt, and then its outcome.
 ///
-/// The lock is never held while a waker is called, cloned or dropped, since a waker may use the store.
+/// The lock is never held while a waker is called, cloned or dropped, since a waker may use the
+/// store.
 pub(super) struct Join {
     state: Mutex<State>,
 }

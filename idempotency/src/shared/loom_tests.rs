@@ -260,7 +260,8 @@ fn a_waiting_task_learns_of_a_takeover_during_a_late_completion() {
     });
 }
 
-/// Each thread claims a key of its own and a shared one. Tokens are unique, and ascend for each key and in each thread.
+/// Each thread claims a key of its own and a shared one. Tokens are unique, and ascend for each key
+/// and in each thread.
 #[test]
 fn tokens_are_unique_and_ordered() {
     fn work(store: &SharedStore, own: &str) -> (AttemptToken, Option<AttemptToken>) {

@@ -1,7 +1,8 @@
 //! A key store for the threads of one process.
 //!
-//! [`SharedStore`] makes the same decisions as a [`KeyStore`](crate::KeyStore). In addition, an attempt has a
-//! guard, [`Running`], and a duplicate can wait for the answer of the first request, [`Waiting`].
+//! [`SharedStore`] makes the same decisions as a [`KeyStore`](crate::KeyStore). In addition, an
+//! attempt has a guard, [`Running`], and a duplicate can wait for the answer of the first request,
+//! [`Waiting`].
 
 mod claim;
 mod error;

@@ -1,4 +1,5 @@
-//! How a [`SharedStore`](crate::SharedStore) is set up, and how its limits are split over its shards.
+//! How a [`SharedStore`](crate::SharedStore) is set up, and how its limits are split over its
+//! shards.
 
 use crate::{AttemptToken, Key, Limits};
 
@@ -21,8 +22,9 @@ use crate::{AttemptToken, Key, Limits};
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct SharedOptions {
-    /// Number of shards, rounded up to a power of two from 1 to 1,024. Use eight for each busy thread. A store with
-    /// small limits has fewer: see [`SharedStore`](crate::SharedStore#limits). Default: 16.
+    /// Number of shards, rounded up to a power of two from 1 to 1,024. Use eight for each busy
+    /// thread. A store with small limits has fewer: see [`SharedStore`](crate::SharedStore#limits).
+    /// Default: 16.
     pub shards: usize,
     /// Number of [`Waiting`](crate::Waiting)s that can wait at once. Default: 10,000.
     pub waiting: u64,
@@ -44,8 +46,8 @@ impl Default for SharedOptions {
 }
 
 const MAX_SHARDS: usize = 1024;
-/// The smallest share of a limit, in keys or in responses of the largest size. Keys fall on the shards by chance, so
-/// with smaller shares one shard is full long before the others.
+/// The smallest share of a limit, in keys or in responses of the largest size. Keys fall on the
+/// shards by chance, so with smaller shares one shard is full long before the others.
 const MIN_SHARE: u64 = 64;
 
 /// The number of shards if `wanted` are asked for.

@@ -14,22 +14,25 @@ use crate::{
     Attempt, AttemptToken, Class, CompleteError, Completion, ExtendError, FailError, Key, StepError,
 };
 
-/// What happens to an attempt whose [guard](Running) is dropped by a panic, by the cancellation of a future or by an
-/// early return. Set it with [`Running::on_drop`].
+/// What happens to an attempt whose [guard](Running) is dropped by a panic, by the cancellation of
+/// a future or by an early return. Set it with [`Running::on_drop`].
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum OnDrop {
-    /// The attempt counts as running until its lease expires. Then another request can take over, in doubt. This is the
-    /// safe choice, since the work may still be under way, for example at a bank.
+    /// The attempt counts as running until its lease expires. Then another request can take over,
+    /// in doubt. This is the safe choice, since the work may still be under way, for example at a
+    /// bank.
     #[default]
     Lease,
-    /// The attempt [fails](Running::fail), and a retry can run at once. Choose this only while the work has had no
-    /// effect, for example while the request is validated.
+    /// The attempt [fails](Running::fail), and a retry can run at once. Choose this only while the
+    /// work has had no effect, for example while the request is validated.
     Free,
-    /// A retry can take over at once, in doubt. Choose this if the work certainly ends with the guard.
+    /// A retry can take over at once, in doubt. Choose this if the work certainly ends with the
+    /// guard.
     InDoubt,
 }
 
-/// An attempt that runs. Do the work, then call [`complete`](Self::complete) or [`fail`](Self::fail).
+/// An attempt that runs. Do the work, then call [`complete`](Self::complete) or
+/// [`fail`](Self::fail).
 ///
 /// **Dropping the guard does not free the key**, unless you say so with [`on_drop`](Self::on_drop).
 ///
@@ -104,7 +107,8 @@ impl Running {
         self
     }
 
-    /// The attempt as it was claimed. [`Attempt::until`] does not change when the lease is [extended](Self::extend).
+    /// The attempt as it was claimed. [`Attempt::until`] does not change when the lease is
+    /// [extended](Self::extend).
     pub const fn attempt(&self) -> Attempt {
         self.attempt
     }
@@ -129,9 +133,9 @@ impl Running {
     ///
     /// # Errors
     ///
-    /// [`SharedCompleteError::ResponseTooLarge`] returns the attempt, which still runs. After any other error the
-    /// attempt has ended. Do not send its response to the client then: [claim](crate::SharedStore::claim) the key again
-    /// to get the one that counts.
+    /// [`SharedCompleteError::ResponseTooLarge`] returns the attempt, which still runs. After any
+    /// other error the attempt has ended. Do not send its response to the client then:
+    /// [claim](crate::SharedStore::claim) the key again to get the one that counts.
     pub fn complete(
         mut self,
         now: Instant,
@@ -158,8 +162,8 @@ impl Running {
         completed.map_err(SharedCompleteError::Ended)
     }
 
-    /// Ends an attempt that had no effect besides its recorded [steps](Self::step). A retry can run at once. See
-    /// [`KeyStore::fail`](crate::KeyStore::fail).
+    /// Ends an attempt that had no effect besides its recorded [steps](Self::step). A retry can run
+    /// at once. See [`KeyStore::fail`](crate::KeyStore::fail).
     ///
     /// # Errors
     ///
@@ -168,12 +172,13 @@ impl Running {
         self.end(|inner, ticket| inner.store.fail(now, &ticket.key, ticket.token))
     }
 
-    /// Records that a step of the work is done, and all steps before it. See [`KeyStore::step`](crate::KeyStore::step).
+    /// Records that a step of the work is done, and all steps before it. See
+    /// [`KeyStore::step`](crate::KeyStore::step).
     ///
     /// # Errors
     ///
-    /// Fails if another attempt took over (stop then), if the attempt has ended, or if a later step was recorded
-    /// before.
+    /// Fails if another attempt took over (stop then), if the attempt has ended, or if a later step
+    /// was recorded before.
     pub fn step(&self, now: Instant, step: u64) -> Result<(), StepError> {
         let Ticket { key, token, .. } = &self.ticket;
         self.shard.lock().store.step(now, key, *token, step)
@@ -184,8 +189,8 @@ impl Running {
     ///
     /// # Errors
     ///
-    /// Fails if another attempt took over (stop then), if the attempt has ended, if `lease` is zero or too long, or if
-    /// the lease had expired and the store is full.
+    /// Fails if another attempt took over (stop then), if the attempt has ended, if `lease` is zero
+    /// or too long, or if the lease had expired and the store is full.
     pub fn extend(&self, now: Instant, lease: Duration) -> Result<Instant, ExtendError> {
         let Ticket { key, token, .. } = &self.ticket;
         self.shard.lock().store.extend(now, key, *token, lease)

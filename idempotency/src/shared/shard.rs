@@ -18,8 +18,8 @@ pub(super) struct Ticket {
     pub(super) token: AttemptToken,
 }
 
-/// Each shard has its own allocation and its own reference count. A count for the whole store would be one cache line
-/// for which all threads compete.
+/// Each shard has its own allocation and its own reference count. A count for the whole store would
+/// be one cache line for which all threads compete.
 #[repr(align(64))]
 pub(super) struct Shard {
     inner: Mutex<Inner>,
@@ -28,8 +28,8 @@ pub(super) struct Shard {
 
 pub(super) struct Inner {
     pub(super) store: KeyStore,
-    /// The waiting tasks, by the hash of the key and the attempt. If two keys share a hash, a claim of one also wakes the
-    /// tasks that wait for the other. They claim again, which is harmless.
+    /// The waiting tasks, by the hash of the key and the attempt. If two keys share a hash, a claim
+    /// of one also wakes the tasks that wait for the other. They claim again, which is harmless.
     joins: BTreeMap<(u64, AttemptToken), Waited>,
 }
 
@@ -106,8 +106,8 @@ impl Shard {
 
     /// Starts to wait for an attempt.
     ///
-    /// Checks whether it still runs, and registers the task, under one lock. Otherwise the attempt could end in between,
-    /// and the task would wait for ever.
+    /// Checks whether it still runs, and registers the task, under one lock. Otherwise the attempt
+    /// could end in between, and the task would wait for ever.
     pub(super) fn enter(&self, ticket: &Ticket, waker: Waker) -> Entered {
         let mut inner = self.lock();
         match inner.store.standing(&ticket.key, ticket.token) {
@@ -159,7 +159,8 @@ impl Shard {
         })
     }
 
-    /// Ends the wait for earlier attempts at the key of a new attempt. Their tasks claim the key again.
+    /// Ends the wait for earlier attempts at the key of a new attempt. Their tasks claim the key
+    /// again.
     pub(super) fn begin(&self, inner: &mut Inner, ticket: &Ticket) -> Option<Wakes> {
         if inner.joins.is_empty() {
             return None;

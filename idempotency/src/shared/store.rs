@@ -17,16 +17,17 @@ use crate::{
 
 /// The largest [`SharedOptions::first_token`].
 const MAX_FIRST_TOKEN: u64 = u64::MAX / 2;
-/// The first token that is refused. The margin is for threads that take tokens at the same time, so the counter never
-/// wraps.
+/// The first token that is refused. The margin is for threads that take tokens at the same time, so
+/// the counter never wraps.
 const TOKENS_END: u64 = u64::MAX - (1 << 32);
-/// Steps of [`SharedStore::expire_some`] under one lock, so that other threads do not wait long for it.
+/// Steps of [`SharedStore::expire_some`] under one lock, so that other threads do not wait long for
+/// it.
 const STEPS_PER_LOCK: u64 = 256;
 
 /// A [`KeyStore`] that threads share. Clones are the same store.
 ///
-/// It makes the same decisions as a [`KeyStore`]. In addition, each attempt has a [guard](Running), and a duplicate can
-/// [wait](Waiting) for the answer of the first request.
+/// It makes the same decisions as a [`KeyStore`]. In addition, each attempt has a [guard](Running),
+/// and a duplicate can [wait](Waiting) for the answer of the first request.
 ///
 /// ```
 /// use std::thread;
@@ -64,25 +65,29 @@ const STEPS_PER_LOCK: u64 = 256;
 ///
 /// # It is not durable
 ///
-/// When the process ends, the store forgets everything, and a retry runs again. Choose one of these:
+/// When the process ends, the store forgets everything, and a retry runs again. Choose one of
+/// these:
 ///
-/// * If the work changes your own database, store the key there in the same transaction, under a unique index. The
-///   database then refuses a second run after a crash. This store spares it all other duplicates.
-/// * If the work calls another service, send it [`Key::downstream`] as idempotency key. The service then acts once.
+/// * If the work changes your own database, store the key there in the same transaction, under a
+///   unique index. The database then refuses a second run after a crash. This store spares it all
+///   other duplicates.
+/// * If the work calls another service, send it [`Key::downstream`] as idempotency key. The service
+///   then acts once.
 /// * Otherwise use a replicated [`KeyStore`] instead.
 ///
-/// If attempt tokens fence a resource that outlives the process, set [`SharedOptions::first_token`] above all earlier
-/// tokens, or the resource refuses every attempt.
+/// If attempt tokens fence a resource that outlives the process, set [`SharedOptions::first_token`]
+/// above all earlier tokens, or the resource refuses every attempt.
 ///
 /// # Limits
 ///
-/// The store consists of [`shards`](Self::shards). Each has its own lock and an equal share of the [`Limits`], rounded
-/// up. Only [`Limits::scopes`] counts for each shard alone.
+/// The store consists of [`shards`](Self::shards). Each has its own lock and an equal share of the
+/// [`Limits`], rounded up. Only [`Limits::scopes`] counts for each shard alone.
 ///
-/// The hash of a key decides its shard, so one shard is full a little before the others, and makes room or refuses new
-/// keys by itself. With 16 shards this happens when about 80 % of a limit are used if the share is 64, 90 % if it is
-/// 1,000, and 97 % if it is 10,000. Each share is at least 64 keys, and 64 responses of the largest size. So a store
-/// with small limits has fewer shards than you ask for, or just one and exact limits.
+/// The hash of a key decides its shard, so one shard is full a little before the others, and makes
+/// room or refuses new keys by itself. With 16 shards this happens when about 80 % of a limit are
+/// used if the share is 64, 90 % if it is 1,000, and 97 % if it is 10,000. Each share is at least
+/// 64 keys, and 64 responses of the largest size. So a store with small limits has fewer shards
+/// than you ask for, or just one and exact limits.
 #[derive(Clone)]
 pub struct SharedStore {
     whole: Arc<Whole>,
@@ -180,12 +185,13 @@ impl SharedStore {
         })
     }
 
-    /// Decides whether a request runs. Call this first for every request, and follow the returned [`SharedClaim`].
+    /// Decides whether a request runs. Call this first for every request, and follow the returned
+    /// [`SharedClaim`].
     ///
     /// # Errors
     ///
-    /// Fails if the store is full, if the lease is zero or longer than [`Limits::lease`], or if the key was created in
-    /// the future. The request must not run then.
+    /// Fails if the store is full, if the lease is zero or longer than [`Limits::lease`], or if the
+    /// key was created in the future. The request must not run then.
     pub fn claim(&self, now: Instant, request: Request<'_>) -> Result<SharedClaim, ClaimError> {
         let (hash, shard) = self.shard_of(request.key);
         let shard = Arc::clone(shard);
@@ -232,11 +238,13 @@ impl SharedStore {
         })
     }
 
-    /// Drops the response of a completed request, because its client has received it. See [`KeyStore::acknowledge`].
+    /// Drops the response of a completed request, because its client has received it. See
+    /// [`KeyStore::acknowledge`].
     ///
     /// # Errors
     ///
-    /// Fails if the request has not completed, if the key is unknown, or if the key belongs to another request.
+    /// Fails if the request has not completed, if the key is unknown, or if the key belongs to
+    /// another request.
     pub fn acknowledge(
         &self,
         now: Instant,
@@ -247,15 +255,16 @@ impl SharedStore {
         shard.lock().store.acknowledge(now, key, fingerprint)
     }
 
-    /// Frees the memory of all expired keys and tombstones. Returns how many there were. This changes no answer.
+    /// Frees the memory of all expired keys and tombstones. Returns how many there were. This
+    /// changes no answer.
     pub fn expire(&self, now: Instant) -> u64 {
         self.expire_some(now, u64::MAX).forgotten
     }
 
     /// Like [`expire`](Self::expire), but does at most `most` steps of constant time.
     ///
-    /// Call it from a background task until [`Forgotten::is_done`]. It holds a lock for at most 256 steps, and begins
-    /// with another shard every time.
+    /// Call it from a background task until [`Forgotten::is_done`]. It holds a lock for at most 256
+    /// steps, and begins with another shard every time.
     pub fn expire_some(&self, now: Instant, most: u64) -> Forgotten {
         let shards = &self.whole.shards;
         let start = self.whole.next_to_expire.fetch_add(1, Ordering::AcqRel);
@@ -286,8 +295,8 @@ impl SharedStore {
         }
     }
 
-    /// When to call [`expire`](Self::expire) next. Before this time it has nothing to do. The time may be years too early,
-    /// so it never says that something can be deleted.
+    /// When to call [`expire`](Self::expire) next. Before this time it has nothing to do. The time
+    /// may be years too early, so it never says that something can be deleted.
     pub fn next_expiry(&self) -> Option<Instant> {
         let shards = self.whole.shards.iter();
         shards
@@ -295,7 +304,8 @@ impl SharedStore {
             .min()
     }
 
-    /// The number of keys in memory, without tombstones. Expired keys count until [`expire`](Self::expire) frees them.
+    /// The number of keys in memory, without tombstones. Expired keys count until
+    /// [`expire`](Self::expire) frees them.
     ///
     /// This and the other counts are sums over the shards, which change while they are read.
     pub fn len(&self) -> usize {
@@ -308,7 +318,8 @@ impl SharedStore {
         shards.all(|shard| shard.lock().store.is_empty())
     }
 
-    /// The number of attempts that have neither completed nor failed, those with an expired lease included.
+    /// The number of attempts that have neither completed nor failed, those with an expired lease
+    /// included.
     pub fn running(&self) -> u64 {
         self.sum(|inner| inner.store.running())
     }
@@ -318,7 +329,8 @@ impl SharedStore {
         self.sum(|inner| inner.store.tombstones())
     }
 
-    /// The size of all responses in bytes, including reserved room: see [`KeyStore::response_bytes`].
+    /// The size of all responses in bytes, including reserved room: see
+    /// [`KeyStore::response_bytes`].
     pub fn response_bytes(&self) -> u64 {
         self.sum(|inner| inner.store.response_bytes())
     }
@@ -348,8 +360,8 @@ impl SharedStore {
         &self.whole.policy
     }
 
-    /// The hash of a key, and its shard. The upper half of the hash selects the shard. The shard itself uses the lower
-    /// half.
+    /// The hash of a key, and its shard. The upper half of the hash selects the shard. The shard
+    /// itself uses the lower half.
     fn shard_of(&self, key: &Key) -> (u64, &Arc<Shard>) {
         let whole = &*self.whole;
         let hash = whole.secret.hash_whole(key);

@@ -22,7 +22,8 @@ pub enum Joined {
     Replay(Bytes),
     /// The request has completed, and its response is not kept. Do not run it again.
     AlreadyApplied,
-    /// The attempt ended without an answer, or another one took over. [Claim](crate::SharedStore::claim) the key again.
+    /// The attempt ended without an answer, or another one took over.
+    /// [Claim](crate::SharedStore::claim) the key again.
     AskAgain,
     /// Too many tasks wait already. Tell the client to retry later.
     Crowded {
@@ -41,10 +42,12 @@ impl Joined {
     }
 }
 
-/// Another attempt runs the request. Await its answer, or tell the client to retry [later](Self::retry_after).
+/// Another attempt runs the request. Await its answer, or tell the client to retry
+/// [later](Self::retry_after).
 ///
-/// This future works with any executor. It is ready when the other attempt completes, fails, is dropped with another
-/// [`OnDrop`](crate::OnDrop) than `Lease`, or is taken over. You can drop it at any time.
+/// This future works with any executor. It is ready when the other attempt completes, fails, is
+/// dropped with another [`OnDrop`](crate::OnDrop) than `Lease`, or is taken over. You can drop it
+/// at any time.
 ///
 /// **Use a timeout.** The future reads no clock, and a crashed attempt never ends by itself. After
 /// [`retry_after`](Self::retry_after) the lease has expired: claim the key again, which takes over.

@@ -29,11 +29,13 @@ use crate::Fingerprint;
 pub enum Claim {
     /// Run the request, then call [`complete`](crate::KeyStore::complete) with the attempt's token.
     Run(Attempt),
-    /// An earlier attempt did not report its outcome and may have taken effect. Run the request only if that is safe.
+    /// An earlier attempt did not report its outcome and may have taken effect. Run the request
+    /// only if that is safe.
     TakeOver(InDoubt),
     /// The request has run. Answer with this response.
     Replay(Bytes),
-    /// The request has run, and its response is not kept. Do not run it again. Tell the client that it is done.
+    /// The request has run, and its response is not kept. Do not run it again. Tell the client that
+    /// it is done.
     AlreadyApplied,
     /// Another attempt runs the request. Tell the client to retry later.
     InProgress {
@@ -53,7 +55,8 @@ pub enum Claim {
     },
     /// The request may have run and been forgotten. Do not run it.
     ///
-    /// This happens only to requests that carry the [creation time of their key](crate::Request::born_at).
+    /// This happens only to requests that carry the [creation time of their
+    /// key](crate::Request::born_at).
     TooOld {
         /// The earliest creation time with which an unknown key can still run.
         horizon: Instant,
@@ -63,13 +66,13 @@ pub enum Claim {
 /// Permission to run a request.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct Attempt {
-    /// Identifies the attempt in later calls. It is also a fencing token for the resources that the request changes: a
-    /// later attempt has a larger one.
+    /// Identifies the attempt in later calls. It is also a fencing token for the resources that the
+    /// request changes: a later attempt has a larger one.
     pub token: AttemptToken,
     /// The number of this attempt at the key, from 1.
     pub number: u32,
-    /// The highest step that an earlier attempt recorded with [`KeyStore::step`](crate::KeyStore::step), or 0. Continue
-    /// after it.
+    /// The highest step that an earlier attempt recorded with
+    /// [`KeyStore::step`](crate::KeyStore::step), or 0. Continue after it.
     pub reached: u64,
     /// When the lease expires. From then on another request with this key may take over.
     pub until: Instant,
@@ -77,18 +80,20 @@ pub struct Attempt {
 
 /// Permission to run a request that may have taken effect already.
 ///
-/// An earlier attempt let its lease expire or reported [`Class::Indeterminate`](crate::Class::Indeterminate). Its
-/// recorded steps are done. All after them may be done, half done or not done, and the attempt may still be at work.
+/// An earlier attempt let its lease expire or reported
+/// [`Class::Indeterminate`](crate::Class::Indeterminate). Its recorded steps are done. All after
+/// them may be done, half done or not done, and the attempt may still be at work.
 ///
 /// Call [`accept`](Self::accept) only if one of these holds:
 ///
-/// * every call to another service carries an idempotency key that is the same in all attempts, such as
-///   [`Key::downstream`](crate::Key::downstream);
-/// * every resource that the request changes checks the attempt's token, so the earlier attempt is refused;
+/// * every call to another service carries an idempotency key that is the same in all attempts,
+///   such as [`Key::downstream`](crate::Key::downstream);
+/// * every resource that the request changes checks the attempt's token, so the earlier attempt is
+///   refused;
 /// * you have checked that the work is not done, and the earlier attempt has certainly ended.
 ///
-/// Otherwise let the attempt [fail](crate::KeyStore::fail), and have a person look at the request. The next request
-/// with this key is in doubt again.
+/// Otherwise let the attempt [fail](crate::KeyStore::fail), and have a person look at the request.
+/// The next request with this key is in doubt again.
 ///
 /// ```
 /// use core::time::Duration;
@@ -128,14 +133,15 @@ impl InDoubt {
         self.attempt.reached
     }
 
-    /// The attempt's token, to fence off the earlier attempts before you [`accept`](Self::accept), or to let this one
-    /// [fail](crate::KeyStore::fail).
+    /// The attempt's token, to fence off the earlier attempts before you [`accept`](Self::accept),
+    /// or to let this one [fail](crate::KeyStore::fail).
     pub const fn token(&self) -> AttemptToken {
         self.attempt.token
     }
 }
 
-/// What the store kept of an outcome. Returned by [`KeyStore::complete`](crate::KeyStore::complete).
+/// What the store kept of an outcome. Returned by
+/// [`KeyStore::complete`](crate::KeyStore::complete).
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Completion {
     /// Retries get the response, or [`Claim::AlreadyApplied`].
@@ -162,8 +168,8 @@ pub struct Forgotten {
     pub is_done: bool,
 }
 
-/// Identifies an attempt. Later attempts have larger tokens, and a store never issues one twice, even after it was
-/// restored from a snapshot.
+/// Identifies an attempt. Later attempts have larger tokens, and a store never issues one twice,
+/// even after it was restored from a snapshot.
 ///
 /// ```
 /// use quorate_idempotency::AttemptToken;

@@ -10,12 +10,14 @@ use super::tombstones::KeyDigest;
 use crate::{Attempt, AttemptToken, Claim, ClaimError, Fingerprint, InDoubt, Key, Request};
 
 impl KeyStore {
-    /// Decides whether a request runs. Call this first for every request, and follow the returned [`Claim`].
+    /// Decides whether a request runs. Call this first for every request, and follow the returned
+    /// [`Claim`].
     ///
     /// # Errors
     ///
-    /// Fails if the store is full, if the lease is zero or longer than [`Limits::lease`](crate::Limits::lease), or
-    /// if the key was created in the future. The request must not run then.
+    /// Fails if the store is full, if the lease is zero or longer than
+    /// [`Limits::lease`](crate::Limits::lease), or if the key was created in the future. The
+    /// request must not run then.
     pub fn claim(&mut self, now: Instant, request: Request<'_>) -> Result<Claim, ClaimError> {
         let hash = self.records.hash(request.key);
         self.claim_hashed(now, request, hash, |next| {
@@ -27,7 +29,8 @@ impl KeyStore {
 
     /// Like [`claim`](Self::claim), for a caller that has hashed the key.
     ///
-    /// `take_token` returns the token of a new attempt. Its argument is this store's own next token.
+    /// `take_token` returns the token of a new attempt. Its argument is this store's own next
+    /// token.
     pub(crate) fn claim_hashed(
         &mut self,
         now: Instant,
@@ -52,7 +55,8 @@ impl KeyStore {
                     }
                     let in_doubt = match record.state {
                         State::Stopped { in_doubt } => in_doubt,
-                        // The lease has expired. The attempt may have crashed, or may still be at work.
+                        // The lease has expired. The attempt may have crashed, or may still be at
+                        // work.
                         _ => true,
                     };
                     (record.number, record.reached, record.born_at, in_doubt)

@@ -1,4 +1,5 @@
-//! What a store still remembers, in an order that does not depend on its hash secret: for snapshots and comparisons.
+//! What a store still remembers, in an order that does not depend on its hash secret: for snapshots
+//! and comparisons.
 
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
@@ -74,7 +75,8 @@ impl Remains<'_> {
     }
 }
 
-/// Two stores are equal if they answer every future call alike. Expired keys and the hash secret do not count.
+/// Two stores are equal if they answer every future call alike. Expired keys and the hash secret do
+/// not count.
 impl PartialEq for KeyStore {
     fn eq(&self, other: &Self) -> bool {
         self.settings() == other.settings()

@@ -6,8 +6,8 @@ use crate::fingerprint::first_half;
 
 /// A hash of a snapshot. Replicas that agree have the same one.
 ///
-/// It is the first 16 bytes, little-endian, of BLAKE3 over the snapshot, in key derivation mode with the context
-/// `quorate-idempotency 2026 snapshot v1`.
+/// It is the first 16 bytes, little-endian, of BLAKE3 over the snapshot, in key derivation mode
+/// with the context `quorate-idempotency 2026 snapshot v1`.
 ///
 /// ```
 /// use quorate_clocks::Instant;
@@ -26,7 +26,8 @@ use crate::fingerprint::first_half;
 pub struct SnapshotDigest(pub u128);
 
 impl SnapshotDigest {
-    /// Hashes a snapshot of a [`KeyStore`](crate::KeyStore) or of [`ClientSessions`](crate::ClientSessions).
+    /// Hashes a snapshot of a [`KeyStore`](crate::KeyStore) or of
+    /// [`ClientSessions`](crate::ClientSessions).
     pub fn of(snapshot: &[u8]) -> Self {
         let mut hasher = blake3::Hasher::new_derive_key("quorate-idempotency 2026 snapshot v1");
         hasher.update(snapshot);

@@ -9,8 +9,8 @@ use super::record::{State, Time};
 use crate::{AttemptToken, Fingerprint, Key};
 
 impl KeyStore {
-    /// The requests that a claim at `now` would [take over](crate::Claim::TakeOver), each with its latest attempt. The oldest
-    /// attempt comes first.
+    /// The requests that a claim at `now` would [take over](crate::Claim::TakeOver), each with its
+    /// latest attempt. The oldest attempt comes first.
     ///
     /// Changes nothing, and takes time linear in the number of keys.
     ///

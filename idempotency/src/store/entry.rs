@@ -26,8 +26,8 @@ pub(super) struct Upkeep {
     /// When the timer is due.
     pub(super) due: Instant,
     pub(super) timer: TimerId,
-    /// Whether room is reserved for a response. It is given back some time after the lease has expired, but before any
-    /// request is refused for lack of room.
+    /// Whether room is reserved for a response. It is given back some time after the lease has
+    /// expired, but before any request is refused for lack of room.
     pub(super) reserves_room: bool,
 }
 

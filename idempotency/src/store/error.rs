@@ -1,4 +1,5 @@
-//! The errors of [`KeyStore`](crate::KeyStore), one for each call. A call that fails changes nothing.
+//! The errors of [`KeyStore`](crate::KeyStore), one for each call. A call that fails changes
+//! nothing.
 
 use core::fmt;
 use core::time::Duration;
@@ -31,10 +32,12 @@ pub enum ClaimError {
         "the lease of {lease:?} is longer than `Limits::lease`, {limit:?}. Use a shorter one, and extend it"
     )]
     LeaseTooLong { lease: Duration, limit: Duration },
-    /// The creation time of the key is further in the future than [`Policy::key_skew`](crate::Policy::key_skew) allows.
+    /// The creation time of the key is further in the future than
+    /// [`Policy::key_skew`](crate::Policy::key_skew) allows.
     ///
-    /// Correct the client's clock, or let the client create a new key. If this happens to all keys, the store is given
-    /// a time that does not count from 1970: use a [`KeyClock`](crate::KeyClock).
+    /// Correct the client's clock, or let the client create a new key. If this happens to all keys,
+    /// the store is given a time that does not count from 1970: use a
+    /// [`KeyClock`](crate::KeyClock).
     #[error(
         "the key was created at {born_at}, but the latest allowed time is {latest}. Correct the client's clock, or give the \
          store the time of a `KeyClock`"
@@ -44,7 +47,8 @@ pub enum ClaimError {
     TokensExhausted,
 }
 
-/// What a [`KeyStore`](crate::KeyStore) can run out of: a setting of [`Limits`](crate::Limits), whose name it displays.
+/// What a [`KeyStore`](crate::KeyStore) can run out of: a setting of [`Limits`](crate::Limits),
+/// whose name it displays.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub enum Resource {
@@ -86,7 +90,8 @@ impl fmt::Display for Resource {
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum CompleteError {
-    /// Another attempt took over. Do not send this response to the client: the other attempt's response counts.
+    /// Another attempt took over. Do not send this response to the client: the other attempt's
+    /// response counts.
     #[error("{by} took over. Claim the key again to get the response that counts")]
     Superseded { by: AttemptToken },
     /// The attempt failed, its record has expired, or it belongs to another key.
@@ -97,7 +102,8 @@ pub enum CompleteError {
     /// The request ran, in this attempt or in another one, and its response is not kept.
     #[error("the request of {token} has run already, and its response is not kept")]
     Applied { token: AttemptToken },
-    /// The response is larger than [`Limits::response_bytes`](crate::Limits::response_bytes). The attempt still runs.
+    /// The response is larger than [`Limits::response_bytes`](crate::Limits::response_bytes). The
+    /// attempt still runs.
     #[error(
         "the response has {} bytes, and `Limits::response_bytes` is {limit}. Complete the attempt with a shorter one",
         response.len()
@@ -154,7 +160,8 @@ pub enum ExtendError {
     Unknown { token: AttemptToken },
     #[error("the attempt has completed and needs no lease")]
     Completed,
-    /// The lease had expired, and the room for the response is in use. The attempt can still complete.
+    /// The lease had expired, and the room for the response is in use. The attempt can still
+    /// complete.
     #[error(
         "the lease has expired, and the store is full: {used} of {limit} {resource} are in use. Complete the attempt, or \
          retry later"
@@ -199,7 +206,8 @@ pub enum RestoreError {
     Truncated { at: usize, needed: u64, left: usize },
     #[error("{left} bytes follow the end of the snapshot")]
     Trailing { left: usize },
-    /// [`KeyStore::snapshot_without_settings`](crate::KeyStore::snapshot_without_settings) wrote the bytes.
+    /// [`KeyStore::snapshot_without_settings`](crate::KeyStore::snapshot_without_settings) wrote
+    /// the bytes.
     #[error("the snapshot has no limits and no policy; pass them to `KeyStore::restore_with`")]
     WithoutSettings,
     /// The policy for [`KeyStore::restore_with`](crate::KeyStore::restore_with) is refused.

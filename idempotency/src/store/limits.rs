@@ -4,8 +4,8 @@ use core::time::Duration;
 
 /// How much a [`KeyStore`](crate::KeyStore) may hold.
 ///
-/// At a limit the store makes room as [`Policy::pressure`](crate::Policy::pressure) says, or refuses the new key with
-/// [`ClaimError::Full`](crate::ClaimError::Full).
+/// At a limit the store makes room as [`Policy::pressure`](crate::Policy::pressure) says, or
+/// refuses the new key with [`ClaimError::Full`](crate::ClaimError::Full).
 ///
 /// All replicas must have the same limits. A snapshot contains them.
 ///
@@ -23,19 +23,22 @@ pub struct Limits {
     pub keys_per_scope: u64,
     /// Size of all scopes and names, in bytes. Default: 128 MiB.
     pub key_bytes: u64,
-    /// Size of the largest response, in bytes. This much is reserved for each attempt while its lease lasts. Default:
-    /// 64 KiB.
+    /// Size of the largest response, in bytes. This much is reserved for each attempt while its
+    /// lease lasts. Default: 64 KiB.
     pub response_bytes: u64,
-    /// Size of all responses in bytes, including the room reserved for running attempts. Default: 256 MiB.
+    /// Size of all responses in bytes, including the room reserved for running attempts.
+    /// Default: 256 MiB.
     pub all_response_bytes: u64,
-    /// Size of the responses of one scope in bytes, including the room reserved for running attempts. Default: 64 MiB.
+    /// Size of the responses of one scope in bytes, including the room reserved for running
+    /// attempts. Default: 64 MiB.
     ///
-    /// Divided by [`response_bytes`](Self::response_bytes), this is the number of attempts of one scope that can run at
-    /// once: 1,024 by default.
+    /// Divided by [`response_bytes`](Self::response_bytes), this is the number of attempts of one
+    /// scope that can run at once: 1,024 by default.
     pub response_bytes_per_scope: u64,
     /// Number of scopes with a key, a tombstone or a horizon. Default: 1,000,000.
     pub scopes: u64,
-    /// Number of tombstones. A tombstone takes 40 bytes and records that a request ran. Default: 4,000,000.
+    /// Number of tombstones. A tombstone takes 40 bytes and records that a request ran.
+    /// Default: 4,000,000.
     pub tombstones: u64,
     /// Number of tombstones in one scope. Default: 400,000.
     pub tombstones_per_scope: u64,

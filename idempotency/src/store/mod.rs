@@ -2,60 +2,67 @@
 //!
 //! # One request
 //!
-//! 1. [`KeyStore::claim`] returns [`Claim::Run`] for a new key. This starts an **attempt**, which holds a **lease**:
-//!    while it lasts, no other request with the key runs.
-//! 2. [`KeyStore::complete`] ends the attempt with a response and its [`Class`]. The [`Policy`] says what retries get
-//!    and for how long. [`KeyStore::fail`] ends an attempt that had no effect, and a retry can run at once.
+//! 1. [`KeyStore::claim`] returns [`Claim::Run`] for a new key. This starts an **attempt**, which
+//!    holds a **lease**: while it lasts, no other request with the key runs.
+//! 2. [`KeyStore::complete`] ends the attempt with a response and its [`Class`]. The [`Policy`]
+//!    says what retries get and for how long. [`KeyStore::fail`] ends an attempt that had no
+//!    effect, and a retry can run at once.
 //!
 //! # After a crash
 //!
-//! If the lease expires, the attempt may have crashed before or after its work, or it may only be slow. Nobody can
-//! tell. The next request takes over and gets [`Claim::TakeOver`], since the work is **in doubt**. The slow attempt
-//! cannot change the answer any more: its [`AttemptToken`] is smaller, and its calls fail with `Superseded`.
+//! If the lease expires, the attempt may have crashed before or after its work, or it may only be
+//! slow. Nobody can tell. The next request takes over and gets [`Claim::TakeOver`], since the work
+//! is **in doubt**. The slow attempt cannot change the answer any more: its [`AttemptToken`] is
+//! smaller, and its calls fail with `Superseded`.
 //!
 //! The store protects the answer, not the work. To make the work happen once, choose one of these:
 //!
-//! * Commit the work and the store's change together: in one entry of a replicated log, or in one transaction with a
-//!   [snapshot](KeyStore::snapshot). Then nothing is ever in doubt.
+//! * Commit the work and the store's change together: in one entry of a replicated log, or in one
+//!   transaction with a [snapshot](KeyStore::snapshot). Then nothing is ever in doubt.
 //! * If the work calls another service that takes idempotency keys, send it
-//!   [`Key::downstream`](crate::Key::downstream). All attempts send the same key. Record each finished call with
-//!   [`KeyStore::step`], so that the next attempt continues after it. `examples/bank.rs` in the repository shows this.
-//! * If the other service takes fencing tokens, send it the attempt's token. It then refuses the slow attempt.
-//! * If it takes neither, but can be asked whether the work is done, ask it before you accept the doubt, and only after
-//!   the earlier attempt has certainly ended.
+//!   [`Key::downstream`](crate::Key::downstream). All attempts send the same key. Record each
+//!   finished call with [`KeyStore::step`], so that the next attempt continues after it.
+//!   `examples/bank.rs` in the repository shows this.
+//! * If the other service takes fencing tokens, send it the attempt's token. It then refuses the
+//!   slow attempt.
+//! * If it takes neither, but can be asked whether the work is done, ask it before you accept the
+//!   doubt, and only after the earlier attempt has certainly ended.
 //!
-//! Otherwise the work cannot be made to happen exactly once. Either let the new attempt [fail](KeyStore::fail) for a
-//! person to decide, or accept that the work may happen twice.
+//! Otherwise the work cannot be made to happen exactly once. Either let the new attempt
+//! [fail](KeyStore::fail) for a person to decide, or accept that the work may happen twice.
 //!
 //! # A full store
 //!
-//! If a request was forgotten, a late retry runs it again. So a full store forgets in the order that does
-//! the least harm:
+//! If a request was forgotten, a late retry runs it again. So a full store forgets in the order
+//! that does the least harm:
 //!
 //! 1. Expired keys.
-//! 2. Responses of the scope that needs room: those that the client has [acknowledged](KeyStore::acknowledge) first,
-//!    then the oldest. A **tombstone** of 40 bytes remains, and retries get [`Claim::AlreadyApplied`].
-//! 3. The oldest tombstones of keys that carry their [creation time](Request::born_at). Unknown requests that are as
-//!    old then get [`Claim::TooOld`] and never run.
+//! 2. Responses of the scope that needs room: those that the client has
+//!    [acknowledged](KeyStore::acknowledge) first, then the oldest. A **tombstone** of 40 bytes
+//!    remains, and retries get [`Claim::AlreadyApplied`].
+//! 3. The oldest tombstones of keys that carry their [creation time](Request::born_at). Unknown
+//!    requests that are as old then get [`Claim::TooOld`] and never run.
 //!
-//! Then it refuses new keys with [`ClaimError::Full`]. It never forgets an attempt that runs or a request that is in
-//! doubt.
+//! Then it refuses new keys with [`ClaimError::Full`]. It never forgets an attempt that runs or a
+//! request that is in doubt.
 //!
-//! So with keys that carry their creation time, such as UUIDs of version 7, nothing runs twice whatever is forgotten.
-//! Ask your clients to use them, call [`Request::aged`], and give the store the time of a
-//! [`KeyClock`](crate::KeyClock).
+//! So with keys that carry their creation time, such as UUIDs of version 7, nothing runs twice
+//! whatever is forgotten. Ask your clients to use them, call [`Request::aged`], and give the store
+//! the time of a [`KeyClock`](crate::KeyClock).
 //!
 //! # How to choose
 //!
-//! * **Key**: the client creates it before it sends the request for the first time, and keeps it for all retries, over
-//!   its own restarts too. Do not derive the key from the content, or two equal orders become one.
-//! * **Scope**: what the server has authenticated, such as the tenant. Without it, one tenant could read the responses
-//!   of another.
-//! * **Fingerprint**: the fields that decide what the request does, without those that differ in a retry.
-//! * **Retention** ([`Remember::Replay`]): longer than the time between the first request and its last retry, with
-//!   queues and people. 24 hours are usual.
-//! * **Lease**: the longest time that the work takes when all is well. With a shorter one, live attempts are taken
-//!   over. With a longer one, clients wait after a crash.
+//! * **Key**: the client creates it before it sends the request for the first time, and keeps it
+//!   for all retries, over its own restarts too. Do not derive the key from the content, or two
+//!   equal orders become one.
+//! * **Scope**: what the server has authenticated, such as the tenant. Without it, one tenant could
+//!   read the responses of another.
+//! * **Fingerprint**: the fields that decide what the request does, without those that differ in a
+//!   retry.
+//! * **Retention** ([`Remember::Replay`]): longer than the time between the first request and its
+//!   last retry, with queues and people. 24 hours are usual.
+//! * **Lease**: the longest time that the work takes when all is well. With a shorter one, live
+//!   attempts are taken over. With a longer one, clients wait after a crash.
 
 mod answer;
 mod claim;
@@ -101,8 +108,8 @@ pub(crate) use {secret::Secret as HashSecret, shard::Standing};
 
 /// Decides whether a request runs, and remembers how it was answered.
 ///
-/// For each request call [`claim`](Self::claim), do the work if told so, and store the response with
-/// [`complete`](Self::complete). A retry then gets the stored response.
+/// For each request call [`claim`](Self::claim), do the work if told so, and store the response
+/// with [`complete`](Self::complete). A retry then gets the stored response.
 ///
 /// ```
 /// use bytes::Bytes;
@@ -126,25 +133,28 @@ pub(crate) use {secret::Secret as HashSecret, shard::Standing};
 ///
 /// # Guarantees
 ///
-/// * Only the latest attempt at a key can complete. After that, every request with the same key and fingerprint gets
-///   the same response until its retention ends, or [`Claim::AlreadyApplied`] if the response had to make room.
+/// * Only the latest attempt at a key can complete. After that, every request with the same key and
+///   fingerprint gets the same response until its retention ends, or [`Claim::AlreadyApplied`] if
+///   the response had to make room.
 /// * While the lease of an attempt lasts, no other request with its key runs.
 /// * A full store refuses new keys. It never forgets a request that could then run a second time.
-/// * Room for a scope is made in that scope only. The limits per scope keep one tenant from filling the store.
+/// * Room for a scope is made in that scope only. The limits per scope keep one tenant from filling
+///   the store.
 ///
 /// # Time
 ///
-/// Every call takes the current time, best from a [`KeyClock`](crate::KeyClock). If a call passes an earlier time than a
-/// call before it, the store uses the later of the two. A time that is too late by mistake cannot be corrected, because
-/// the store forgets the keys that it expires.
+/// Every call takes the current time, best from a [`KeyClock`](crate::KeyClock). If a call passes
+/// an earlier time than a call before it, the store uses the later of the two. A time that is too
+/// late by mistake cannot be corrected, because the store forgets the keys that it expires.
 ///
 /// A deadline has passed when `now` is equal to it.
 ///
 /// # Replicas
 ///
-/// The store has no clock, no randomness and no I/O. Replicas that make the same calls in the same order, with the
-/// times that stand in the log, decide alike and write equal [`snapshot`](Self::snapshot)s. Limits and policy take part
-/// in the decisions: change them at the same place in the log everywhere.
+/// The store has no clock, no randomness and no I/O. Replicas that make the same calls in the same
+/// order, with the times that stand in the log, decide alike and write equal
+/// [`snapshot`](Self::snapshot)s. Limits and policy take part in the decisions: change them at the
+/// same place in the log everywhere.
 #[derive(Clone, Debug)]
 pub struct KeyStore {
     limits: Limits,
@@ -159,9 +169,9 @@ pub struct KeyStore {
 impl KeyStore {
     /// Creates an empty store with the default [`Policy`].
     ///
-    /// Clients choose the keys, so the store hashes them with a secret, or an attacker could choose keys that collide.
-    /// The secret comes from the operating system. Without the feature `std` it is a public constant: use
-    /// [`with_hash_secret`](Self::with_hash_secret) there.
+    /// Clients choose the keys, so the store hashes them with a secret, or an attacker could choose
+    /// keys that collide. The secret comes from the operating system. Without the feature `std` it
+    /// is a public constant: use [`with_hash_secret`](Self::with_hash_secret) there.
     pub fn new(limits: Limits) -> Self {
         Self::empty(limits, Secret::random())
     }
@@ -175,9 +185,9 @@ impl KeyStore {
 
     /// Like [`new`](Self::new), with attempt tokens that are all larger than `last`.
     ///
-    /// Use this to replace a store that was deleted or lost, if other services refuse tokens that are smaller than
-    /// one that they have seen. Without a record of the last token, take the time in microseconds since 1970: no store
-    /// issues tokens faster.
+    /// Use this to replace a store that was deleted or lost, if other services refuse tokens that
+    /// are smaller than one that they have seen. Without a record of the last token, take the time
+    /// in microseconds since 1970: no store issues tokens faster.
     ///
     /// ```
     /// use quorate_clocks::Instant;
@@ -196,10 +206,12 @@ impl KeyStore {
         }
     }
 
-    /// Makes the token of the next attempt at least `next`. Never lowers it, and leaves all attempts as they are.
+    /// Makes the token of the next attempt at least `next`. Never lowers it, and leaves all
+    /// attempts as they are.
     ///
-    /// A store that is restored from an old snapshot would issue its later tokens again. To prevent that, pass the time in
-    /// microseconds since 1970 before each claim. Replicas must make this call at the same place in their log.
+    /// A store that is restored from an old snapshot would issue its later tokens again. To prevent
+    /// that, pass the time in microseconds since 1970 before each claim. Replicas must make this
+    /// call at the same place in their log.
     ///
     /// ```
     /// use quorate_clocks::Instant;
@@ -234,7 +246,8 @@ impl KeyStore {
 
     /// Changes the limits.
     ///
-    /// The store keeps what it has, even if that exceeds the new limits. It makes room when the next key is claimed.
+    /// The store keeps what it has, even if that exceeds the new limits. It makes room when the
+    /// next key is claimed.
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits.cut();
     }
@@ -271,20 +284,22 @@ impl KeyStore {
 
     /// The earliest creation time with which an unknown key of this scope can still run.
     ///
-    /// An older one gets [`Claim::TooOld`]. This concerns only requests that carry the [creation time of their
-    /// key](Request::born_at).
+    /// An older one gets [`Claim::TooOld`]. This concerns only requests that carry the [creation
+    /// time of their key](Request::born_at).
     pub fn horizon(&self, scope: &str) -> Instant {
         let scopes = &self.records.scopes;
         let scope = scopes.find(scope).and_then(|at| scopes.get(at));
         scope.map_or(self.time.floor, |scope| scope.horizon.max(self.time.floor))
     }
 
-    /// The number of keys in memory, without tombstones. Expired keys count until [`expire`](Self::expire) frees them.
+    /// The number of keys in memory, without tombstones. Expired keys count until
+    /// [`expire`](Self::expire) frees them.
     pub fn len(&self) -> usize {
         self.records.len()
     }
 
-    /// Whether the store holds nothing: no keys, no tombstones and no [horizon](Self::horizon) of a scope.
+    /// Whether the store holds nothing: no keys, no tombstones and no [horizon](Self::horizon) of a
+    /// scope.
     pub fn is_empty(&self) -> bool {
         self.records.scopes.len() == 0
     }
@@ -294,7 +309,8 @@ impl KeyStore {
         self.records.tombstones.len()
     }
 
-    /// The number of attempts that have neither completed nor failed, those with an expired lease included.
+    /// The number of attempts that have neither completed nor failed, those with an expired lease
+    /// included.
     pub const fn running(&self) -> u64 {
         self.records.running()
     }
@@ -304,10 +320,11 @@ impl KeyStore {
         self.records.key_bytes()
     }
 
-    /// The size of all responses in bytes, with [`Limits::response_bytes`] reserved for each attempt that holds a
-    /// lease.
+    /// The size of all responses in bytes, with [`Limits::response_bytes`] reserved for each
+    /// attempt that holds a lease.
     ///
-    /// The reservation of an expired lease counts until [`expire`](Self::expire) or a full store gives it back.
+    /// The reservation of an expired lease counts until [`expire`](Self::expire) or a full store
+    /// gives it back.
     pub fn response_bytes(&self) -> u64 {
         self.records.responses().bytes(self.limits.response_bytes)
     }

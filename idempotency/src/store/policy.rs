@@ -22,9 +22,11 @@ pub enum Class {
     Success,
     /// The request was refused for good and had no effect.
     Rejection,
-    /// The request was refused for the moment. It had no effect besides its recorded [steps](crate::KeyStore::step).
+    /// The request was refused for the moment. It had no effect besides its recorded
+    /// [steps](crate::KeyStore::step).
     Transient,
-    /// The request may have had an effect. This ends the lease at once, so a retry need not wait for it to expire.
+    /// The request may have had an effect. This ends the lease at once, so a retry need not wait
+    /// for it to expire.
     Indeterminate,
 }
 
@@ -36,8 +38,9 @@ pub enum Remember {
         /// Time from the completion on. It must be longer than clients retry.
         retain: Duration,
     },
-    /// Only that the request ran. Retries get [`Claim::AlreadyApplied`](crate::Claim::AlreadyApplied). For responses
-    /// that are large or secret.
+    /// Only that the request ran. Retries get
+    /// [`Claim::AlreadyApplied`](crate::Claim::AlreadyApplied). For responses that are large or
+    /// secret.
     Applied {
         /// Time from the completion on. It must be longer than clients retry.
         retain: Duration,
@@ -46,10 +49,11 @@ pub enum Remember {
     Resume,
     /// Nothing: the key is free, also for another request.
     ///
-    /// The key stays known, as with [`Resume`](Self::Resume), if the attempt recorded a step, if an earlier attempt is
-    /// in doubt, or if the key is too old to run as a new one.
+    /// The key stays known, as with [`Resume`](Self::Resume), if the attempt recorded a step, if an
+    /// earlier attempt is in doubt, or if the key is too old to run as a new one.
     Free,
-    /// That the request is in doubt. Retries get [`Claim::TakeOver`](crate::Claim::TakeOver) at once.
+    /// That the request is in doubt. Retries get [`Claim::TakeOver`](crate::Claim::TakeOver) at
+    /// once.
     InDoubt,
 }
 
@@ -82,13 +86,15 @@ pub struct Policy {
     pub indeterminate: Remember,
     /// The lease of requests that do not [set one](crate::Request::lease). Default: 30 seconds.
     pub lease: Duration,
-    /// How long the store knows a key whose last attempt did not complete, from the end of its lease on. During this
-    /// time a retry learns that the request may have run. Default: 24 hours.
+    /// How long the store knows a key whose last attempt did not complete, from the end of its
+    /// lease on. During this time a retry learns that the request may have run. Default: 24 hours.
     pub abandoned: Duration,
-    /// For keys that carry their [creation time](crate::Request::born_at): the age from which on an unknown key is
-    /// refused as [`TooOld`](crate::Claim::TooOld). Younger keys are always remembered. Default: 24 hours.
+    /// For keys that carry their [creation time](crate::Request::born_at): the age from which on an
+    /// unknown key is refused as [`TooOld`](crate::Claim::TooOld). Younger keys are always
+    /// remembered. Default: 24 hours.
     pub key_age: Duration,
-    /// How far in the future the creation time of a key may be, because clocks are wrong. Default: 5 minutes.
+    /// How far in the future the creation time of a key may be, because clocks are wrong.
+    /// Default: 5 minutes.
     pub key_skew: Duration,
     /// What a full store does. Default: drop responses.
     pub pressure: Pressure,
@@ -101,8 +107,8 @@ pub struct Policy {
 pub enum Pressure {
     /// Refuse new keys.
     Refuse,
-    /// Forget responses of the same scope, the oldest and the acknowledged ones first, and remember only that their
-    /// requests ran. If that is not enough, refuse new keys.
+    /// Forget responses of the same scope, the oldest and the acknowledged ones first, and remember
+    /// only that their requests ran. If that is not enough, refuse new keys.
     ///
     /// The order is described in the module [`store`](crate::store#a-full-store).
     DropResponses,
@@ -176,7 +182,8 @@ impl Remember {
     }
 }
 
-/// Why [`KeyStore::set_policy`](crate::KeyStore::set_policy) refused a policy. The earlier policy stays.
+/// Why [`KeyStore::set_policy`](crate::KeyStore::set_policy) refused a policy. The earlier policy
+/// stays.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]

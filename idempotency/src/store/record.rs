@@ -21,7 +21,8 @@ pub(super) struct Record {
     pub(super) expires_at: Instant,
 }
 
-/// The state of the latest attempt. `in_doubt` says whether an earlier attempt may have taken effect.
+/// The state of the latest attempt. `in_doubt` says whether an earlier attempt may have taken
+/// effect.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) enum State {
     /// The attempt runs. From `until` on, the next request takes over.

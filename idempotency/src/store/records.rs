@@ -27,14 +27,15 @@ pub(super) struct Records {
     upkeep: Vec<Upkeep>,
     /// Unused places in `entries`.
     free: Vec<u32>,
-    /// When a lease, a record or something of a scope may expire. A timer is never late, and may be early.
+    /// When a lease, a record or something of a scope may expire. A timer is never late, and may be
+    /// early.
     timers: TimingWheel<u32>,
     pub(super) scopes: Scopes,
     pub(super) tombstones: Tombstones,
     /// [`Policy::key_age`](crate::Policy::key_age).
     key_age: Duration,
-    /// The places of the latest attempts, by token modulo [`RECENT`]. Most attempts complete soon and are found here,
-    /// without a search for their key.
+    /// The places of the latest attempts, by token modulo [`RECENT`]. Most attempts complete soon
+    /// and are found here, without a search for their key.
     recent: Vec<u32>,
     key_bytes: u64,
     running: u64,
@@ -127,7 +128,8 @@ impl Records {
 
     fn note_attempt(&mut self, token: AttemptToken, at: u32) {
         if self.recent.is_empty() {
-            // A store for one row of a database is read and written for each call, and does without these 4 KiB.
+            // A store for one row of a database is read and written for each call, and does without
+            // these 4 KiB.
             if self.index.len() < 16 {
                 return;
             }
@@ -510,7 +512,8 @@ impl Records {
         }
     }
 
-    /// What a snapshot needs: the records, the scopes and the tombstones. They cannot be found by key.
+    /// What a snapshot needs: the records, the scopes and the tombstones. They cannot be found by
+    /// key.
     pub(super) fn freeze(&self) -> Self {
         Self {
             entries: self.entries.clone(),

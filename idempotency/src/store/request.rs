@@ -28,7 +28,8 @@ pub struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// A request with this key. The fingerprint tells it from other requests that get the same key by mistake.
+    /// A request with this key. The fingerprint tells it from other requests that get the same key
+    /// by mistake.
     pub const fn new(key: &'a Key, fingerprint: Fingerprint) -> Self {
         Self {
             key,
@@ -58,12 +59,13 @@ impl<'a> Request<'a> {
     /// Sets when the client created the key, on the scale of the times that the store gets.
     ///
     /// An unknown key that is older than [`Policy::key_age`](crate::Policy::key_age) then gets
-    /// [`Claim::TooOld`](crate::Claim::TooOld) and never runs, so a retry that comes very late does no harm. Without a
-    /// creation time, a key that was forgotten runs again.
+    /// [`Claim::TooOld`](crate::Claim::TooOld) and never runs, so a retry that comes very late does
+    /// no harm. Without a creation time, a key that was forgotten runs again.
     ///
-    /// The time must be a part of the key, so that all retries carry the same one. [`aged`](Self::aged) reads it from a
-    /// UUID of version 7 or a ULID; use this method for other formats. A client that lies about the time harms only
-    /// itself: its request may be refused or run twice.
+    /// The time must be a part of the key, so that all retries carry the same one.
+    /// [`aged`](Self::aged) reads it from a UUID of version 7 or a ULID; use this method for other
+    /// formats. A client that lies about the time harms only itself: its request may be refused or
+    /// run twice.
     #[must_use]
     pub const fn born_at(self, born_at: Instant) -> Self {
         Self {
@@ -72,11 +74,12 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Sets [`born_at`](Self::born_at) to the creation time that the key contains: see [`Key::born_at`]. Does nothing
-    /// for other keys.
+    /// Sets [`born_at`](Self::born_at) to the creation time that the key contains: see
+    /// [`Key::born_at`]. Does nothing for other keys.
     ///
-    /// Use this only if the store gets its time from a [`KeyClock`](crate::KeyClock). Only that clock counts from 1970,
-    /// as the keys do. With another clock all such keys seem to come from the future.
+    /// Use this only if the store gets its time from a [`KeyClock`](crate::KeyClock). Only that
+    /// clock counts from 1970, as the keys do. With another clock all such keys seem to come from
+    /// the future.
     #[must_use]
     pub fn aged(self) -> Self {
         match self.key.born_at() {

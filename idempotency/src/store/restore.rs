@@ -24,8 +24,9 @@ const TOMBSTONE_BYTES: u64 = 12 + 16 + 8;
 impl KeyStore {
     /// Reads a store that [`snapshot`](Self::snapshot) wrote, with its limits and its policy.
     ///
-    /// Responses are copied, so the store does not keep the memory of `snapshot`. The memory that it allocates is
-    /// proportional to the length of `snapshot`, whatever lengths damaged bytes claim.
+    /// Responses are copied, so the store does not keep the memory of `snapshot`. The memory that
+    /// it allocates is proportional to the length of `snapshot`, whatever lengths damaged bytes
+    /// claim.
     ///
     /// # Errors
     ///
@@ -35,7 +36,8 @@ impl KeyStore {
     }
 
     /// Reads a store that [`snapshot`](Self::snapshot) or
-    /// [`snapshot_without_settings`](Self::snapshot_without_settings) wrote, and gives it these limits and this policy.
+    /// [`snapshot_without_settings`](Self::snapshot_without_settings) wrote, and gives it these
+    /// limits and this policy.
     ///
     /// ```
     /// use quorate_idempotency::{KeyStore, Limits, Policy};

@@ -3,15 +3,17 @@
 //! A full store forgets in this order:
 //!
 //! 1. Expired records and tombstones, of all scopes.
-//! 2. Responses of the scope that needs room, the oldest first. The store still knows that the request ran: by its
-//!    record if room for responses was needed, by a tombstone if room for records was needed.
-//! 3. The oldest tombstones of that scope whose keys carry their creation time. The scope's horizon then refuses every
-//!    unknown request that is as old, so none of them can run a second time.
+//! 2. Responses of the scope that needs room, the oldest first. The store still knows that the
+//!    request ran: by its record if room for responses was needed, by a tombstone if room for
+//!    records was needed.
+//! 3. The oldest tombstones of that scope whose keys carry their creation time. The scope's horizon
+//!    then refuses every unknown request that is as old, so none of them can run a second time.
 //!
-//! Then it refuses the new key. It never forgets an attempt that runs, a request that is in doubt, or a recorded step.
+//! Then it refuses the new key. It never forgets an attempt that runs, a request that is in doubt,
+//! or a recorded step.
 //!
-//! Room for a response is reserved only while the lease of the attempt lasts, so that crashed attempts do not keep
-//! others from running.
+//! Room for a response is reserved only while the lease of the attempt lasts, so that crashed
+//! attempts do not keep others from running.
 
 use quorate_clocks::Instant;
 
@@ -71,13 +73,14 @@ impl From<Shortage> for ExtendError {
 impl KeyStore {
     /// Frees the memory of all expired keys and tombstones. Returns how many there were.
     ///
-    /// This changes no answer: an expired key counts as absent, whether its memory is freed or not. A store that is
-    /// full does this by itself.
+    /// This changes no answer: an expired key counts as absent, whether its memory is freed or not.
+    /// A store that is full does this by itself.
     pub fn expire(&mut self, now: Instant) -> u64 {
         self.expire_some(now, u64::MAX).forgotten
     }
 
-    /// Like [`expire`](Self::expire), but does at most `most` steps of constant time, to keep pauses short.
+    /// Like [`expire`](Self::expire), but does at most `most` steps of constant time, to keep
+    /// pauses short.
     ///
     /// Most steps free one key. Those that expired first are freed first.
     pub fn expire_some(&mut self, now: Instant, most: u64) -> Forgotten {
@@ -102,23 +105,24 @@ impl KeyStore {
         (Forgotten { forgotten, is_done }, most)
     }
 
-    /// When to call [`expire`](Self::expire) next. Before this time nothing in the store expires. `None` if nothing
-    /// ever does.
+    /// When to call [`expire`](Self::expire) next. Before this time nothing in the store expires.
+    /// `None` if nothing ever does.
     ///
-    /// The time may be years too early, since a timer far ahead is only known roughly. So it never says that something
-    /// can be deleted: [`keep_until`](Self::keep_until) does.
+    /// The time may be years too early, since a timer far ahead is only known roughly. So it never
+    /// says that something can be deleted: [`keep_until`](Self::keep_until) does.
     pub fn next_expiry(&self) -> Option<Instant> {
         self.records.next_due()
     }
 
-    /// When this whole store may be deleted, for example its [`snapshot`](Self::snapshot) in a row of a database. From
-    /// this time on nothing is left in it, and a new store answers every request alike. [`Instant::MAX`] means never.
+    /// When this whole store may be deleted, for example its [`snapshot`](Self::snapshot) in a row
+    /// of a database. From this time on nothing is left in it, and a new store answers every
+    /// request alike. [`Instant::MAX`] means never.
     ///
-    /// Deleting it earlier would run requests a second time. Later calls move this time, so store it with each snapshot.
-    /// It takes time linear in the number of keys.
+    /// Deleting it earlier would run requests a second time. Later calls move this time, so store
+    /// it with each snapshot. It takes time linear in the number of keys.
     ///
-    /// A new store numbers its attempts from 1 again. If other services check the tokens, create it by
-    /// [`with_tokens_after`](Self::with_tokens_after).
+    /// A new store numbers its attempts from 1 again. If other services check the tokens, create it
+    /// by [`with_tokens_after`](Self::with_tokens_after).
     ///
     /// ```
     /// use core::time::Duration;
@@ -140,8 +144,9 @@ impl KeyStore {
     /// Makes room for an attempt at `key`. Returns the place of the key, which this may change.
     pub(super) fn make_room(&mut self, key: &Key, place: Place) -> Result<Place, ClaimError> {
         let mut place = place;
-        // The rest must not depend on whether an expired key or scope is freed already, or replicas would disagree.
-        // This matters when limits were lowered, since a known key needs less room than a new one.
+        // The rest must not depend on whether an expired key or scope is freed already, or replicas
+        // would disagree. This matters when limits were lowered, since a known key needs less room
+        // than a new one.
         let known = self.records.at(place);
         if known.is_some_and(|record| !record.is_live(self.time)) {
             self.records.remove(place, self.time);
@@ -227,8 +232,8 @@ impl KeyStore {
         if self.records.forget_one(self.time) != Forgetting::Idle {
             return Ok(());
         }
-        // Nothing is expired. Only now may something live make room, or replicas that expire at other times would
-        // disagree.
+        // Nothing is expired. Only now may something live make room, or replicas that expire at
+        // other times would disagree.
         if self.policy.pressure == Pressure::Refuse {
             return Err(shortage);
         }
@@ -246,7 +251,8 @@ impl KeyStore {
         }
     }
 
-    /// Replaces the oldest completed record of a scope by a tombstone. Records without a response go first.
+    /// Replaces the oldest completed record of a scope by a tombstone. Records without a response
+    /// go first.
     fn bury_oldest(&mut self, scope: &str, shortage: Shortage) -> Result<(), Shortage> {
         let applied = self.records.oldest(scope, Listed::Applied);
         let oldest = applied.or_else(|| self.records.oldest(scope, Listed::Replayable));

@@ -139,7 +139,8 @@ pub(super) struct Scopes {
     index: Index,
     slots: Vec<Option<Scope>>,
     free: Vec<u32>,
-    /// The last scope that [`find_or_insert`](Self::find_or_insert) found. Often the next call needs it again.
+    /// The last scope that [`find_or_insert`](Self::find_or_insert) found. Often the next call
+    /// needs it again.
     latest: u32,
 }
 

@@ -4,8 +4,8 @@ use core::hash::{Hash, Hasher};
 
 use crate::Key;
 
-/// SipHash (Aumasson and Bernstein, 2012) with a secret. Clients choose the keys, and without the secret an attacker
-/// cannot choose keys that collide.
+/// SipHash (Aumasson and Bernstein, 2012) with a secret. Clients choose the keys, and without the
+/// secret an attacker cannot choose keys that collide.
 ///
 /// The order of the hashes must never show in an answer.
 #[derive(Clone)]
@@ -39,7 +39,8 @@ impl Secret {
         match self {
             #[cfg(feature = "std")]
             Self::Own(state) => core::hash::BuildHasher::hash_one(state, name),
-            // `SipHasher` is deprecated in favour of a type that exists only in `std` and takes no secret.
+            // `SipHasher` is deprecated in favour of a type that exists only in `std` and takes no
+            // secret.
             #[allow(deprecated)]
             Self::Given([first, second]) => {
                 let mut hasher = core::hash::SipHasher::new_with_keys(*first, *second);

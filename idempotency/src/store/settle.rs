@@ -1,7 +1,7 @@
 //! What an attempt reports to the store: steps, its outcome, and that it needs more time.
 //!
-//! Only the latest attempt at a key can report. It can still do so after its lease has expired, unless another attempt
-//! took over.
+//! Only the latest attempt at a key can report. It can still do so after its lease has expired,
+//! unless another attempt took over.
 
 use core::time::Duration;
 
@@ -17,17 +17,20 @@ use crate::{
 };
 
 impl KeyStore {
-    /// Stores the outcome of an attempt. What retries get is decided by the [`Policy`](crate::Policy) for this `class`.
+    /// Stores the outcome of an attempt. What retries get is decided by the
+    /// [`Policy`](crate::Policy) for this `class`.
     ///
-    /// An attempt whose lease has expired can still complete, as long as no other attempt took over. There may be no
-    /// room for its response by then. In that case retries get [`Claim::AlreadyApplied`](crate::Claim::AlreadyApplied).
+    /// An attempt whose lease has expired can still complete, as long as no other attempt took
+    /// over. There may be no room for its response by then. In that case retries get
+    /// [`Claim::AlreadyApplied`](crate::Claim::AlreadyApplied).
     ///
     /// Repeating a completion is harmless: the first outcome stays.
     ///
     /// # Errors
     ///
-    /// Fails if another attempt took over, if the attempt is unknown or only a tombstone of the request is left, or if
-    /// the response is larger than [`Limits::response_bytes`](crate::Limits::response_bytes). After
+    /// Fails if another attempt took over, if the attempt is unknown or only a tombstone of the
+    /// request is left, or if the response is larger than
+    /// [`Limits::response_bytes`](crate::Limits::response_bytes). After
     /// [`CompleteError::ResponseTooLarge`] the attempt still runs.
     pub fn complete(
         &mut self,
@@ -83,14 +86,16 @@ impl KeyStore {
         Ok(Completion::Kept { until })
     }
 
-    /// Ends an attempt that had no effect besides its recorded [steps](Self::step). A retry can run at once.
+    /// Ends an attempt that had no effect besides its recorded [steps](Self::step). A retry can run
+    /// at once.
     ///
-    /// Do not call this if the attempt may have had another effect. [Complete](Self::complete) it as
-    /// [`Class::Indeterminate`] then, or let its lease expire.
+    /// Do not call this if the attempt may have had another effect. [Complete](Self::complete) it
+    /// as [`Class::Indeterminate`] then, or let its lease expire.
     ///
-    /// If the attempt itself was in doubt, so is the next one: it gets [`Claim::TakeOver`](crate::Claim::TakeOver).
-    /// Otherwise the key is free, also for another request. A key that carries its creation time and is too old to run
-    /// as a new one stays known for [`Policy::abandoned`](crate::Policy::abandoned), so that its retry can run.
+    /// If the attempt itself was in doubt, so is the next one: it gets
+    /// [`Claim::TakeOver`](crate::Claim::TakeOver). Otherwise the key is free, also for another
+    /// request. A key that carries its creation time and is too old to run as a new one stays known
+    /// for [`Policy::abandoned`](crate::Policy::abandoned), so that its retry can run.
     ///
     /// # Errors
     ///
@@ -105,15 +110,16 @@ impl KeyStore {
 
     /// Records that a step of the work is done, and all steps before it.
     ///
-    /// If this attempt crashes, the next one finds the step in [`Attempt::reached`](crate::Attempt::reached) and
-    /// continues after it. Use steps for work that cannot be one transaction, such as a charge at a bank and then an
-    /// order at a shop: number the parts from 1, and record each one when its effect is durable. Repeating a step is
+    /// If this attempt crashes, the next one finds the step in
+    /// [`Attempt::reached`](crate::Attempt::reached) and continues after it. Use steps for work
+    /// that cannot be one transaction, such as a charge at a bank and then an order at a shop:
+    /// number the parts from 1, and record each one when its effect is durable. Repeating a step is
     /// harmless.
     ///
     /// # Errors
     ///
-    /// Fails if another attempt took over (stop then), if the attempt has completed or is unknown, or if a later step
-    /// was recorded before.
+    /// Fails if another attempt took over (stop then), if the attempt has completed or is unknown,
+    /// or if a later step was recorded before.
     ///
     /// ```
     /// use core::time::Duration;
@@ -163,9 +169,9 @@ impl KeyStore {
     ///
     /// # Errors
     ///
-    /// Fails if another attempt took over (stop then), if the attempt has completed or is unknown, or if `lease` is
-    /// zero or longer than [`Limits::lease`](crate::Limits::lease). Fails with [`ExtendError::Full`] if the lease had
-    /// expired and there is no room for a response any more.
+    /// Fails if another attempt took over (stop then), if the attempt has completed or is unknown,
+    /// or if `lease` is zero or longer than [`Limits::lease`](crate::Limits::lease). Fails with
+    /// [`ExtendError::Full`] if the lease had expired and there is no room for a response any more.
     pub fn extend(
         &mut self,
         now: Instant,
@@ -205,7 +211,8 @@ impl KeyStore {
     ///
     /// # Errors
     ///
-    /// Fails if the request has not completed, if the key is unknown, or if the key belongs to another request.
+    /// Fails if the request has not completed, if the key is unknown, or if the key belongs to
+    /// another request.
     pub fn acknowledge(
         &mut self,
         now: Instant,
@@ -280,7 +287,8 @@ impl KeyStore {
         });
     }
 
-    /// Ends the lease of an attempt that may have had an effect. The next request takes over at once.
+    /// Ends the lease of an attempt that may have had an effect. The next request takes over at
+    /// once.
     pub(super) fn leave_in_doubt(&mut self, place: Place, in_doubt: bool) {
         let until = self.time.now;
         self.end_attempt(place, State::Running { until, in_doubt });

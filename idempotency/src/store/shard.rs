@@ -40,8 +40,8 @@ impl KeyStore {
         }
     }
 
-    /// Lets the next request take over at once, in doubt, whatever the policy says. Does nothing if the attempt does
-    /// not run.
+    /// Lets the next request take over at once, in doubt, whatever the policy says. Does nothing if
+    /// the attempt does not run.
     pub(crate) fn abandon(&mut self, key: &Key, token: AttemptToken) {
         self.advance(Instant::ORIGIN);
         let place = self.records.find_attempt(key, token);

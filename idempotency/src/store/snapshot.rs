@@ -25,7 +25,8 @@
 //!     tombstone: key digest 12 bytes, fingerprint u128, time u64
 //! ```
 //!
-//! Expired records and tombstones are left out, so the bytes do not depend on when their memory is freed.
+//! Expired records and tombstones are left out, so the bytes do not depend on when their memory is
+//! freed.
 
 use alloc::vec::Vec;
 
@@ -74,11 +75,11 @@ impl FrozenKeys {
 }
 
 impl KeyStore {
-    /// Returns a view of the store that later calls do not change. Its [`snapshot`](FrozenKeys::snapshot) can be made on another
-    /// thread, while the store goes on.
+    /// Returns a view of the store that later calls do not change. Its
+    /// [`snapshot`](FrozenKeys::snapshot) can be made on another thread, while the store goes on.
     ///
-    /// The view shares the records. With a million keys, it takes less than a millisecond. While it exists, the first change of a
-    /// record copies it with 255 others.
+    /// The view shares the records. With a million keys, it takes less than a millisecond. While it
+    /// exists, the first change of a record copies it with 255 others.
     pub fn freeze(&self) -> FrozenKeys {
         FrozenKeys(Self {
             records: self.records.freeze(),
@@ -98,7 +99,8 @@ impl KeyStore {
         out.into()
     }
 
-    /// Like [`snapshot`](Self::snapshot), but without limits and policy, which saves about 180 bytes.
+    /// Like [`snapshot`](Self::snapshot), but without limits and policy, which saves about 180
+    /// bytes.
     ///
     /// Use this for many small stores, such as one for each row of a database. Read it with
     /// [`restore_with`](Self::restore_with).
@@ -142,7 +144,8 @@ impl KeyStore {
         }
     }
 
-    /// A short hash of the [`snapshot`](Self::snapshot). Replicas compare it to notice early that they disagree.
+    /// A short hash of the [`snapshot`](Self::snapshot). Replicas compare it to notice early that
+    /// they disagree.
     pub fn digest(&self) -> SnapshotDigest {
         SnapshotDigest::of(&self.snapshot())
     }

@@ -1,4 +1,5 @@
-//! Tombstones: entries of 40 bytes that record that a request ran. They replace the records of a full store.
+//! Tombstones: entries of 40 bytes that record that a request ran. They replace the records of a
+//! full store.
 
 use alloc::vec::Vec;
 
@@ -15,8 +16,8 @@ const AGED: u32 = 1 << 31;
 
 /// The first 96 bits of a BLAKE3 hash of a key, which is shorter than the key.
 ///
-/// Among a billion keys, any two share a digest with a probability of 10^-11. An attacker needs 2^48 trials to make
-/// such a pair. Then the second of the two keys is refused.
+/// Among a billion keys, any two share a digest with a probability of 10^-11. An attacker needs
+/// 2^48 trials to make such a pair. Then the second of the two keys is refused.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub(super) struct KeyDigest(pub(super) [u32; 3]);
 
@@ -62,8 +63,8 @@ const _: () = assert!(
 
 /// The ends of a linked list of tombstones, in the order in which they were made.
 ///
-/// Their times ascend: a tombstone that would expire before its predecessor gets the time of the predecessor. Forgetting
-/// a request too late is safe.
+/// Their times ascend: a tombstone that would expire before its predecessor gets the time of the
+/// predecessor. Forgetting a request too late is safe.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Queue {
     first: u32,

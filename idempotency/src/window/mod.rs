@@ -13,9 +13,9 @@ pub use wire::WindowDecodeError;
 
 /// Detects duplicates among the numbered messages of one peer, in constant memory.
 ///
-/// Networks duplicate, delay and reorder messages. The sender gives each message a new number, and the window remembers
-/// which of the latest `64 * WORDS` numbers have arrived. An older number gets [`Observed::TooOld`]: nobody can know
-/// whether it is a duplicate.
+/// Networks duplicate, delay and reorder messages. The sender gives each message a new number, and
+/// the window remembers which of the latest `64 * WORDS` numbers have arrived. An older number
+/// gets [`Observed::TooOld`]: nobody can know whether it is a duplicate.
 ///
 /// ```
 /// use quorate_idempotency::{Observed, SequenceWindow};
@@ -35,28 +35,29 @@ pub use wire::WindowDecodeError;
 ///
 /// # Authenticate first
 ///
-/// Whoever can send a number can move the window: a forged `u64::MAX` makes all other numbers too old. So call
-/// [`check`](Self::check), then authenticate the message, and only then call [`observe`](Self::observe), as RFC 4303
-/// requires. Keep one window for each sender.
+/// Whoever can send a number can move the window: a forged `u64::MAX` makes all other numbers too
+/// old. So call [`check`](Self::check), then authenticate the message, and only then call
+/// [`observe`](Self::observe), as RFC 4303 requires. Keep one window for each sender.
 ///
 /// # Guarantees
 ///
 /// * A number is [`Observed::New`] at most once.
-/// * [`observe`](Self::observe) takes constant time and never allocates. Numbers go from 0 to `u64::MAX`, with gaps of
-///   any size.
-/// * No number is lost silently: [`Observed::New`] counts those that never arrived and are now too old, and
-///   [`losing`](Self::losing) lists them beforehand.
+/// * [`observe`](Self::observe) takes constant time and never allocates. Numbers go from 0 to
+///   `u64::MAX`, with gaps of any size.
+/// * No number is lost silently: [`Observed::New`] counts those that never arrived and are now too
+///   old, and [`losing`](Self::losing) lists them beforehand.
 ///
 /// # Bytes
 ///
-/// `version u8 = 1, WORDS u32, top u64, WORDS words u64`, little-endian. `top` is the highest number that the window
-/// covers, at least `64 * WORDS - 1`. The number `n` has arrived if the bit `n % (64 * WORDS)` is set, counted from the
-/// lowest bit of the first word. Equal windows have equal bytes.
+/// `version u8 = 1, WORDS u32, top u64, WORDS words u64`, little-endian. `top` is the highest
+/// number that the window covers, at least `64 * WORDS - 1`. The number `n` has arrived if the bit
+/// `n % (64 * WORDS)` is set, counted from the lowest bit of the first word. Equal windows have
+/// equal bytes.
 ///
 /// # Sources
 ///
-/// This is the anti-replay window of IPsec (RFC 4303, section 3.4.3, as a ring of words, RFC 6479) and of QUIC's packet
-/// numbers (RFC 9000, section 12.3).
+/// This is the anti-replay window of IPsec (RFC 4303, section 3.4.3, as a ring of words, RFC 6479)
+/// and of QUIC's packet numbers (RFC 9000, section 12.3).
 #[derive(Clone, Eq, Hash, PartialEq)]
 pub struct SequenceWindow<const WORDS: usize = 2> {
     ring: Ring<[u64; WORDS]>,
@@ -121,8 +122,8 @@ impl<const WORDS: usize> SequenceWindow<WORDS> {
         self.ring.observe(Self::WIDTH, number)
     }
 
-    /// Returns what [`observe`](Self::observe) would, without recording the number: for a message that is not
-    /// authenticated yet.
+    /// Returns what [`observe`](Self::observe) would, without recording the number: for a message
+    /// that is not authenticated yet.
     pub fn check(&self, number: u64) -> Observed {
         self.ring.check(Self::WIDTH, number)
     }
@@ -137,8 +138,8 @@ impl<const WORDS: usize> SequenceWindow<WORDS> {
         self.ring.highest(Self::WIDTH)
     }
 
-    /// The numbers below the highest one that have not arrived and are not too old. A receiver can ask the sender for
-    /// them.
+    /// The numbers below the highest one that have not arrived and are not too old. A receiver can
+    /// ask the sender for them.
     ///
     /// ```
     /// use quorate_idempotency::SequenceWindow;
@@ -154,8 +155,8 @@ impl<const WORDS: usize> SequenceWindow<WORDS> {
         UnseenRanges::new(self.ring.view(Self::WIDTH), self.oldest(), highest)
     }
 
-    /// The numbers that would be lost if `number` arrived now: they have not arrived, and would be too old. There are
-    /// at most `WIDTH / 2 + 1` ranges.
+    /// The numbers that would be lost if `number` arrived now: they have not arrived, and would be
+    /// too old. There are at most `WIDTH / 2 + 1` ranges.
     pub fn losing(&self, number: u64) -> UnseenRanges<'_> {
         let oldest = number.saturating_sub(Self::WIDTH - 1);
         let last = oldest.checked_sub(1);

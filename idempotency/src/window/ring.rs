@@ -1,7 +1,8 @@
-//! One bit for each of the latest numbers. The bit of a number is at its remainder modulo the width.
+//! One bit for each of the latest numbers. The bit of a number is at its remainder modulo the
+//! width.
 //!
-//! The width is an argument so that tests can try all small ones. [`SequenceWindow`](super::SequenceWindow) passes a
-//! constant.
+//! The width is an argument so that tests can try all small ones.
+//! [`SequenceWindow`](super::SequenceWindow) passes a constant.
 
 use super::Observed;
 
@@ -113,7 +114,8 @@ fn unset(bits: &[u64], word: usize, mask: u64) -> u64 {
     unset.count_ones().into()
 }
 
-/// Calls `with` with each word, and a mask in it, that holds the bits of `count` numbers from `first` on.
+/// Calls `with` with each word, and a mask in it, that holds the bits of `count` numbers from
+/// `first` on.
 fn segments(width: u64, first: u64, count: u64, mut with: impl FnMut(usize, u64)) {
     let start = first % width;
     let before_wrap = count.min(width - start);

@@ -183,7 +183,8 @@ proptest! {
         }
     }
 
-    /// Each number is new at most once. Every number up to the highest arrived or was reported as lost.
+    /// Each number is new at most once. Every number up to the highest arrived or was reported as
+    /// lost.
     #[test]
     fn each_number_is_new_once(numbers in vec(0..500u64, 0..400)) {
         let mut window = SequenceWindow::<1>::new();

@@ -6,7 +6,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::{Once, OnceError, Run, events};
 
-/// Claims a key, for at most a lease. Returns the claim if the work does not run: pass it to [`wait`].
+/// Claims a key, for at most a lease. Returns the claim if the work does not run: pass it to
+/// [`wait`].
 pub async fn claim(
     once: &Once,
     key: &Key,
@@ -28,8 +29,8 @@ pub fn end_of_wait(once: &Once) -> Instant {
     deadline_after(once.longest_wait)
 }
 
-/// Waits until `deadline` if `claim` says that another attempt runs. Returns the final answer, or `None` if the key must be
-/// claimed again.
+/// Waits until `deadline` if `claim` says that another attempt runs. Returns the final answer, or
+/// `None` if the key must be claimed again.
 pub async fn wait(
     once: &Once,
     key: &Key,

@@ -38,7 +38,8 @@ struct State {
     known: Known,
     /// When the lease began, at the earliest.
     since: time::Instant,
-    /// Whether the attempt has freed its key, has written its outcome in a transaction, or was refused there.
+    /// Whether the attempt has freed its key, has written its outcome in a transaction, or was
+    /// refused there.
     has_ended: AtomicBool,
     /// Whether the work has called [`Run::record_in`], with any result.
     uses_transaction: AtomicBool,
@@ -90,33 +91,35 @@ impl Run {
         }))
     }
 
-    /// The key. [`Key::downstream`] derives keys for calls to other services from it, which are the same in all attempts.
+    /// The key. [`Key::downstream`] derives keys for calls to other services from it, which are the
+    /// same in all attempts.
     pub fn key(&self) -> &Key {
         &self.0.key
     }
 
-    /// The number of this attempt. Later attempts at the key have larger ones, so other services can use it to refuse an
-    /// attempt that was replaced.
+    /// The number of this attempt. Later attempts at the key have larger ones, so other services
+    /// can use it to refuse an attempt that was replaced.
     pub fn token(&self) -> AttemptToken {
         self.0.token
     }
 
-    /// Whether an earlier attempt may have taken effect. This happens only with [`Once::repeatable`].
+    /// Whether an earlier attempt may have taken effect. This happens only with
+    /// [`Once::repeatable`].
     pub fn in_doubt(&self) -> bool {
         self.0.in_doubt
     }
 
-    /// Records `answer` in a transaction of the caller, so that the work and its record become durable together. Of all
-    /// attempts at a key, at most one can commit.
+    /// Records `answer` in a transaction of the caller, so that the work and its record become
+    /// durable together. Of all attempts at a key, at most one can commit.
     ///
-    /// Call this last, commit, and then return the answer from the work. `store` must be the store of [`Once::new`], and
-    /// `connection` the one with the open transaction. If the store refuses the size of the answer, retries get
-    /// [`Outcome::Replayed(None)`](crate::Outcome::Replayed).
+    /// Call this last, commit, and then return the answer from the work. `store` must be the store
+    /// of [`Once::new`], and `connection` the one with the open transaction. If the store refuses
+    /// the size of the answer, retries get [`Outcome::Replayed(None)`](crate::Outcome::Replayed).
     ///
     /// # Errors
     ///
-    /// [`Superseded`](OnceError::Superseded), [`NoClaim`](OnceError::NoClaim) or [`Store`](OnceError::Store). Roll the
-    /// transaction back then.
+    /// [`Superseded`](OnceError::Superseded), [`NoClaim`](OnceError::NoClaim) or
+    /// [`Store`](OnceError::Store). Roll the transaction back then.
     pub async fn record_in<C: ?Sized>(
         &self,
         store: &impl SwapIn<C>,
@@ -288,13 +291,15 @@ impl State {
                 return Ok(completion);
             }
             Swapped::Conflict(Some(seen)) => Some(seen),
-            // The open transaction may hold locks and the store's only connection, and this load only chooses the error.
+            // The open transaction may hold locks and the store's only connection, and this load
+            // only chooses the error.
             Swapped::Conflict(None) => {
                 let loaded = timeout(Duration::from_millis(100), store.load(&swap.key)).await;
                 loaded.ok().and_then(Result::ok)
             }
         };
-        // The claim created the cell in the store of `Once`, and another attempt would have left it there.
+        // The claim created the cell in the store of `Once`, and another attempt would have left it
+        // there.
         if seen.is_some_and(|seen| seen.entry.is_none()) {
             return Err(OnceError::NoClaim { token });
         }
@@ -312,7 +317,8 @@ impl State {
                 Err(_) => Reported::Superseded,
             };
             let retry = machine.claim(now, request)?;
-            // The store has lost the claim, and would let a retry run. A new claim carries the outcome.
+            // The store has lost the claim, and would let a retry run. A new claim carries the
+            // outcome.
             if let Claim::Run(again) = retry
                 && !self.has_ended.load(Ordering::Relaxed)
                 && self.complete(machine, now, again.token, ending).is_ok()

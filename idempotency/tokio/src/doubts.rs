@@ -1,7 +1,7 @@
 //! Lists and resolves the keys in doubt.
 //!
-//! On a store without a clock, a process must watch a cell for one lease before it knows that the attempt has stopped. The wall
-//! clock only decides which cells are worth that wait.
+//! On a store without a clock, a process must watch a cell for one lease before it knows that the
+//! attempt has stopped. The wall clock only decides which cells are worth that wait.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -19,9 +19,9 @@ use crate::heartbeat::Heartbeat;
 use crate::keys::{KeyCell, Keys, PREFIX};
 use crate::{Once, OnceError};
 
-/// A listing examines at most this many further keys before it returns to a suspect. That limits its memory. The
-/// [`CellClock`](quorate_cells::CellClock) must still know the suspect then: it keeps at least 32,768 cells, and each key and its
-/// heartbeat are examined twice.
+/// A listing examines at most this many further keys before it returns to a suspect. That limits
+/// its memory. The [`CellClock`](quorate_cells::CellClock) must still know the suspect then: it
+/// keeps at least 32,768 cells, and each key and its heartbeat are examined twice.
 const MOST_AHEAD: u64 = 5_000;
 
 /// What a person has found out about a key in doubt.
@@ -58,11 +58,13 @@ enum Finding {
 }
 
 impl Once {
-    /// Lists the keys in doubt, also those of `quorate-idempotency-http`. `store` must be the store of [`new`](Self::new).
+    /// Lists the keys in doubt, also those of `quorate-idempotency-http`. `store` must be the store
+    /// of [`new`](Self::new).
     ///
-    /// An attempt that still renews its lease is not in doubt. The listing reads all keys, with one page in memory. It is no
-    /// snapshot, the store chooses its order, and a key may appear twice. On a store without a clock, the listing waits for one
-    /// [lease](crate::Policy::lease) for each 5,000 keys without an outcome, if some of them seem to have crashed.
+    /// An attempt that still renews its lease is not in doubt. The listing reads all keys, with one
+    /// page in memory. It is no snapshot, the store chooses its order, and a key may appear twice.
+    /// On a store without a clock, the listing waits for one [lease](crate::Policy::lease) for each
+    /// 5,000 keys without an outcome, if some of them seem to have crashed.
     pub fn in_doubt<'a>(&self, store: &'a impl ListCells) -> Doubts<'a> {
         Doubts {
             keys: self.keys.clone(),
@@ -72,17 +74,20 @@ impl Once {
         }
     }
 
-    /// Ends the doubt about a key. `token` is the attempt that [`in_doubt`](Self::in_doubt) has listed.
+    /// Ends the doubt about a key. `token` is the attempt that [`in_doubt`](Self::in_doubt) has
+    /// listed.
     ///
-    /// Afterwards that attempt cannot commit with [`Run::record_in`](crate::Run::record_in). Nothing can stop its other effects, so
-    /// make sure that it has ended before you choose [`Resolution::NotDone`]. If it does report later, and no retry has come
-    /// first, its outcome replaces `NotDone`.
+    /// Afterwards that attempt cannot commit with [`Run::record_in`](crate::Run::record_in).
+    /// Nothing can stop its other effects, so make sure that it has ended before you choose
+    /// [`Resolution::NotDone`]. If it does report later, and no retry has come first, its outcome
+    /// replaces `NotDone`.
     ///
     /// On a store without a clock, this may wait for one [lease](crate::Policy::lease).
     ///
     /// # Errors
     ///
-    /// - [`NotInDoubt`](OnceError::NotInDoubt): that attempt is not in doubt. If the store lost an answer, this call may have resolved it.
+    /// - [`NotInDoubt`](OnceError::NotInDoubt): that attempt is not in doubt. If the store lost an
+    ///   answer, this call may have resolved it.
     /// - [`Unreadable`](OnceError::Unreadable): this call has changed nothing.
     /// - [`Store`](OnceError::Store): the key may be resolved. List again to find out.
     pub async fn resolve(
@@ -100,8 +105,9 @@ impl Once {
         if !matches!(finding, Finding::InDoubt(_, found) if found == token) {
             return Err(OnceError::NotInDoubt { token });
         }
-        // The attempt may have reported since, or a retry may have taken over. So the write checks the token again. It changes
-        // the version of the cell, which makes `record_in` of the attempt fail.
+        // The attempt may have reported since, or a retry may have taken over. So the write checks
+        // the token again. It changes the version of the cell, which makes `record_in` of the
+        // attempt fail.
         let resolve = |machine: &mut KeyStore, Time { now, .. }| {
             let doubt = machine.in_doubt(now).pop();
             let Some((_, fingerprint, _)) = doubt.filter(|(.., latest)| *latest == token) else {
@@ -137,12 +143,13 @@ impl Once {
 }
 
 impl Doubts<'_> {
-    /// The next key in doubt with its latest attempt, or `None` at the end. Cancelling this call skips no key.
+    /// The next key in doubt with its latest attempt, or `None` at the end. Cancelling this call
+    /// skips no key.
     ///
     /// # Errors
     ///
-    /// After [`Store`](OnceError::Store), the next call tries the same cell again. After [`Unreadable`](OnceError::Unreadable),
-    /// it goes on with the next cell.
+    /// After [`Store`](OnceError::Store), the next call tries the same cell again. After
+    /// [`Unreadable`](OnceError::Unreadable), it goes on with the next cell.
     pub async fn next(&mut self) -> Result<Option<(Key, AttemptToken)>, OnceError> {
         loop {
             let is_far_ahead = |oldest: &Suspect| self.examined - oldest.found_at >= MOST_AHEAD;
@@ -203,13 +210,15 @@ impl Keys {
         let (machine, time) = self.driver.look(cell, deadline).await?;
         let certain = machine.in_doubt(time.now).pop();
         let has_expired = certain.is_some();
-        // The time of a cell can be far behind the wall clock. Retries find the key until the cell's own time has passed its end.
+        // The time of a cell can be far behind the wall clock. Retries find the key until the
+        // cell's own time has passed its end.
         let last_kept = machine.keep_until().saturating_sub(Duration::from_nanos(1));
         let likely_now = likely(time).min(last_kept).max(time.now);
         let Some((key, _, token)) = certain.or_else(|| machine.in_doubt(likely_now).pop()) else {
             return Ok(Finding::Clear);
         };
-        // An attempt that has reported its failure has ended, although its last heartbeat may still last.
+        // An attempt that has reported its failure has ended, although its last heartbeat may still
+        // last.
         if !machine.in_doubt(machine.now()).is_empty() {
             return Ok(Finding::InDoubt(key, token));
         }

@@ -25,17 +25,20 @@ pub enum OnceError {
     /// The work returned this error. Its key is in doubt, unless another attempt has taken over.
     #[error("the work failed, and may have taken effect: {0}")]
     Work(#[source] BoxError),
-    /// The work returned `answer`, but the store has not confirmed a record of it. A retry gets the answer, or finds the key in doubt.
+    /// The work returned `answer`, but the store has not confirmed a record of it. A retry gets the
+    /// answer, or finds the key in doubt.
     #[error(
         "the work has returned, but the store has not confirmed its record: {source}. A retry gets the answer, or finds the key in doubt"
     )]
     NotRecorded { answer: Bytes, source: Box<Self> },
-    /// The work called [`Run::record_in`](crate::Run::record_in), but did not commit. Its key is in doubt.
+    /// The work called [`Run::record_in`](crate::Run::record_in), but did not commit. Its key is in
+    /// doubt.
     #[error(
         "the transaction of {token} was not committed, or the database has lost it. Commit after `record_in`, before the work returns"
     )]
     NotCommitted { token: AttemptToken },
-    /// Another attempt took over, the key was [resolved](crate::Once::resolve), or this attempt has recorded an answer before.
+    /// Another attempt took over, the key was [resolved](crate::Once::resolve), or this attempt has
+    /// recorded an answer before.
     #[error(
         "{token} was replaced, was resolved or has recorded an answer before. Roll back its transaction, and retry to get the outcome that counts"
     )]

@@ -1,8 +1,9 @@
 //! Tells retries that a slow attempt is still at work.
 //!
-//! An attempt does not renew its lease in the cell of its key. At REPEATABLE READ, a transaction that began before such a write
-//! could not record its answer there. So each slow attempt writes to a cell of its own, `alive/TOKEN/CELL_OF_THE_KEY`. A heartbeat
-//! only delays a takeover. The version of the key's cell still decides which attempt commits.
+//! An attempt does not renew its lease in the cell of its key. At REPEATABLE READ, a transaction
+//! that began before such a write could not record its answer there. So each slow attempt writes to
+//! a cell of its own, `alive/TOKEN/CELL_OF_THE_KEY`. A heartbeat only delays a takeover. The
+//! version of the key's cell still decides which attempt commits.
 //!
 //! ```text
 //! version u8 = 1 | written at u64 | lasts until u64
@@ -36,10 +37,12 @@ pub(crate) struct Beat {
     pub(crate) until: Instant,
 }
 
-/// The attempts that run in this server: the cell of each key, and the instant from which the attempt counts as hung.
+/// The attempts that run in this server: the cell of each key, and the instant from which the
+/// attempt counts as hung.
 ///
-/// A server replaces no attempt at a key while one of its own is at work, even if the heartbeats are late. Otherwise a slow
-/// store would multiply the attempts, whose heartbeats would slow it down further.
+/// A server replaces no attempt at a key while one of its own is at work, even if the heartbeats
+/// are late. Otherwise a slow store would multiply the attempts, whose heartbeats would slow it
+/// down further.
 #[derive(Default)]
 pub(crate) struct AtWork(Mutex<BTreeSet<Worker>>);
 
@@ -103,7 +106,8 @@ impl Heartbeat {
         }))
     }
 
-    /// Writes a heartbeat that lasts for `lease` at once, and after each third of that time. Returns at `end`.
+    /// Writes a heartbeat that lasts for `lease` at once, and after each third of that time.
+    /// Returns at `end`.
     pub(crate) async fn keep_up(&self, driver: &Driver, lease: Duration, end: time::Instant) {
         let mut known = Known::default();
         while time::Instant::now() < end {
@@ -112,7 +116,8 @@ impl Heartbeat {
                 (beat.written, beat.until) = (time.now, time.now.saturating_add(lease));
                 Ok(Decision::Write(()))
             };
-            // If each write took longer than this, a heartbeat would end before the next one arrives.
+            // If each write took longer than this, a heartbeat would end before the next one
+            // arrives.
             let deadline = deadline_after(lease / 2);
             match driver
                 .change(self, Some(known.clone()), deadline, beat)

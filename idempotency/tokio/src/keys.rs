@@ -69,8 +69,8 @@ impl Keys {
         }
     }
 
-    /// Claims the key of a request, and writes the claim if the request may run. This first tries to create the cell, which
-    /// saves a load for new keys.
+    /// Claims the key of a request, and writes the claim if the request may run. This first tries
+    /// to create the cell, which saves a load for new keys.
     pub(crate) async fn claim(
         &self,
         request: Request<'_>,
@@ -90,8 +90,8 @@ impl Keys {
         Ok(self.decide(request, None, PATIENCE, |_| false).await?.claim)
     }
 
-    /// An attempt whose lease has expired in the key's cell is still in progress while it has a heartbeat, or while
-    /// this server is [at work](AtWork) on the key.
+    /// An attempt whose lease has expired in the key's cell is still in progress while it has a
+    /// heartbeat, or while this server is [at work](AtWork) on the key.
     async fn decide(
         &self,
         request: Request<'_>,
@@ -144,8 +144,8 @@ impl Keys {
         }
     }
 
-    /// Lets `decide` call the machine of a `known` key, and writes the new state, for at most a lease. If another write comes
-    /// first, `decide` is called again with the state that it left.
+    /// Lets `decide` call the machine of a `known` key, and writes the new state, for at most a
+    /// lease. If another write comes first, `decide` is called again with the state that it left.
     pub(crate) async fn change<T>(
         &self,
         cell: &KeyCell,
@@ -174,7 +174,8 @@ pub(crate) fn cell_name(prefix: &str, key: &Key) -> Bytes {
     format!("{prefix}{}/{scope}/{name}", scope.len()).into()
 }
 
-/// The attempt that was running when the cell was written. An attempt that has reported a failure is not running.
+/// The attempt that was running when the cell was written. An attempt that has reported a failure
+/// is not running.
 fn unreported(machine: &KeyStore, request: Request<'_>) -> Option<AttemptToken> {
     if machine.running() == 0 {
         return None;

@@ -22,7 +22,8 @@ pub use once::{Once, Outcome};
 pub use quorate_idempotency::{AttemptToken, Fingerprint, Key, Policy, PolicyError, Remember};
 pub use slot::next_slot;
 
-/// The steps of [`Once::run`], for `quorate-idempotency-http`, which answers its client between them. No part of the public API.
+/// The steps of [`Once::run`], for `quorate-idempotency-http`, which answers its client between
+/// them. No part of the public API.
 #[doc(hidden)]
 pub mod shell {
     pub use crate::admission::{claim, end_of_wait, wait};

@@ -41,12 +41,13 @@ pub struct Once {
 pub enum Outcome {
     /// This call ran the work, and its answer is recorded.
     Ran(Bytes),
-    /// An earlier call ran the work. Its answer is `None` if it was too large for the store, if the policy is
-    /// [`Remember::Applied`], or if the key was [resolved](Once::resolve).
+    /// An earlier call ran the work. Its answer is `None` if it was too large for the store, if the
+    /// policy is [`Remember::Applied`], or if the key was [resolved](Once::resolve).
     Replayed(Option<Bytes>),
     /// Another attempt runs, or has crashed within its lease. Retry later.
     Busy,
-    /// An earlier attempt may have taken effect. Find out whether it did, and [resolve](Once::resolve) the key.
+    /// An earlier attempt may have taken effect. Find out whether it did, and
+    /// [resolve](Once::resolve) the key.
     InDoubt,
     /// The key was used with another fingerprint.
     Mismatch,
@@ -64,11 +65,11 @@ impl Once {
         }
     }
 
-    /// Sets how long keys are kept, and how long after a crash an attempt counts as running. Use the same policy in all
-    /// processes.
+    /// Sets how long keys are kept, and how long after a crash an attempt counts as running. Use
+    /// the same policy in all processes.
     ///
-    /// Three fields count here: [`Policy::success`] for answers and marks (default: 24 hours), [`Policy::abandoned`] for keys in
-    /// doubt (24 hours), and [`Policy::lease`] (30 seconds).
+    /// Three fields count here: [`Policy::success`] for answers and marks (default: 24 hours),
+    /// [`Policy::abandoned`] for keys in doubt (24 hours), and [`Policy::lease`] (30 seconds).
     ///
     /// # Errors
     ///
@@ -79,30 +80,34 @@ impl Once {
         Ok(self)
     }
 
-    /// Runs the work again if its key is in doubt. By default the call returns [`Outcome::InDoubt`].
+    /// Runs the work again if its key is in doubt. By default the call returns
+    /// [`Outcome::InDoubt`].
     ///
-    /// Use this only if the work may run twice: because all its effects are in the transaction of [`Run::record_in`], or because
-    /// it checks [`Run::in_doubt`].
+    /// Use this only if the work may run twice: because all its effects are in the transaction of
+    /// [`Run::record_in`], or because it checks [`Run::in_doubt`].
     #[must_use]
     pub fn repeatable(mut self) -> Self {
         self.is_repeatable = true;
         self
     }
 
-    /// Lets a call wait for a running attempt, at most this long. By default it returns [`Outcome::Busy`] at once.
+    /// Lets a call wait for a running attempt, at most this long. By default it returns
+    /// [`Outcome::Busy`] at once.
     ///
-    /// With [`repeatable`](Self::repeatable), a waiting call takes over if that attempt fails or crashes. The calls that wait for
-    /// one key share one load every 100 ms. At most 1,000 calls wait, and further ones return `Busy`.
+    /// With [`repeatable`](Self::repeatable), a waiting call takes over if that attempt fails or
+    /// crashes. The calls that wait for one key share one load every 100 ms. At most 1,000 calls
+    /// wait, and further ones return `Busy`.
     #[must_use]
     pub fn wait(mut self, longest: Duration) -> Self {
         self.longest_wait = longest;
         self
     }
 
-    /// Sets for how long the lease of an attempt is renewed. Default: 10 minutes. At most [`Policy::abandoned`] counts, and zero
-    /// disables renewals.
+    /// Sets for how long the lease of an attempt is renewed. Default: 10 minutes. At most
+    /// [`Policy::abandoned`] counts, and zero disables renewals.
     ///
-    /// Work that runs longer counts as hung. It goes on, but within one more [lease](Policy::lease) its key is in doubt.
+    /// Work that runs longer counts as hung. It goes on, but within one more [lease](Policy::lease)
+    /// its key is in doubt.
     #[must_use]
     pub fn longest_run(mut self, longest: Duration) -> Self {
         self.longest_run = longest;
@@ -111,17 +116,18 @@ impl Once {
 
     /// Runs `work` unless an earlier call with this key has done so, and records its answer.
     ///
-    /// `fingerprint` stands for the arguments of the work, so that a key which is used for other arguments is noticed. Pass
-    /// `Fingerprint(0)` if the key says everything.
+    /// `fingerprint` stands for the arguments of the work, so that a key which is used for other
+    /// arguments is noticed. Pass `Fingerprint(0)` if the key says everything.
     ///
-    /// If the work fails or panics, its key is in doubt at once. If this future is dropped, the work is dropped too, and the key is
-    /// in doubt when the lease expires. Once the transaction of [`Run::record_in`] is committed, its answer counts, even if the work
-    /// fails afterwards. In that case `Ran` is empty if the store does not keep the answer.
+    /// If the work fails or panics, its key is in doubt at once. If this future is dropped, the
+    /// work is dropped too, and the key is in doubt when the lease expires. Once the transaction of
+    /// [`Run::record_in`] is committed, its answer counts, even if the work fails afterwards. In
+    /// that case `Ran` is empty if the store does not keep the answer.
     ///
     /// # Errors
     ///
-    /// - The work was not called: [`Store`](OnceError::Store) after retries for one lease, [`Unreadable`](OnceError::Unreadable),
-    ///   [`Claim`](OnceError::Claim).
+    /// - The work was not called: [`Store`](OnceError::Store) after retries for one lease,
+    ///   [`Unreadable`](OnceError::Unreadable), [`Claim`](OnceError::Claim).
     /// - The work was called: [`Work`](OnceError::Work), [`NotCommitted`](OnceError::NotCommitted),
     ///   [`NotRecorded`](OnceError::NotRecorded), [`Superseded`](OnceError::Superseded).
     ///
@@ -154,8 +160,9 @@ impl Once {
         };
         let attempt = async {
             let result = catch_panic(async { work(run.clone()).await }).await;
-            // After `record_in`, only the transaction may record success. The failure that is reported here counts only if that
-            // transaction was not committed, and makes sure that it never will be.
+            // After `record_in`, only the transaction may record success. The failure that is
+            // reported here counts only if that transaction was not committed, and makes sure that
+            // it never will be.
             let ending = match &result {
                 Ok(Ok(answer)) if !run.uses_transaction() => {
                     Ending::of(Class::Success, Some(answer.clone()))
@@ -169,14 +176,17 @@ impl Once {
         renewing(&run, attempt).await
     }
 
-    /// Marks `key` as done in a transaction of the caller. Returns `false` for a duplicate: roll the transaction back then.
+    /// Marks `key` as done in a transaction of the caller. Returns `false` for a duplicate: roll
+    /// the transaction back then.
     ///
-    /// Call this first, do the work in the same transaction, and commit. The mark and the work become durable together, so nothing
-    /// is ever in doubt. Of two open transactions that mark one key, at most one commits. The SQL stores let the second one wait
-    /// for the first. It then gets `false`, or an error of the database at a strict isolation level.
+    /// Call this first, do the work in the same transaction, and commit. The mark and the work
+    /// become durable together, so nothing is ever in doubt. Of two open transactions that mark one
+    /// key, at most one commits. The SQL stores let the second one wait for the first. It then gets
+    /// `false`, or an error of the database at a strict isolation level.
     ///
-    /// A mark is kept at least as long as [`Policy::success`] says, by default 24 hours from the first call. A duplicate that comes
-    /// later may count as new. Marks are separate from the keys of [`run`](Self::run).
+    /// A mark is kept at least as long as [`Policy::success`] says, by default 24 hours from the
+    /// first call. A duplicate that comes later may count as new. Marks are separate from the keys
+    /// of [`run`](Self::run).
     ///
     /// # Errors
     ///

@@ -14,25 +14,31 @@ const SCOPE: &str = "#slot";
 /// A timer does not notice that the wall clock jumps, or that the machine sleeps.
 const LONGEST_SLEEP: Duration = Duration::from_secs(1);
 
-/// The latest reading of the wall clock at which this process has returned a slot, in nanoseconds since 1970.
+/// The latest reading of the wall clock at which this process has returned a slot, in nanoseconds
+/// since 1970.
 static LATEST: AtomicU64 = AtomicU64::new(0);
 
-/// Sleeps until the next multiple of `period` since 1970 (UTC), and returns the key of the slot that begins then.
+/// Sleeps until the next multiple of `period` since 1970 (UTC), and returns the key of the slot
+/// that begins then.
 ///
-/// All processes get the same key for a slot, so [`Once::run`](crate::Once::run) lets one of them do the job. The key has the
-/// scope `#slot`, and a name such as `report@1798369200`, with the start of the slot in seconds.
+/// All processes get the same key for a slot, so [`Once::run`](crate::Once::run) lets one of them
+/// do the job. The key has the scope `#slot`, and a name such as `report@1798369200`, with the
+/// start of the slot in seconds.
 ///
 /// - A slot is never returned before the wall clock has reached it.
-/// - Missed slots are skipped. If the clock jumps forward or the process was frozen, this returns the slot that began last.
-/// - A later call never returns the same slot again. If the clock goes back, the call waits until the clock has caught up.
+/// - Missed slots are skipped. If the clock jumps forward or the process was frozen, this returns
+///   the slot that began last.
+/// - A later call never returns the same slot again. If the clock goes back, the call waits until
+///   the clock has caught up.
 ///
-/// Let [`Policy::success`](crate::Policy::success) keep answers for longer than the clocks of the processes differ. For processes
-/// that may be frozen, add one period.
+/// Let [`Policy::success`](crate::Policy::success) keep answers for longer than the clocks of the
+/// processes differ. For processes that may be frozen, add one period.
 ///
 /// # Errors
 ///
-/// Fails at once with [`ZeroPeriod`](OnceError::ZeroPeriod), or with [`ScheduleName`](OnceError::ScheduleName). A name may have
-/// 230 bytes of the kind that [`Key::new`] allows.
+/// Fails at once with [`ZeroPeriod`](OnceError::ZeroPeriod), or with
+/// [`ScheduleName`](OnceError::ScheduleName). A name may have 230 bytes of the kind that
+/// [`Key::new`] allows.
 pub async fn next_slot(name: &str, period: Duration) -> Result<Key, OnceError> {
     next_slot_by(SystemClock::wall, &LATEST, name, period).await
 }
@@ -50,7 +56,8 @@ async fn next_slot_by(
     key_of(name, longest_time.as_nanos())?;
     let period = period.as_nanos();
     let returned = latest.load(Ordering::Relaxed);
-    // In this order, the sum errs to the late side, and in the loop to the early side. So no slot is returned twice.
+    // In this order, the sum errs to the late side, and in the loop to the early side. So no slot
+    // is returned twice.
     let (ahead, started) = (skipped(), wall().as_nanos());
     if started < returned {
         let behind = Duration::from_nanos(returned - started);

@@ -1,7 +1,7 @@
 //! Retries that wait for the answer of the first request.
 //!
-//! One of those who wait for the same answer asks the store, and the others wait for that one. If its client hangs up, the
-//! next one goes on.
+//! One of those who wait for the same answer asks the store, and the others wait for that one. If
+//! its client hangs up, the next one goes on.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -35,8 +35,8 @@ impl Default for Waiting {
 }
 
 impl Waiting {
-    /// Waits until the running attempt at a request has ended. Returns the answer, or `None` if the request may run again
-    /// and must claim its key.
+    /// Waits until the running attempt at a request has ended. Returns the answer, or `None` if the
+    /// request may run again and must claim its key.
     ///
     /// Returns [`Claim::InProgress`] at once if too many requests wait.
     pub(crate) async fn wait(

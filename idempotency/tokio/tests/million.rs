@@ -62,7 +62,8 @@ impl ListCells for Generated {
     }
 }
 
-/// Lists crashed attempts, and returns the most names that were in memory at once. `QUORATE_CELLS=1000000` lists a million.
+/// Lists crashed attempts, and returns the most names that were in memory at once.
+/// `QUORATE_CELLS=1000000` lists a million.
 #[allow(clippy::disallowed_methods, reason = "a test reads its size")]
 async fn list_crashed(database: Database) -> usize {
     let cells = std::env::var("QUORATE_CELLS").map_or(15_000, |cells| cells.parse().unwrap());

@@ -147,7 +147,8 @@ pub(crate) async fn fail(once: &Once, name: &str) {
     assert!(matches!(failed, Err(OnceError::Work(_))), "{failed:?}");
 }
 
-/// Starts work that never ends, and returns when it has claimed its key. Aborting the task is a crash.
+/// Starts work that never ends, and returns when it has claimed its key. Aborting the task is a
+/// crash.
 pub(crate) async fn hang(once: &Once, name: &str) -> JoinHandle<Result<Outcome, OnceError>> {
     let (once, key) = (once.clone(), key(name));
     let task = tokio::spawn(async move { once.run(&key, ANY, async |_| pending().await).await });

@@ -11,33 +11,34 @@ use crate::{
     Standing, Ticket,
 };
 
-/// A node that wants to lead: it campaigns, leads and resigns. The leader is the holder of a lease, and its term is the
-/// token of the grant.
+/// A node that wants to lead: it campaigns, leads and resigns. The leader is the holder of a lease,
+/// and its term is the token of the grant.
 ///
-/// An election needs more than a lease. A leader that restarts finds its own name in the record, and must not continue
-/// as if it had never stopped (in Oban #1488 two nodes led for 19 days, because renewals were matched by name). A
-/// leader that resigns must stop before it releases the lease (Kubernetes' client, PR #139991). And news about old
-/// leaders must not replace the current one.
+/// An election needs more than a lease. A leader that restarts finds its own name in the record,
+/// and must not continue as if it had never stopped (in Oban #1488 two nodes led for 19 days,
+/// because renewals were matched by name). A leader that resigns must stop before it releases the
+/// lease (Kubernetes' client, PR #139991). And news about old leaders must not replace the current
+/// one.
 ///
 /// # What it guarantees
 ///
-/// - **Terms grow.** Each term has one leader, for one uninterrupted time. If the lease of a leader lapses, it is
-///   deposed and has to be elected again, for a new term.
+/// - **Terms grow.** Each term has one leader, for one uninterrupted time. If the lease of a leader
+///   lapses, it is deposed and has to be elected again, for a new term.
 /// - **A leader is known by its term**, never by its name.
 /// - **It leads only while nobody else can get the lease**, like a [`LeaseHolder`].
 /// - **News of a newer term deposes it**, whatever the clock says.
 /// - **It stops before it releases.** It neither releases the lease nor campaigns again until
 ///   [`handle_stopped`](Self::handle_stopped) reports that no work of the old term is running.
 ///
-/// It cannot help if the process is paused between a check and a write. Send the term with every write to a
-/// [`Fence`](crate::Fence).
+/// It cannot help if the process is paused between a check and a write. Send the term with every
+/// write to a [`Fence`](crate::Fence).
 ///
 /// # The loop
 ///
-/// It is that of a [`LeaseHolder`], with [`ElectionEvent`](crate::ElectionEvent)s: call [`campaign`](Self::campaign),
-/// send the requests of [`poll_transmit`](Self::poll_transmit), pass the answers back with their tickets, handle
-/// [`poll_event`](Self::poll_event), and call [`handle_timeout`](Self::handle_timeout) at
-/// [`poll_timeout`](Self::poll_timeout).
+/// It is that of a [`LeaseHolder`], with [`ElectionEvent`](crate::ElectionEvent)s: call
+/// [`campaign`](Self::campaign), send the requests of [`poll_transmit`](Self::poll_transmit), pass
+/// the answers back with their tickets, handle [`poll_event`](Self::poll_event), and call
+/// [`handle_timeout`](Self::handle_timeout) at [`poll_timeout`](Self::poll_timeout).
 ///
 /// Any system that grants leases with growing tokens can hold the election:
 ///
@@ -48,11 +49,11 @@ use crate::{
 /// | `Renew` | `renew` | keep the lease alive | write the record, if it is still this node's |
 /// | `Release` | `release` | delete the key, if that is its create revision | mark the record as free, if it is still this node's |
 ///
-/// A counter that only grows when the *name* changes, like `leaseTransitions` of Kubernetes, is not a term: a node that
-/// restarts would continue in its old one.
+/// A counter that only grows when the *name* changes, like `leaseTransitions` of Kubernetes, is not
+/// a term: a node that restarts would continue in its old one.
 ///
-/// Pass news about leaders, from a watch or from answers, to [`handle_leader`](Self::handle_leader) and
-/// [`handle_vacant`](Self::handle_vacant). A node that never leads only needs a [`LeaderView`].
+/// Pass news about leaders, from a watch or from answers, to [`handle_leader`](Self::handle_leader)
+/// and [`handle_vacant`](Self::handle_vacant). A node that never leads only needs a [`LeaderView`].
 ///
 /// ```
 /// use core::time::Duration;
@@ -112,9 +113,9 @@ use crate::{
 ///
 /// # Handing over
 ///
-/// A leader that is to be shut down can [yield](Self::yield_to) to a preferred candidate. It resigns, and the others
-/// [wait](Self::handle_hand_over) for a while before they campaign. The preferred candidate is elected like any other.
-/// If it does not come, somebody else is elected.
+/// A leader that is to be shut down can [yield](Self::yield_to) to a preferred candidate. It
+/// resigns, and the others [wait](Self::handle_hand_over) for a while before they campaign. The
+/// preferred candidate is elected like any other. If it does not come, somebody else is elected.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Candidate {
     pub(super) name: Arc<str>,
@@ -172,8 +173,8 @@ pub(super) struct HeldBack {
 }
 
 impl Candidate {
-    /// A candidate that does nothing until [`campaign`](Self::campaign). `incarnation` and `seed` are as for
-    /// [`LeaseHolder::new`].
+    /// A candidate that does nothing until [`campaign`](Self::campaign). `incarnation` and `seed`
+    /// are as for [`LeaseHolder::new`].
     ///
     /// # Errors
     ///
@@ -202,7 +203,8 @@ impl Candidate {
         })
     }
 
-    /// Campaigns until it is elected, and again after it was deposed, until [`resign`](Self::resign).
+    /// Campaigns until it is elected, and again after it was deposed, until
+    /// [`resign`](Self::resign).
     pub fn campaign(&mut self, now: Instant) {
         self.handle_timeout(now);
         self.running = true;
@@ -211,20 +213,21 @@ impl Candidate {
 
     /// Stops campaigning or leading.
     ///
-    /// A leader is [deposed](crate::ElectionEvent::Deposed) immediately. When [`handle_stopped`](Self::handle_stopped)
-    /// reports that no work of its term is running, the lease is released, and then the event
-    /// [`Resigned`](crate::ElectionEvent::Resigned) follows.
+    /// A leader is [deposed](crate::ElectionEvent::Deposed) immediately. When
+    /// [`handle_stopped`](Self::handle_stopped) reports that no work of its term is running, the
+    /// lease is released, and then the event [`Resigned`](crate::ElectionEvent::Resigned) follows.
     pub fn resign(&mut self, now: Instant) {
         self.handle_timeout(now);
         self.running = false;
         self.leave(DeposedReason::Resigned, None);
     }
 
-    /// Resigns in favour of another candidate, and campaigns again after [`CandidateConfig::hold_back`]. Returns
-    /// `false`, and does nothing, if this candidate does not lead.
+    /// Resigns in favour of another candidate, and campaigns again after
+    /// [`CandidateConfig::hold_back`]. Returns `false`, and does nothing, if this candidate does
+    /// not lead.
     ///
-    /// When the event [`Resigned`](crate::ElectionEvent::Resigned) comes, tell the other candidates. They call
-    /// [`handle_hand_over`](Self::handle_hand_over).
+    /// When the event [`Resigned`](crate::ElectionEvent::Resigned) comes, tell the other
+    /// candidates. They call [`handle_hand_over`](Self::handle_hand_over).
     pub fn yield_to(&mut self, preferred: &str, now: Instant) -> bool {
         self.handle_timeout(now);
         let leads = self.led.is_some_and(|led| led.reported) && *preferred != *self.name;
@@ -263,11 +266,12 @@ impl Candidate {
         heard.map(|_| ())
     }
 
-    /// Reports that the term `after` has ended, and that nobody leads since. A candidate that waits for that campaigns
-    /// immediately.
+    /// Reports that the term `after` has ended, and that nobody leads since. A candidate that waits
+    /// for that campaigns immediately.
     ///
-    /// `after` is the term that was seen to end, for example by [`LeaseEvent::Released`](crate::LeaseEvent::Released).
-    /// Do not call this only because there is no record: a newer term may have started since.
+    /// `after` is the term that was seen to end, for example by
+    /// [`LeaseEvent::Released`](crate::LeaseEvent::Released). Do not call this only because there
+    /// is no record: a newer term may have started since.
     pub fn handle_vacant(&mut self, after: FencingToken, now: Instant) {
         self.handle_timeout(now);
         let news = self.view.handle_vacant(after);
@@ -280,8 +284,9 @@ impl Candidate {
         }
     }
 
-    /// Reports that the leader of the term `after` resigned in favour of the candidate `to`. That one campaigns at
-    /// once, and the others after [`CandidateConfig::hold_back`]. The report may be late or repeated.
+    /// Reports that the leader of the term `after` resigned in favour of the candidate `to`. That
+    /// one campaigns at once, and the others after [`CandidateConfig::hold_back`]. The report may
+    /// be late or repeated.
     pub fn handle_hand_over(&mut self, after: FencingToken, to: &str, now: Instant) {
         self.handle_timeout(now);
         let is_old = after < self.view.newest_term() || after <= self.handed_over;
@@ -338,8 +343,8 @@ impl Candidate {
         used
     }
 
-    /// Like [`LeaseHolder::handle_progress`]. A leader without progress resigns, and does nothing more until
-    /// [`campaign`](Self::campaign) is called again.
+    /// Like [`LeaseHolder::handle_progress`]. A leader without progress resigns, and does nothing
+    /// more until [`campaign`](Self::campaign) is called again.
     pub fn handle_progress(&mut self, mark: Progress, now: Instant) {
         self.handle_timeout(now);
         self.holder.handle_progress(mark, now);
@@ -376,16 +381,18 @@ impl Candidate {
         Some(request)
     }
 
-    /// When to call [`handle_timeout`](Self::handle_timeout) and [`poll_transmit`](Self::poll_transmit) again, if
-    /// nothing else happens before. Every other call may change it.
+    /// When to call [`handle_timeout`](Self::handle_timeout) and
+    /// [`poll_transmit`](Self::poll_transmit) again, if nothing else happens before. Every other
+    /// call may change it.
     pub fn poll_timeout(&self) -> Option<Instant> {
         let held_back = self.held_back.filter(|_| self.may_campaign());
         let times = [self.holder.poll_timeout(), held_back.map(|it| it.until)];
         times.into_iter().flatten().min()
     }
 
-    /// The current term, if this candidate leads at `now` and the event [`Elected`](crate::ElectionEvent::Elected) was
-    /// polled. Publish it to the threads that work, with a [`LeaseFlag`](crate::LeaseFlag).
+    /// The current term, if this candidate leads at `now` and the event
+    /// [`Elected`](crate::ElectionEvent::Elected) was polled. Publish it to the threads that work,
+    /// with a [`LeaseFlag`](crate::LeaseFlag).
     pub fn standing(&self, now: Instant) -> Option<Standing> {
         let led = self.led.filter(|led| led.reported)?;
         let standing = self.holder.standing(now)?;
@@ -402,8 +409,8 @@ impl Candidate {
         &self.name
     }
 
-    /// The latest known leader. Use it to find the leader, not to decide whether this candidate leads: see
-    /// [`standing`](Self::standing).
+    /// The latest known leader. Use it to find the leader, not to decide whether this candidate
+    /// leads: see [`standing`](Self::standing).
     pub const fn view(&self) -> &LeaderView {
         &self.view
     }

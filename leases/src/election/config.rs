@@ -19,14 +19,16 @@ use crate::HolderConfig;
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct CandidateConfig {
-    /// The name that others see, for example an address. It does not decide who leads: a leader is known by its term.
+    /// The name that others see, for example an address. It does not decide who leads: a leader is
+    /// known by its term.
     pub name: String,
     /// How to keep the lease of the leader.
     pub holder: HolderConfig,
-    /// How long to wait when a leader hands over to another candidate. Default: a tenth of the time to live.
+    /// How long to wait when a leader hands over to another candidate. Default: a tenth of the time
+    /// to live.
     ///
-    /// It should be a few round trips, so that the preferred candidate can be elected. If that one is dead, the
-    /// election is delayed by this time.
+    /// It should be a few round trips, so that the preferred candidate can be elected. If that one
+    /// is dead, the election is delayed by this time.
     pub hold_back: Duration,
     /// Maximum length of a leader's name in bytes. Default: 255.
     pub max_name_bytes: u16,

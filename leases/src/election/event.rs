@@ -7,8 +7,8 @@ use crate::{EndReason, FencingToken, SafeUntil};
 
 /// What a candidate should know or do.
 ///
-/// Each [`Elected`](Self::Elected) is followed by the [`Deposed`](Self::Deposed) of that term. A term that ended before
-/// its start was polled has no events.
+/// Each [`Elected`](Self::Elected) is followed by the [`Deposed`](Self::Deposed) of that term. A
+/// term that ended before its start was polled has no events.
 ///
 /// ```
 /// use core::time::Duration;
@@ -31,7 +31,8 @@ use crate::{EndReason, FencingToken, SafeUntil};
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum ElectionEvent {
-    /// This candidate leads. [Raise](crate::Fence::raise) the term at every resource, then start to work.
+    /// This candidate leads. [Raise](crate::Fence::raise) the term at every resource, then start to
+    /// work.
     Elected {
         /// Send it with every write. It is larger than all terms before.
         term: FencingToken,
@@ -39,15 +40,15 @@ pub enum ElectionEvent {
         /// [`Candidate::standing`](crate::Candidate::standing).
         safe_until: SafeUntil,
     },
-    /// This candidate does not lead any more. Stop the work of this term. When nothing of it runs any more, call
-    /// [`Candidate::handle_stopped`](crate::Candidate::handle_stopped). Until then the candidate does not campaign
-    /// again.
+    /// This candidate does not lead any more. Stop the work of this term. When nothing of it runs
+    /// any more, call [`Candidate::handle_stopped`](crate::Candidate::handle_stopped). Until then
+    /// the candidate does not campaign again.
     Deposed {
         term: FencingToken,
         why: DeposedReason,
     },
-    /// The lease of a term that was [resigned](crate::Candidate::resign) is released or has expired. The next leader
-    /// need not wait.
+    /// The lease of a term that was [resigned](crate::Candidate::resign) is released or has
+    /// expired. The next leader need not wait.
     Resigned {
         term: FencingToken,
         /// The candidate that should lead next. Tell the others, which call

@@ -1,6 +1,7 @@
 //! Leader elections: the leader is the holder of a lease, and its term is the token of the grant.
 //!
-//! A node that wants to lead is a [`Candidate`]. A node that only wants to know the leader has a [`LeaderView`].
+//! A node that wants to lead is a [`Candidate`]. A node that only wants to know the leader has a
+//! [`LeaderView`].
 
 mod candidate;
 mod config;

@@ -141,7 +141,8 @@ impl Candidate {
         }
     }
 
-    /// The term that was resigned, when its work has stopped and its lease is released or has expired.
+    /// The term that was resigned, when its work has stopped and its lease is released or has
+    /// expired.
     fn take_resigned(&mut self) -> Option<Resigning> {
         let is_released = self.stopping.is_none()
             && !self.holder.is_wanted()

@@ -9,10 +9,11 @@ use crate::FencingToken;
 
 /// The latest known leader. It never goes back to an earlier one.
 ///
-/// News about leaders come in many ways: from a watch, a replica that is behind, a late answer, or a node that has
-/// slept. With the *latest* news a client would switch back to an old leader. By *name* it would not notice that a
-/// leader has restarted and lost its memory. So all news carry their term: older terms are ignored, the same name with
-/// a new term is a new leader, and a term that has ended does not come back.
+/// News about leaders come in many ways: from a watch, a replica that is behind, a late answer, or
+/// a node that has slept. With the *latest* news a client would switch back to an old leader. By
+/// *name* it would not notice that a leader has restarted and lost its memory. So all news carry
+/// their term: older terms are ignored, the same name with a new term is a new leader, and a term
+/// that has ended does not come back.
 ///
 /// The view can be out of date. Use it to find the leader, not to decide whether somebody may act.
 ///

@@ -8,7 +8,8 @@ use thiserror::Error;
 use crate::Pass;
 use crate::{FencingToken, Grant, Mode, Standing};
 
-/// The id of something that has its own fence: the key of a row, the number of a shard or of a disk.
+/// The id of something that has its own fence: the key of a row, the number of a shard or of a
+/// disk.
 ///
 /// The storage chooses it. Resources that one holder may use must have different ids.
 ///
@@ -76,8 +77,8 @@ impl HasToken for Pass {
 
 /// The receipt of a fence: a token was raised at a resource.
 ///
-/// Only a fence creates receipts ([`Fence::raise_at`](crate::Fence::raise_at)). A remote holder restores one from the
-/// [bytes](Self::from_bytes) that the resource has sent.
+/// Only a fence creates receipts ([`Fence::raise_at`](crate::Fence::raise_at)). A remote holder
+/// restores one from the [bytes](Self::from_bytes) that the resource has sent.
 ///
 /// ```
 /// use quorate_leases::{Fence, FencingToken, Mode, Raised, ResourceId};
@@ -129,8 +130,8 @@ impl Raised {
         self.mode
     }
 
-    /// The newest token that the fence had seen before. If it is the token of this receipt, the holder has raised it
-    /// before. Otherwise there may be unfinished work of an earlier holder.
+    /// The newest token that the fence had seen before. If it is the token of this receipt, the
+    /// holder has raised it before. Otherwise there may be unfinished work of an earlier holder.
     pub const fn newest_before(&self) -> FencingToken {
         self.before
     }
@@ -139,7 +140,8 @@ impl Raised {
     ///
     /// # Errors
     ///
-    /// [`NotArmed`] if the receipt is for another token, for example because it belongs to an earlier grant.
+    /// [`NotArmed`] if the receipt is for another token, for example because it belongs to an
+    /// earlier grant.
     pub fn arm<T: HasToken>(self, what: T) -> Result<Armed<T>, NotArmed> {
         let token = what.token();
         if token != self.token {
@@ -155,11 +157,12 @@ impl Raised {
 
 /// A token that was raised at a resource **before** this value existed.
 ///
-/// A fence that has not seen the new token still lets the old holder in. So a new holder must raise the fence before it
-/// reads anything. This is easy to forget, because nothing goes wrong in a test.
+/// A fence that has not seen the new token still lets the old holder in. So a new holder must raise
+/// the fence before it reads anything. This is easy to forget, because nothing goes wrong in a
+/// test.
 ///
-/// Let every function that reads or writes under the lease take an `Armed<T>`. The only way to get one is a
-/// [receipt](Raised) of the fence, so the compiler finds code that forgot to raise:
+/// Let every function that reads or writes under the lease take an `Armed<T>`. The only way to get
+/// one is a [receipt](Raised) of the fence, so the compiler finds code that forgot to raise:
 ///
 /// ```compile_fail
 /// use quorate_leases::{Armed, FencingToken};
@@ -167,11 +170,11 @@ impl Raised {
 /// let armed = Armed { what: FencingToken(34) };
 /// ```
 ///
-/// A token that was armed at one resource does not protect another. That is checked at run time: [`at`](Self::at)
-/// compares the ids, and is the only way to use the token.
+/// A token that was armed at one resource does not protect another. That is checked at run time:
+/// [`at`](Self::at) compares the ids, and is the only way to use the token.
 ///
-/// `T` can be the token itself, a [`Pass`](crate::Pass) with which a thread checks whether it may continue, or a type
-/// of your own that implements [`HasToken`].
+/// `T` can be the token itself, a [`Pass`](crate::Pass) with which a thread checks whether it may
+/// continue, or a type of your own that implements [`HasToken`].
 ///
 /// ```
 /// use quorate_leases::{Armed, Fence, FencingToken, Mode, ResourceId, WrongResource};
@@ -202,8 +205,8 @@ impl Raised {
 ///
 /// [`Fenced`](crate::Fenced) is a complete resource of this kind.
 ///
-/// An armed token can become stale: a newer holder may raise its own. So check every write at the fence again, and save
-/// the fence with the data.
+/// An armed token can become stale: a newer holder may raise its own. So check every write at the
+/// fence again, and save the fence with the data.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Armed<T> {
     what: T,

@@ -7,11 +7,12 @@ use crate::{FencingToken, Mode};
 
 /// A [`Fence`] that threads share without a lock.
 ///
-/// Once a thread has seen a newer token, no thread passes with an older one. A holder that writes again costs two
-/// atomic loads, so threads of one holder do not slow each other down.
+/// Once a thread has seen a newer token, no thread passes with an older one. A holder that writes
+/// again costs two atomic loads, so threads of one holder do not slow each other down.
 ///
-/// The check and the write are not one step: a thread that has passed may still be writing when a newer holder passes.
-/// Use this fence if the write itself is ordered by the token. Otherwise put a [`Fence`] under the lock of the data.
+/// The check and the write are not one step: a thread that has passed may still be writing when a
+/// newer holder passes. Use this fence if the write itself is ordered by the token. Otherwise put a
+/// [`Fence`] under the lock of the data.
 ///
 /// ```
 /// use quorate_leases::{AtomicFence, FencingToken};
@@ -27,13 +28,14 @@ use crate::{FencingToken, Mode};
 ///
 /// # Shared leases
 ///
-/// The rules are those of [`Fence`], with one difference. If a writer is refused because a newer reader passes at the
-/// same moment, it may still shut out older holders. That is harmless: their leases had ended when the writer got its
-/// own.
-// A writer raises the writers' token and then reads the readers' token. A reader does the reverse. With plain loads,
-// both could miss the other. So both read with a read-modify-write, which returns the latest value, and at least one of
-// them sees the other. If the token is already in place, there is nothing to raise, and plain loads are enough: they
-// return values that are at least as new as those with which the token passed the first time.
+/// The rules are those of [`Fence`], with one difference. If a writer is refused because a newer
+/// reader passes at the same moment, it may still shut out older holders. That is harmless: their
+/// leases had ended when the writer got its own.
+// A writer raises the writers' token and then reads the readers' token. A reader does the reverse.
+// With plain loads, both could miss the other. So both read with a read-modify-write, which returns
+// the latest value, and at least one of them sees the other. If the token is already in place,
+// there is nothing to raise, and plain loads are enough: they return values that are at least as
+// new as those with which the token passed the first time.
 #[derive(Debug)]
 #[repr(align(64))]
 pub struct AtomicFence {
@@ -231,7 +233,8 @@ mod loom_tests {
         });
     }
 
-    /// All interleavings of three threads take a minute, those with at most four preemptions seconds.
+    /// All interleavings of three threads take a minute, those with at most four preemptions
+    /// seconds.
     fn three_threads() -> loom::model::Builder {
         let mut model = loom::model::Builder::new();
         model.preemption_bound = Some(4);
@@ -259,8 +262,8 @@ mod loom_tests {
         });
     }
 
-    /// A writer races with a newer reader. If the reader is first, the writer is refused. If the writer is first, older
-    /// readers are refused.
+    /// A writer races with a newer reader. If the reader is first, the writer is refused. If the
+    /// writer is first, older readers are refused.
     #[test]
     fn a_writer_and_a_newer_reader_agree_on_their_order() {
         loom::model(|| {

@@ -21,8 +21,8 @@ impl Fence {
     /// The length of a fence in bytes.
     pub const BYTES: usize = 17;
 
-    /// The fence as bytes, to save it with the protected data. Equal fences have equal bytes. The layout is stable
-    /// within its version, which is the first byte.
+    /// The fence as bytes, to save it with the protected data. Equal fences have equal bytes. The
+    /// layout is stable within its version, which is the first byte.
     ///
     /// ```
     /// use quorate_leases::{Fence, FencingToken};
@@ -41,9 +41,10 @@ impl Fence {
     ///
     /// # Errors
     ///
-    /// [`FenceBytesError`] if the bytes are not a fence. Do not continue with an empty fence, which lets old holders
-    /// in. Refuse all writes until the bytes are found, or [restore](Self::restore) the fence with the newest token
-    /// that the lock service has ever granted.
+    /// [`FenceBytesError`] if the bytes are not a fence. Do not continue with an empty fence, which
+    /// lets old holders in. Refuse all writes until the bytes are found, or
+    /// [restore](Self::restore) the fence with the newest token that the lock service has ever
+    /// granted.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, FenceBytesError> {
         let mut reader = Reader::new(bytes);
         read_version(&mut reader, VERSION)?;

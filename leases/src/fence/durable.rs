@@ -7,23 +7,26 @@ use crate::{FencingToken, Mode};
 
 /// A [`Fence`] for data that cannot be saved in one transaction with it.
 ///
-/// Suppose that a fence lets token 34 pass, and the resource crashes before the fence is stored. It restarts with a
-/// fence that has only seen 33, and the old holder overwrites the work of the new one. So the fence must be durable
-/// *before* anybody relies on it. A `DurableFence` ensures this order; the caller does the I/O:
+/// Suppose that a fence lets token 34 pass, and the resource crashes before the fence is stored. It
+/// restarts with a fence that has only seen 33, and the old holder overwrites the work of the new
+/// one. So the fence must be durable *before* anybody relies on it. A `DurableFence` ensures this
+/// order; the caller does the I/O:
 ///
-/// 1. Call [`check_and_raise`](Self::check_and_raise) or [`raise_at`](Self::raise_at). For a new token it fails with
-///    [`DurableFenceError::PersistFirst`].
-/// 2. Take the fence from [`poll_write`](Self::poll_write), and store its [bytes](Fence::to_bytes) in place of the old
-///    ones.
+/// 1. Call [`check_and_raise`](Self::check_and_raise) or [`raise_at`](Self::raise_at). For a new
+///    token it fails with [`DurableFenceError::PersistFirst`].
+/// 2. Take the fence from [`poll_write`](Self::poll_write), and store its [bytes](Fence::to_bytes)
+///    in place of the old ones.
 /// 3. Report the result with [`handle_written`](Self::handle_written) or
 ///    [`handle_write_failed`](Self::handle_write_failed).
 /// 4. Present the token again.
 /// 5. After a restart, call [`restart`](Self::restart) with the stored bytes before anything else.
 ///
-/// This costs one small write for each holder. Further writes of the same holder only cost a comparison.
+/// This costs one small write for each holder. Further writes of the same holder only cost a
+/// comparison.
 ///
-/// As soon as a newer token was presented, an older holder no longer passes. But it is not refused for good until the
-/// newer token is durable, because a crash may forget that. Until then it gets [`DurableFenceError::Superseding`].
+/// As soon as a newer token was presented, an older holder no longer passes. But it is not refused
+/// for good until the newer token is durable, because a crash may forget that. Until then it gets
+/// [`DurableFenceError::Superseding`].
 ///
 /// ```
 /// use quorate_leases::{DurableFence, DurableFenceError, Fence, FencingToken};
@@ -118,8 +121,8 @@ impl DurableFence {
         }
     }
 
-    /// Like [`Fence::raise_at`], but passes only when the fence is durable. [`Raised::newest_before`] is then the token
-    /// itself.
+    /// Like [`Fence::raise_at`], but passes only when the fence is durable.
+    /// [`Raised::newest_before`] is then the token itself.
     ///
     /// # Errors
     ///
@@ -135,8 +138,8 @@ impl DurableFence {
         Ok(Raised::new(resource, token, mode, before))
     }
 
-    /// The fence to store, in place of the one before. `None` if there is nothing to store, or a write is still
-    /// running: of two concurrent writes, the older one could arrive last.
+    /// The fence to store, in place of the one before. `None` if there is nothing to store, or a
+    /// write is still running: of two concurrent writes, the older one could arrive last.
     ///
     /// Poll it after a new token was presented, and after each report of a write.
     #[must_use = "no new holder passes until it is stored"]
@@ -149,7 +152,8 @@ impl DurableFence {
         Some(mark)
     }
 
-    /// Reports that `mark`, from [`poll_write`](Self::poll_write), is durable. Other and repeated reports are ignored.
+    /// Reports that `mark`, from [`poll_write`](Self::poll_write), is durable. Other and repeated
+    /// reports are ignored.
     pub fn handle_written(&mut self, mark: &Fence) {
         if self.writing.as_ref() == Some(mark)
             && let Some(written) = self.writing.take()
@@ -158,8 +162,8 @@ impl DurableFence {
         }
     }
 
-    /// Reports that `mark` was not stored, or perhaps not. [`poll_write`](Self::poll_write) returns it again. The
-    /// failed write must not reach the storage later.
+    /// Reports that `mark` was not stored, or perhaps not. [`poll_write`](Self::poll_write) returns
+    /// it again. The failed write must not reach the storage later.
     pub fn handle_write_failed(&mut self, mark: &Fence) {
         if self.writing.as_ref() == Some(mark) {
             self.writing = None;
@@ -201,7 +205,8 @@ pub enum DurableFenceError {
         "token {token} is new: store the fence from `poll_write`, then present the token again"
     )]
     PersistFirst { token: FencingToken },
-    /// A newer holder has come, but its token is not durable yet. This token will be stale, unless a crash comes first.
+    /// A newer holder has come, but its token is not durable yet. This token will be stale, unless
+    /// a crash comes first.
     #[error(
         "token {token} will be stale when the newer {newer} is stored. Prepare to stop, and retry"
     )]

@@ -7,8 +7,8 @@ use crate::{FencingToken, Mode};
 
 /// Data that can only be used through its fence.
 ///
-/// Every access needs an [`Armed`] token of this resource, and is checked against the fence again. The check and the
-/// access are one step, because both need the same `&mut`.
+/// Every access needs an [`Armed`] token of this resource, and is checked against the fence again.
+/// The check and the access are one step, because both need the same `&mut`.
 ///
 /// ```
 /// use quorate_leases::{Fenced, FencingToken, Mode, ResourceId};
@@ -52,7 +52,8 @@ impl<D> Fenced<D> {
         self.resource
     }
 
-    /// Raises the fence, like [`Fence::raise_at`]. Save the fence before the holder gets the receipt.
+    /// Raises the fence, like [`Fence::raise_at`]. Save the fence before the holder gets the
+    /// receipt.
     ///
     /// # Errors
     ///
@@ -75,7 +76,8 @@ impl<D> Fenced<D> {
     ///
     /// # Errors
     ///
-    /// [`UseError`] if the token was raised at another resource, is stale, or belongs to a shared lease.
+    /// [`UseError`] if the token was raised at another resource, is stale, or belongs to a shared
+    /// lease.
     pub fn write<T>(&mut self, armed: &Armed<T>) -> Result<&mut D, UseError> {
         if armed.mode() == Mode::Shared {
             let token = armed.raised().token();
@@ -90,7 +92,8 @@ impl<D> Fenced<D> {
         (&self.fence, &self.data)
     }
 
-    /// Raises the fence again, in case it was restored from an older copy since the token was armed.
+    /// Raises the fence again, in case it was restored from an older copy since the token was
+    /// armed.
     fn check<T>(&mut self, armed: &Armed<T>) -> Result<(), UseError> {
         let token = armed.at(self.resource)?;
         self.fence.check_and_raise_as(token, armed.mode())?;

@@ -10,20 +10,22 @@ use crate::{FencingToken, Mode};
 
 /// Refuses writes of old lease holders. It remembers the newest tokens that a resource has seen.
 ///
-/// Put the fence where the write happens: in the storage, not in the client. A holder that was paused past the end of
-/// its lease still believes that it holds it. The fence has seen the token of its successor, and refuses the older one.
-/// (The Chubby paper calls the token a sequencer: M. Burrows, "The Chubby lock service", OSDI 2006, section 2.4.)
+/// Put the fence where the write happens: in the storage, not in the client. A holder that was
+/// paused past the end of its lease still believes that it holds it. The fence has seen the token
+/// of its successor, and refuses the older one. (The Chubby paper calls the token a sequencer: M.
+/// Burrows, "The Chubby lock service", OSDI 2006, section 2.4.)
 ///
 /// There are three rules:
 ///
-/// - **Raise before use.** The fence refuses the old holder only after it has seen the new token. So a new holder first
-///   raises the fence, and then reads and writes. Otherwise a late write of the old holder can still change what the
-///   new one has read. [`Armed`](crate::Armed) lets the compiler check this rule.
-/// - **Check and write in one step.** Call [`check_and_raise`](Self::check_and_raise) under the same lock, or in the
-///   same transaction, as the write.
-/// - **Save the fence with the data.** After a restart with an empty fence, every old holder passes. Store
-///   [`to_bytes`](Self::to_bytes) in the transaction of the data. If there is none, use a
-///   [`DurableFence`](crate::DurableFence).
+/// - **Raise before use.** The fence refuses the old holder only after it has seen the new token.
+///   So a new holder first raises the fence, and then reads and writes. Otherwise a late write of
+///   the old holder can still change what the new one has read. [`Armed`](crate::Armed) lets the
+///   compiler check this rule.
+/// - **Check and write in one step.** Call [`check_and_raise`](Self::check_and_raise) under the
+///   same lock, or in the same transaction, as the write.
+/// - **Save the fence with the data.** After a restart with an empty fence, every old holder
+///   passes. Store [`to_bytes`](Self::to_bytes) in the transaction of the data. If there is none,
+///   use a [`DurableFence`](crate::DurableFence).
 ///
 /// [`fencing`](crate::fencing) has recipes for SQL, object stores and logs.
 ///
@@ -49,12 +51,13 @@ use crate::{FencingToken, Mode};
 ///
 /// Readers can [share](Mode::Shared) a lease, so that nobody writes while they read.
 ///
-/// - A **writer** passes if it is at least as new as every writer and newer than every reader that the fence has seen.
-///   It then shuts out all older readers and writers.
-/// - A **reader** passes if it is newer than every writer. It then shuts out all older writers, but no readers: they
-///   may hold the lease together.
+/// - A **writer** passes if it is at least as new as every writer and newer than every reader that
+///   the fence has seen. It then shuts out all older readers and writers.
+/// - A **reader** passes if it is newer than every writer. It then shuts out all older writers, but
+///   no readers: they may hold the lease together.
 ///
-/// A reader whose lease has expired passes as long as no newer writer has come. What it reads has not changed since.
+/// A reader whose lease has expired passes as long as no newer writer has come. What it reads has
+/// not changed since.
 ///
 /// ```
 /// use quorate_leases::{Fence, FencingToken, Mode};
@@ -72,7 +75,8 @@ use crate::{FencingToken, Mode};
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Fence {
     pub(super) newest_writer: FencingToken,
-    /// [`FencingToken::NONE`] unless newer than the newest writer, so that fences which decide the same are equal.
+    /// [`FencingToken::NONE`] unless newer than the newest writer, so that fences which decide the
+    /// same are equal.
     pub(super) newest_reader: FencingToken,
 }
 
@@ -84,8 +88,8 @@ impl Fence {
 
     /// A fence that has seen a writer with this token.
     ///
-    /// Use it for a resource without readers that saved its [`newest`](Self::newest) token. If a fence was lost,
-    /// restore it with the newest token that the lock service has ever granted.
+    /// Use it for a resource without readers that saved its [`newest`](Self::newest) token. If a
+    /// fence was lost, restore it with the newest token that the lock service has ever granted.
     pub const fn restore(newest: FencingToken) -> Self {
         Self {
             newest_writer: newest,
@@ -101,8 +105,8 @@ impl Fence {
         }
     }
 
-    /// The newest token of a writer or of a reader. [`FencingToken::NONE`] if there was no reader after the newest
-    /// writer.
+    /// The newest token of a writer or of a reader. [`FencingToken::NONE`] if there was no reader
+    /// after the newest writer.
     pub const fn newest_as(&self, mode: Mode) -> FencingToken {
         match mode {
             Mode::Exclusive => self.newest_writer,
@@ -124,13 +128,15 @@ impl Fence {
     ///
     /// # Errors
     ///
-    /// [`Stale`] if the fence has seen a newer token that excludes this one. The fence is unchanged.
+    /// [`Stale`] if the fence has seen a newer token that excludes this one. The fence is
+    /// unchanged.
     #[inline]
     pub fn check_and_raise_as(&mut self, token: FencingToken, mode: Mode) -> Result<(), Stale> {
         self.raise_as(token, mode).map(|_| ())
     }
 
-    /// Shuts out all tokens older than `token`. Returns the newest token that the fence had seen before.
+    /// Shuts out all tokens older than `token`. Returns the newest token that the fence had seen
+    /// before.
     ///
     /// # Errors
     ///
@@ -140,11 +146,13 @@ impl Fence {
         self.raise_as(token, Mode::Exclusive)
     }
 
-    /// Like [`raise`](Self::raise), for a writer or a reader. A reader shuts out older writers only.
+    /// Like [`raise`](Self::raise), for a writer or a reader. A reader shuts out older writers
+    /// only.
     ///
     /// # Errors
     ///
-    /// [`Stale`] if the fence has seen a newer token that excludes this one. The fence is unchanged.
+    /// [`Stale`] if the fence has seen a newer token that excludes this one. The fence is
+    /// unchanged.
     #[inline]
     pub fn raise_as(&mut self, token: FencingToken, mode: Mode) -> Result<FencingToken, Stale> {
         self.check(token, mode)?;
@@ -156,8 +164,8 @@ impl Fence {
         Ok(before)
     }
 
-    /// Like [`raise_as`](Self::raise_as), but returns a receipt with which the holder can [arm](Raised::arm) its token.
-    /// `resource` is the id of what this fence protects.
+    /// Like [`raise_as`](Self::raise_as), but returns a receipt with which the holder can
+    /// [arm](Raised::arm) its token. `resource` is the id of what this fence protects.
     ///
     /// # Errors
     ///
@@ -172,8 +180,8 @@ impl Fence {
         Ok(Raised::new(resource, token, mode, before))
     }
 
-    /// Whether a write or read under `token` would pass. Does not raise the fence, so an older token may still pass
-    /// after this: use it for information, not to decide about a write.
+    /// Whether a write or read under `token` would pass. Does not raise the fence, so an older
+    /// token may still pass after this: use it for information, not to decide about a write.
     ///
     /// # Errors
     ///
@@ -209,8 +217,8 @@ impl Default for Fence {
 
 /// Checks a token against the newest writer and the newest reader that a resource has seen.
 ///
-/// A writer may repeat its own token, but must be newer than every reader. A reader must be newer than every writer.
-/// [`FencingToken::NONE`] never passes.
+/// A writer may repeat its own token, but must be newer than every reader. A reader must be newer
+/// than every writer. [`FencingToken::NONE`] never passes.
 #[inline]
 pub(super) fn check(
     presented: FencingToken,
@@ -234,7 +242,8 @@ pub(super) fn check(
     })
 }
 
-/// The caller no longer holds the lease, because the fence has seen a newer holder. Stop; do not retry.
+/// The caller no longer holds the lease, because the fence has seen a newer holder. Stop; do not
+/// retry.
 ///
 /// ```
 /// use quorate_leases::{Fence, FencingToken};
@@ -318,8 +327,8 @@ mod tests {
             }
         }
 
-        /// Compares with all tokens that have passed: none passes after a newer one that excludes it, and a refused
-        /// token never passes later.
+        /// Compares with all tokens that have passed: none passes after a newer one that excludes
+        /// it, and a refused token never passes later.
         #[test]
         fn readers_and_writers_pass_in_the_order_of_their_grants(
             presented in prop::collection::vec((0..8_u64, any::<bool>()), 0..40),

@@ -1,6 +1,7 @@
 //! The protected resource: fences that refuse old holders.
 //!
-//! [`Fence`] is the basic one. The [`guide`] says which fence fits which storage, and what a fence needs to work.
+//! [`Fence`] is the basic one. The [`guide`] says which fence fits which storage, and what a fence
+//! needs to work.
 
 mod armed;
 #[cfg(target_has_atomic = "64")]

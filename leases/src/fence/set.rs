@@ -25,8 +25,8 @@ const VERSION: u8 = 2;
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct FenceSetLimits {
-    /// Maximum number of fences that are not pinned. Default: 10,000. Beyond it the set forgets the fence with the
-    /// oldest token.
+    /// Maximum number of fences that are not pinned. Default: 10,000. Beyond it the set forgets the
+    /// fence with the oldest token.
     pub max_fences: u32,
     /// Maximum length of a name in bytes. Default: 255.
     pub max_name_bytes: u16,
@@ -43,16 +43,18 @@ impl Default for FenceSetLimits {
 
 /// A fence for each name, in bounded memory.
 ///
-/// A fence never becomes useless: a paused holder may come back after a year. So a service with many resources cannot
-/// just delete old fences. This set forgets the fences with the oldest tokens, and keeps the newest forgotten token as
-/// its **floor**. A name without a fence of its own is protected by the floor.
+/// A fence never becomes useless: a paused holder may come back after a year. So a service with
+/// many resources cannot just delete old fences. This set forgets the fences with the oldest
+/// tokens, and keeps the newest forgotten token as its **floor**. A name without a fence of its own
+/// is protected by the floor.
 ///
-/// Forgetting never lets an old holder in. It can refuse a valid one: the holder of an old lease on a name whose fence
-/// was forgotten or never existed. That holder acquires a new lease, whose token is above the floor.
+/// Forgetting never lets an old holder in. It can refuse a valid one: the holder of an old lease on
+/// a name whose fence was forgotten or never existed. That holder acquires a new lease, whose token
+/// is above the floor.
 ///
-/// The tokens of all names must come from **one** counter, like those of a [`LeaseTable`](crate::LeaseTable), revisions
-/// of etcd or indexes of a log. With a counter for each name, busy names would raise the floor above all tokens of
-/// quiet names.
+/// The tokens of all names must come from **one** counter, like those of a
+/// [`LeaseTable`](crate::LeaseTable), revisions of etcd or indexes of a log. With a counter for
+/// each name, busy names would raise the floor above all tokens of quiet names.
 ///
 /// ```
 /// use quorate_leases::{FenceSet, FenceSetLimits, FencingToken};
@@ -71,10 +73,10 @@ impl Default for FenceSetLimits {
 ///
 /// # Resources that exist for long
 ///
-/// The holder of a long lease should not be refused because many other names are busy. [Pin](Self::raise_pinned) the
-/// fence of a resource while the resource exists, and [unpin](Self::unpin) it when the resource is deleted. A pinned
-/// fence is never forgotten and does not count for [`max_fences`](FenceSetLimits::max_fences), so limit the number of
-/// resources.
+/// The holder of a long lease should not be refused because many other names are busy.
+/// [Pin](Self::raise_pinned) the fence of a resource while the resource exists, and
+/// [unpin](Self::unpin) it when the resource is deleted. A pinned fence is never forgotten and does
+/// not count for [`max_fences`](FenceSetLimits::max_fences), so limit the number of resources.
 ///
 /// ```
 /// use quorate_leases::{FenceSet, FenceSetLimits, FencingToken, Mode};
@@ -123,8 +125,8 @@ impl FenceSet {
 
     /// A set that has forgotten everything up to this floor.
     ///
-    /// If a set was lost, use the newest token that the lock service has ever granted. All current holders then have to
-    /// acquire their leases again.
+    /// If a set was lost, use the newest token that the lock service has ever granted. All current
+    /// holders then have to acquire their leases again.
     pub const fn with_floor(limits: FenceSetLimits, floor: Fence) -> Self {
         Self {
             limits,
@@ -147,7 +149,8 @@ impl FenceSet {
         self.raise_as(name, token, Mode::Exclusive).map(|_| ())
     }
 
-    /// Like [`Fence::raise_as`], for the fence of `name`. If there was none, it returns the newest token of the floor.
+    /// Like [`Fence::raise_as`], for the fence of `name`. If there was none, it returns the newest
+    /// token of the floor.
     ///
     /// # Errors
     ///
@@ -161,7 +164,8 @@ impl FenceSet {
         self.raise_and_pin(name, token, mode, false)
     }
 
-    /// Like [`raise_as`](Self::raise_as), and keeps the fence until [`unpin`](Self::unpin) or [`forget`](Self::forget).
+    /// Like [`raise_as`](Self::raise_as), and keeps the fence until [`unpin`](Self::unpin) or
+    /// [`forget`](Self::forget).
     ///
     /// # Errors
     ///
@@ -213,7 +217,8 @@ impl FenceSet {
         Ok(before)
     }
 
-    /// Like [`Fence::raise_at`], for the fence of `name`. `resource` is the id of what has this name.
+    /// Like [`Fence::raise_at`], for the fence of `name`. `resource` is the id of what has this
+    /// name.
     ///
     /// # Errors
     ///
@@ -257,8 +262,8 @@ impl FenceSet {
         self.fences.get(name).is_some_and(|entry| entry.is_pinned)
     }
 
-    /// Forgets the fence of `name`, pinned or not, and raises the floor to its tokens. Returns whether there was a
-    /// fence.
+    /// Forgets the fence of `name`, pinned or not, and raises the floor to its tokens. Returns
+    /// whether there was a fence.
     ///
     /// The floor has no effect on names that have a fence.
     pub fn forget(&mut self, name: &str) -> bool {
@@ -277,7 +282,8 @@ impl FenceSet {
 
     /// Raises the floor to the tokens that `seen` has seen. The fences in the set do not change.
     ///
-    /// With this a set can be rebuilt from its parts: first [raise](Self::raise_pinned) each fence, and then the floor.
+    /// With this a set can be rebuilt from its parts: first [raise](Self::raise_pinned) each fence,
+    /// and then the floor.
     pub fn raise_floor(&mut self, seen: &Fence) {
         self.floor = self.floor.join(seen);
     }
@@ -298,8 +304,8 @@ impl FenceSet {
         fences.map(|(name, entry)| (&**name, &entry.fence))
     }
 
-    /// The state of the set as bytes, without the limits. Equal sets have equal bytes, on every machine. The layout is
-    /// stable within its version.
+    /// The state of the set as bytes, without the limits. Equal sets have equal bytes, on every
+    /// machine. The layout is stable within its version.
     ///
     /// ```text
     /// version u8 = 1, or 2 if a fence is pinned | floor | fences u32, by the bytes of their names:
@@ -329,8 +335,8 @@ impl FenceSet {
         out
     }
 
-    /// Restores a set from its [`snapshot`](Self::snapshot). If `limits` are smaller than before, the set forgets the
-    /// oldest fences.
+    /// Restores a set from its [`snapshot`](Self::snapshot). If `limits` are smaller than before,
+    /// the set forgets the oldest fences.
     ///
     /// Memory use is proportional to the length of `bytes`, whatever they contain.
     ///
@@ -427,8 +433,8 @@ pub enum FenceSetError {
     /// The fence of this name has seen a newer holder. Stop; do not retry.
     #[error("at {name:?}: {stale}")]
     Stale { name: String, stale: Stale },
-    /// The name has no fence of its own, and the token is below the floor. The lease may still be valid; acquire it
-    /// again to get a newer token.
+    /// The name has no fence of its own, and the token is below the floor. The lease may still be
+    /// valid; acquire it again to get a newer token.
     #[error(
         "token {token} for {name:?} is below the floor, {floor}: older fences were forgotten. Acquire the lease again"
     )]
@@ -517,7 +523,8 @@ mod tests {
         assert_eq!(set.by_age.len(), set.len());
     }
 
-    /// A service with its own snapshot format reads the parts of a set, and restores the set from them.
+    /// A service with its own snapshot format reads the parts of a set, and restores the set from
+    /// them.
     #[test]
     fn a_set_can_be_rebuilt_from_its_parts() {
         let mut set = FenceSet::with_floor(SMALL, Fence::restore(FencingToken(1)));

@@ -31,15 +31,17 @@ impl fmt::Display for Operation {
     }
 }
 
-/// A [`Fence`](crate::Fence) that also keeps the operations of one holder in order, and lets each pass at most once.
+/// A [`Fence`](crate::Fence) that also keeps the operations of one holder in order, and lets each
+/// pass at most once.
 ///
-/// A plain fence compares holders. It lets every write of the current holder pass: one that the network delivered
-/// twice, one that arrives after its successor, and one of a cloned virtual machine that has the same token. If such a
-/// write does harm, number the writes. The numbers must grow under one token; a new token may start at any number. Only
-/// the incarnation that used a token first may continue to use it.
+/// A plain fence compares holders. It lets every write of the current holder pass: one that the
+/// network delivered twice, one that arrives after its successor, and one of a cloned virtual
+/// machine that has the same token. If such a write does harm, number the writes. The numbers must
+/// grow under one token; a new token may start at any number. Only the incarnation that used a
+/// token first may continue to use it.
 ///
-/// Use it for writers only, because each reader has its own order. If an operation is refused as a repetition, it may
-/// have been done before; to repeat its answer, use an idempotency store.
+/// Use it for writers only, because each reader has its own order. If an operation is refused as a
+/// repetition, it may have been done before; to repeat its answer, use an idempotency store.
 ///
 /// ```
 /// use quorate_clocks::Incarnation;
@@ -85,7 +87,8 @@ impl StrictFence {
         (self.token != FencingToken::NONE).then_some(self.last)
     }
 
-    /// Lets an operation pass once. Raising the fence before use is the first operation of a holder.
+    /// Lets an operation pass once. Raising the fence before use is the first operation of a
+    /// holder.
     ///
     /// # Errors
     ///
@@ -164,8 +167,8 @@ pub enum StrictError {
         /// The number of the latest operation that passed.
         last: u64,
     },
-    /// Another incarnation used this token first. This one is a clone, or was restarted and uses the lease of its
-    /// former self.
+    /// Another incarnation used this token first. This one is a clone, or was restarted and uses
+    /// the lease of its former self.
     #[error("{operation} uses token {token}, which belongs to {holder}. Acquire a new lease")]
     AnotherHolder {
         token: FencingToken,
@@ -182,7 +185,8 @@ mod tests {
     use std::vec::Vec;
 
     proptest! {
-        /// Accepted operations grow, by token and then by number, and each token belongs to one incarnation.
+        /// Accepted operations grow, by token and then by number, and each token belongs to one
+        /// incarnation.
         #[test]
         fn accepted_operations_grow(
             presented in prop::collection::vec((0..5_u64, 0..3_u64, 0..6_u64), 0..60),

@@ -8,13 +8,14 @@ use super::machine::{Attempt, LeaseHolder};
 use super::{Ask, EndReason, Refusal, SafeUntil, Ticket, schedule};
 use crate::FencingToken;
 
-/// Answers. Each method returns `false` if the answer was ignored, because its ticket is unknown: it was answered
-/// before, is too old, or was sent before a clock jumped.
+/// Answers. Each method returns `false` if the answer was ignored, because its ticket is unknown:
+/// it was answered before, is too old, or was sent before a clock jumped.
 impl LeaseHolder {
     /// Handles a successful [`Ask::Acquire`].
     ///
     /// `remaining` is the time that the lease lasts after the lock service decided:
-    /// [`Grant::remaining`](crate::Grant::remaining). After a retry this is less than the requested time to live.
+    /// [`Grant::remaining`](crate::Grant::remaining). After a retry this is less than the requested
+    /// time to live.
     pub fn handle_granted(
         &mut self,
         ticket: Ticket,
@@ -49,7 +50,8 @@ impl LeaseHolder {
         true
     }
 
-    /// Handles a successful [`Ask::Renew`]. `remaining` is as for [`handle_granted`](Self::handle_granted).
+    /// Handles a successful [`Ask::Renew`]. `remaining` is as for
+    /// [`handle_granted`](Self::handle_granted).
     pub fn handle_renewed(&mut self, ticket: Ticket, remaining: Duration, now: Instant) -> bool {
         self.advance(now);
         let Some(attempt) = self.take_attempt(ticket) else {
@@ -143,8 +145,9 @@ impl LeaseHolder {
         }
     }
 
-    /// How long to wait for a lease that another holder has for `remaining`. It may be released earlier, so the wait is
-    /// limited. A random part prevents that all waiting holders retry at the same time.
+    /// How long to wait for a lease that another holder has for `remaining`. It may be released
+    /// earlier, so the wait is limited. A random part prevents that all waiting holders retry at
+    /// the same time.
     fn until_free(&mut self, remaining: Duration) -> Duration {
         let (min, max) = (self.config.min_pause, self.config.max_pause);
         let free = self.config.drift.at_most(remaining).clamp(min, max);

@@ -14,17 +14,19 @@ pub(super) struct TwoClocks {
 }
 
 impl TwoClocks {
-    /// Whether the clocks disagree on the time since an earlier reading, by more than their drift and `tolerance`. Then
-    /// the machine was suspended or a clock was set.
+    /// Whether the clocks disagree on the time since an earlier reading, by more than their drift
+    /// and `tolerance`. Then the machine was suspended or a clock was set.
     ///
-    /// Compare with the start of the lease, not with the last reading: many short suspensions add up.
+    /// Compare with the start of the lease, not with the last reading: many short suspensions add
+    /// up.
     pub(super) fn disagree(self, since: Self, drift: Drift, tolerance: Duration) -> bool {
         let (now, other) = self.elapsed(since);
         let (shorter, longer) = (now.min(other), now.max(other));
         longer > drift.at_most(shorter).saturating_add(tolerance)
     }
 
-    /// By how much the other clock has counted more since an earlier reading. The lease ends earlier by this time.
+    /// By how much the other clock has counted more since an earlier reading. The lease ends
+    /// earlier by this time.
     pub(super) fn missed(self, since: Self) -> Duration {
         let (now, other) = self.elapsed(since);
         other.saturating_sub(now)

@@ -12,12 +12,13 @@ use super::Drift;
 ///
 /// # How to choose the time to live
 ///
-/// When a holder dies, everybody waits for this time. When a holder is cut off or paused, it keeps the lease for this
-/// time. [`safe_time`](Self::safe_time) is what it can use.
+/// When a holder dies, everybody waits for this time. When a holder is cut off or paused, it keeps
+/// the lease for this time. [`safe_time`](Self::safe_time) is what it can use.
 ///
-/// The holder renews after a third of the safe time. The other two thirds must cover the longest interruption that a
-/// holder should survive: a change of leader in the lock service, a pause of the holder (garbage collection, a full
-/// disk or a live migration, often a second), or three lost messages in a row. As a rule:
+/// The holder renews after a third of the safe time. The other two thirds must cover the longest
+/// interruption that a holder should survive: a change of leader in the lock service, a pause of
+/// the holder (garbage collection, a full disk or a live migration, often a second), or three lost
+/// messages in a row. As a rule:
 ///
 /// | where | time to live |
 /// |---|---|
@@ -40,29 +41,33 @@ use super::Drift;
 pub struct HolderConfig {
     /// The time to live of the lease.
     pub ttl: Duration,
-    /// How wrong the speed of the clocks of the holder and of the lock service can be. Default: [`Drift::SLEWED`].
+    /// How wrong the speed of the clocks of the holder and of the lock service can be.
+    /// Default: [`Drift::SLEWED`].
     pub drift: Drift,
-    /// The longest time between a check and the write at the resource. Default: `ttl / 20`. For longer operations, see
-    /// [`SafeUntil::guarded`](crate::SafeUntil::guarded).
+    /// The longest time between a check and the write at the resource. Default: `ttl / 20`. For
+    /// longer operations, see [`SafeUntil::guarded`](crate::SafeUntil::guarded).
     pub margin: Duration,
     /// When to renew the lease, in percent of the safe time: 1 to 89. Default: 33, like etcd.
     ///
-    /// A larger value means fewer renewals, and less time for the lock service to come back after a failure. The actual
-    /// moment is up to a quarter earlier, at random, so that holders do not all renew at the same time.
+    /// A larger value means fewer renewals, and less time for the lock service to come back after a
+    /// failure. The actual moment is up to a quarter earlier, at random, so that holders do not all
+    /// renew at the same time.
     pub renew_percent: u8,
-    /// The shortest time between two requests, and the first time to wait for an answer. Default: `ttl / 100`.
+    /// The shortest time between two requests, and the first time to wait for an answer.
+    /// Default: `ttl / 100`.
     pub min_pause: Duration,
-    /// The longest time between two attempts. Default: `ttl / 2`. The time doubles with each attempt without an answer.
-    /// A holder of a lease never waits for more than half of the time that is left.
+    /// The longest time between two attempts. Default: `ttl / 2`. The time doubles with each
+    /// attempt without an answer. A holder of a lease never waits for more than half of the time
+    /// that is left.
     pub max_pause: Duration,
     /// How far the clock may go back, and how far the two clocks of
-    /// [`handle_clocks`](crate::LeaseHolder::handle_clocks) may disagree, before the lease is given up. Default: `ttl /
-    /// 50`. Smaller differences shorten the lease.
+    /// [`handle_clocks`](crate::LeaseHolder::handle_clocks) may disagree, before the lease is given
+    /// up. Default: `ttl / 50`. Smaller differences shorten the lease.
     ///
     /// If you use two clocks, it must not be zero: they are never read at exactly the same moment.
     pub clock_tolerance: Duration,
-    /// Gives the lease up if there was no [`Progress`](crate::Progress) for this time. Default: `None`, which disables
-    /// the check.
+    /// Gives the lease up if there was no [`Progress`](crate::Progress) for this time.
+    /// Default: `None`, which disables the check.
     ///
     /// The holder then releases the lease when the work has stopped, and does nothing more until
     /// [`acquire`](crate::LeaseHolder::acquire) is called again.
@@ -84,7 +89,8 @@ impl HolderConfig {
         }
     }
 
-    /// How long a holder may act after it has sent a successful request: `ttl * (1 - drift) / (1 + drift) - margin`.
+    /// How long a holder may act after it has sent a successful request:
+    /// `ttl * (1 - drift) / (1 + drift) - margin`.
     pub fn safe_time(&self) -> Duration {
         self.drift.at_least(self.ttl).saturating_sub(self.margin)
     }

@@ -7,11 +7,11 @@ const MILLION: u128 = 1_000_000;
 
 /// A bound on how wrong the speed of a clock is, in parts per million (ppm).
 ///
-/// The lock service and the holder measure the same lease with different clocks. This bound is the only assumption
-/// about time that leases make. For a bound `r`, while the other clock counts `T`,
+/// The lock service and the holder measure the same lease with different clocks. This bound is the
+/// only assumption about time that leases make. For a bound `r`, while the other clock counts `T`,
 ///
-/// - this clock counts **at least** `T (1 - r) / (1 + r)`: [`at_least`](Self::at_least). So long a holder may act
-///   ([`SafeUntil`](crate::SafeUntil)).
+/// - this clock counts **at least** `T (1 - r) / (1 + r)`: [`at_least`](Self::at_least). So long a
+///   holder may act ([`SafeUntil`](crate::SafeUntil)).
 /// - this clock counts **at most** `T (1 + r) / (1 - r)`: [`at_most`](Self::at_most). So long an
 ///   [`Observer`](crate::Observer) has to wait.
 ///
@@ -22,10 +22,11 @@ const MILLION: u128 = 1_000_000;
 /// | `chronyd`, which slews by up to `maxslewrate` (default: 83,333 ppm) | `maxslewrate` + 100 ppm |
 /// | a virtual machine | as its host |
 ///
-/// If in doubt, choose a larger bound. At 1,000 ppm a holder may act for 9.98 s of a lease of 10 s. With a bound that
-/// is too small there can be two holders.
+/// If in doubt, choose a larger bound. At 1,000 ppm a holder may act for 9.98 s of a lease of 10 s.
+/// With a bound that is too small there can be two holders.
 ///
-/// A pause is not drift. If the clock does not count the time in which the machine sleeps, no bound is large enough.
+/// A pause is not drift. If the clock does not count the time in which the machine sleeps, no bound
+/// is large enough.
 ///
 /// ```
 /// use core::time::Duration;
@@ -76,7 +77,8 @@ impl Drift {
         from_nanos((span.as_nanos() * fast).div_ceil(slow))
     }
 
-    /// What the slowest and the fastest clock count in a million nanoseconds. The first is not zero.
+    /// What the slowest and the fastest clock count in a million nanoseconds. The first is not
+    /// zero.
     fn speeds(self) -> (u128, u128) {
         let ppm = u128::from(self.ppm);
         (MILLION - ppm, MILLION + ppm)

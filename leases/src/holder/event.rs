@@ -6,8 +6,9 @@ use crate::{FencingToken, SafeUntil};
 
 /// An uninterrupted time of holding the lease: a *stretch*.
 ///
-/// If a lease is renewed too late, the grant and its token are the same, but a new stretch begins. Work belongs to one
-/// stretch. Work that was told to stop must not continue because the lease came back.
+/// If a lease is renewed too late, the grant and its token are the same, but a new stretch begins.
+/// Work belongs to one stretch. Work that was told to stop must not continue because the lease came
+/// back.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub struct Standing {
@@ -21,15 +22,15 @@ pub struct Standing {
 
 /// What the holder should do.
 ///
-/// An event that starts a stretch is always followed by the [`Ended`](Self::Ended) of that stretch. A stretch that
-/// ended before its start was polled has no events.
+/// An event that starts a stretch is always followed by the [`Ended`](Self::Ended) of that stretch.
+/// A stretch that ended before its start was polled has no events.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub enum HolderEvent {
     /// The lease was granted. [Raise the fence](crate::Fence::raise), then start to work.
     Acquired(Standing),
-    /// The grant had lapsed, but was renewed, and nobody else held the lease in between. Start the work again from the
-    /// beginning.
+    /// The grant had lapsed, but was renewed, and nobody else held the lease in between. Start the
+    /// work again from the beginning.
     Resumed(Standing),
     /// Stop the work of this stretch. When nothing of it runs any more, call
     /// [`handle_stopped`](crate::LeaseHolder::handle_stopped).
@@ -51,9 +52,11 @@ pub enum EndReason {
     Lost,
     /// The holder called [`release`](crate::LeaseHolder::release).
     Released,
-    /// There was no [`Progress`](crate::Progress) within [`progress_within`](crate::HolderConfig::progress_within).
+    /// There was no [`Progress`](crate::Progress) within
+    /// [`progress_within`](crate::HolderConfig::progress_within).
     Stalled,
-    /// Two clocks disagree on how much time has passed: the machine was suspended, or a clock was set.
+    /// Two clocks disagree on how much time has passed: the machine was suspended, or a clock was
+    /// set.
     ClocksDisagree,
     /// The clock went back by more than [`clock_tolerance`](crate::HolderConfig::clock_tolerance).
     ClockWentBack,
@@ -77,11 +80,11 @@ impl fmt::Display for EndReason {
 
 /// A number that grows when work gets done.
 ///
-/// The thread that renews the lease can be healthy while the worker hangs on a disk, a lock or a full queue. Then the
-/// lease is kept by a holder that does nothing (LavinMQ #2151). To prevent that, set
-/// [`progress_within`](crate::HolderConfig::progress_within) and report progress. Only a number *larger* than all
-/// before counts. Take it from the end of the work, for example the last position that was synced. An idle worker
-/// should write something small.
+/// The thread that renews the lease can be healthy while the worker hangs on a disk, a lock or a
+/// full queue. Then the lease is kept by a holder that does nothing (LavinMQ #2151). To prevent
+/// that, set [`progress_within`](crate::HolderConfig::progress_within) and report progress. Only a
+/// number *larger* than all before counts. Take it from the end of the work, for example the last
+/// position that was synced. An idle worker should write something small.
 ///
 /// ```
 /// use quorate_leases::Progress;

@@ -11,10 +11,10 @@ use crate::sync::{Arc, AtomicU64, Ordering};
 
 /// Tells any thread whether the lease is held, with one atomic load and one comparison.
 ///
-/// The thread that keeps the lease is not the one that works under it. A boolean between them can be wrong: the thread
-/// that should clear it may hang (Cilium #42920). So the flag holds a *deadline*, and the caller brings the time. And
-/// each piece of work holds a [`Pass`] of one [stretch](crate::Standing::stretch), which stays invalid when the lease
-/// comes back after a gap.
+/// The thread that keeps the lease is not the one that works under it. A boolean between them can
+/// be wrong: the thread that should clear it may hang (Cilium #42920). So the flag holds a
+/// *deadline*, and the caller brings the time. And each piece of work holds a [`Pass`] of one
+/// [stretch](crate::Standing::stretch), which stays invalid when the lease comes back after a gap.
 ///
 /// | to | use |
 /// |---|---|
@@ -22,8 +22,8 @@ use crate::sync::{Arc, AtomicU64, Ordering};
 /// | start work, and get the token for its writes | [`pass`](Self::pass) |
 /// | check whether the work may continue | [`allows`](Self::allows) |
 ///
-/// `now` must come from the clock that the [`LeaseHolder`](crate::LeaseHolder) uses. A thread can be paused between a
-/// check and a write, so the resource also needs a [`Fence`](crate::Fence).
+/// `now` must come from the clock that the [`LeaseHolder`](crate::LeaseHolder) uses. A thread can
+/// be paused between a check and a write, so the resource also needs a [`Fence`](crate::Fence).
 ///
 /// ```
 /// use core::time::Duration;
@@ -53,10 +53,12 @@ pub struct LeaseFlag {
     cell: Arc<Cell>,
 }
 
-/// The state that threads share. It has its own cache line, because the reference count beside it changes more often.
+/// The state that threads share. It has its own cache line, because the reference count beside it
+/// changes more often.
 ///
-/// A new stretch is published in this order: no deadline, the token, the stretch, its number, the deadline. So a reader
-/// that loads the deadline first and the number after it knows that the deadline does not belong to a later stretch.
+/// A new stretch is published in this order: no deadline, the token, the stretch, its number, the
+/// deadline. So a reader that loads the deadline first and the number after it knows that the
+/// deadline does not belong to a later stretch.
 #[derive(Debug)]
 #[repr(align(64))]
 struct Cell {
@@ -64,11 +66,13 @@ struct Cell {
     until: AtomicU64,
     token: AtomicU64,
     stretch: AtomicU64,
-    /// Counts the published stretches. `stretch` is not unique, because a new holder starts again at one.
+    /// Counts the published stretches. `stretch` is not unique, because a new holder starts again
+    /// at one.
     number: AtomicU64,
 }
 
-/// The permission to do something in one stretch of holding the lease. Check it with [`LeaseFlag::allows`].
+/// The permission to do something in one stretch of holding the lease. Check it with
+/// [`LeaseFlag::allows`].
 ///
 /// ```
 /// use quorate_leases::LeaseFlag;
@@ -129,8 +133,8 @@ impl LeaseFlag {
         let token = FencingToken(cell.token.load(Ordering::Acquire));
         let stretch = cell.stretch.load(Ordering::Acquire);
         let until = cell.until.load(Ordering::Acquire);
-        // If the number has changed, the values may belong to different stretches. Between two stretches nothing was
-        // held, so `None` is a correct answer.
+        // If the number has changed, the values may belong to different stretches. Between two
+        // stretches nothing was held, so `None` is a correct answer.
         let is_consistent = cell.number.load(Ordering::Acquire) == number;
         (is_consistent && now.as_nanos() < until).then_some(Pass {
             token,
@@ -139,8 +143,8 @@ impl LeaseFlag {
         })
     }
 
-    /// Like [`pass`](Self::pass), for an operation that takes up to `op_margin` longer than the margin of the lease.
-    /// See [`SafeUntil::guarded`](crate::SafeUntil::guarded).
+    /// Like [`pass`](Self::pass), for an operation that takes up to `op_margin` longer than the
+    /// margin of the lease. See [`SafeUntil::guarded`](crate::SafeUntil::guarded).
     pub fn guarded(&self, now: Instant, op_margin: Duration) -> Option<Pass> {
         self.pass(now.saturating_add(op_margin))
     }
@@ -156,9 +160,10 @@ impl LeaseFlag {
 
     /// Ends the published stretch for good. After this call every check fails.
     ///
-    /// Use it when a thread learns that the lease is lost, for example because a write was refused as
-    /// [stale](crate::Stale). The publisher learns of it at the next [`publish`](FlagPublisher::publish). If the
-    /// publisher starts a new stretch at the same moment, that one may stay valid.
+    /// Use it when a thread learns that the lease is lost, for example because a write was refused
+    /// as [stale](crate::Stale). The publisher learns of it at the next
+    /// [`publish`](FlagPublisher::publish). If the publisher starts a new stretch at the same
+    /// moment, that one may stay valid.
     pub fn revoke(&self) {
         self.cell.until.swap(0, Ordering::AcqRel);
     }
@@ -181,16 +186,17 @@ struct Published {
 }
 
 impl FlagPublisher {
-    /// Publishes [`LeaseHolder::standing`](crate::LeaseHolder::standing). Call it after each call of a `handle_`
-    /// method, after the events were polled and before a request is sent.
+    /// Publishes [`LeaseHolder::standing`](crate::LeaseHolder::standing). Call it after each call
+    /// of a `handle_` method, after the events were polled and before a request is sent.
     ///
-    /// A new [`LeaseHolder`](crate::LeaseHolder) may continue with the publisher of an earlier one, for the same lease.
-    /// Each [`Pass`] of the earlier one stays invalid.
+    /// A new [`LeaseHolder`](crate::LeaseHolder) may continue with the publisher of an earlier one,
+    /// for the same lease. Each [`Pass`] of the earlier one stays invalid.
     ///
     /// # Errors
     ///
-    /// [`Revoked`] if this stretch was [revoked](LeaseFlag::revoke) or has ended. Tell the holder, with
-    /// [`release`](crate::LeaseHolder::release) or [`handle_disruption`](crate::LeaseHolder::handle_disruption).
+    /// [`Revoked`] if this stretch was [revoked](LeaseFlag::revoke) or has ended. Tell the holder,
+    /// with [`release`](crate::LeaseHolder::release) or
+    /// [`handle_disruption`](crate::LeaseHolder::handle_disruption).
     pub fn publish(&mut self, standing: Option<Standing>) -> Result<(), Revoked> {
         let Some(standing) = standing else {
             self.withdraw();
@@ -407,8 +413,8 @@ mod loom_tests {
         Instant::from_nanos(nanos)
     }
 
-    /// A renewal races with a revocation. After the revocation every check fails, whichever was first, and the
-    /// publisher learns of it at the next renewal.
+    /// A renewal races with a revocation. After the revocation every check fails, whichever was
+    /// first, and the publisher learns of it at the next renewal.
     #[test]
     fn trap_33_no_stale_true_after_revoke_returned() {
         loom::model(|| {
@@ -474,7 +480,8 @@ mod loom_tests {
                 publisher.publish(Some(standing(2, 33, 20))).unwrap();
                 publisher
             });
-            // The deadline of the first stretch has passed, and that of the second does not count for this pass.
+            // The deadline of the first stretch has passed, and that of the second does not count
+            // for this pass.
             assert!(!flag.allows(&old, at(15)));
             let seen = flag.pass(at(5));
             if seen.is_none_or(|pass| pass.stretch() == 2) {

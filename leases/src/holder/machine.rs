@@ -16,39 +16,47 @@ const ATTEMPTS: usize = 8;
 
 /// The holder of one lease: says when to acquire and renew it, until when to act, and when to stop.
 ///
-/// A loop that renews a lease seems to need ten lines, but has many traps. The deadline must count from sending the
-/// request, not from the answer (a bug of etcd's client and of Curator). A late answer must not count as that of a
-/// newer request. The machine may have slept. A renewal may succeed after the deadline, when the work was told to stop.
-/// The lease must not be released before the work has stopped (Kubernetes' client, PR #139991). This is that loop as a
-/// state machine without I/O: it sends nothing, never sleeps, and reads no clock.
+/// A loop that renews a lease seems to need ten lines, but has many traps. The deadline must count
+/// from sending the request, not from the answer (a bug of etcd's client and of Curator). A late
+/// answer must not count as that of a newer request. The machine may have slept. A renewal may
+/// succeed after the deadline, when the work was told to stop. The lease must not be released
+/// before the work has stopped (Kubernetes' client, PR #139991). This is that loop as a state
+/// machine without I/O: it sends nothing, never sleeps, and reads no clock.
 ///
 /// # The loop
 ///
 /// 1. Call [`acquire`](Self::acquire) once, and [`release`](Self::release) at the end.
-/// 2. Call [`poll_transmit`](Self::poll_transmit) until it returns `None`. Send each request to the lock service
-///    **after** the call has returned, and pass the answer with its ticket to [`handle_granted`](Self::handle_granted),
-///    [`handle_renewed`](Self::handle_renewed), [`handle_released`](Self::handle_released) or
-///    [`handle_refused`](Self::handle_refused). Answers may be late, repeated, reordered or lost.
-/// 3. Call [`poll_event`](Self::poll_event) until it returns `None`, and start or stop the work. Publish
-///    [`standing`](Self::standing) to the threads that work, with a [`LeaseFlag`](crate::LeaseFlag).
-/// 4. Wait for an answer or until [`poll_timeout`](Self::poll_timeout), call [`handle_timeout`](Self::handle_timeout),
-///    and go to 2.
+/// 2. Call [`poll_transmit`](Self::poll_transmit) until it returns `None`. Send each request to the
+///    lock service **after** the call has returned, and pass the answer with its ticket to
+///    [`handle_granted`](Self::handle_granted), [`handle_renewed`](Self::handle_renewed),
+///    [`handle_released`](Self::handle_released) or [`handle_refused`](Self::handle_refused).
+///    Answers may be late, repeated, reordered or lost.
+/// 3. Call [`poll_event`](Self::poll_event) until it returns `None`, and start or stop the work.
+///    Publish [`standing`](Self::standing) to the threads that work, with a
+///    [`LeaseFlag`](crate::LeaseFlag).
+/// 4. Wait for an answer or until [`poll_timeout`](Self::poll_timeout), call
+///    [`handle_timeout`](Self::handle_timeout), and go to 2.
 ///
 /// # What it guarantees
 ///
-/// - **It may act only while nobody else can get the lease.** This needs two things: the clocks keep the
-///   [`drift`](HolderConfig::drift), and the lock service is a [`LeaseTable`](crate::LeaseTable) or has the same rules.
-///   A grant lasts at least its time to live after each renewal arrived, a renewal never shortens it, and an expired
-///   grant never comes back.
-/// - **A stretch that has ended does not come back.** If a grant is renewed too late, a new stretch begins.
-/// - **A jump of the clock ends the stretch**, and only a new request can start the next. The old grant is not
-///   released: after a restore from a snapshot, another machine may hold it.
-/// - **The lease is released after the work has stopped.** If nobody reports that, the lease expires.
+/// - **It may act only while nobody else can get the lease.** This needs two things: the clocks
+///   keep the [`drift`](HolderConfig::drift), and the lock service is a
+///   [`LeaseTable`](crate::LeaseTable) or has the same rules. A grant lasts at least its time to
+///   live after each renewal arrived, a renewal never shortens it, and an expired grant never comes
+///   back.
+/// - **A stretch that has ended does not come back.** If a grant is renewed too late, a new stretch
+///   begins.
+/// - **A jump of the clock ends the stretch**, and only a new request can start the next. The old
+///   grant is not released: after a restore from a snapshot, another machine may hold it.
+/// - **The lease is released after the work has stopped.** If nobody reports that, the lease
+///   expires.
 /// - **Requests are at least [`min_pause`](HolderConfig::min_pause) apart**, except releases.
 ///
-/// It cannot help if the process is paused between a check and a write. Only a [`Fence`](crate::Fence) does.
+/// It cannot help if the process is paused between a check and a write. Only a
+/// [`Fence`](crate::Fence) does.
 ///
-/// Use it for exclusive leases. For a shared lease it may leave an unused grant behind, which expires.
+/// Use it for exclusive leases. For a shared lease it may leave an unused grant behind, which
+/// expires.
 ///
 /// ```
 /// use core::time::Duration;
@@ -180,8 +188,9 @@ pub(super) struct Release {
 impl LeaseHolder {
     /// A holder that does nothing until [`acquire`](Self::acquire).
     ///
-    /// - `incarnation`: must be new for this owner's name. Draw it at random, or count the starts on disk. The lock
-    ///   service recognizes retries by it, so a second holder with the same incarnation could get the same grant.
+    /// - `incarnation`: must be new for this owner's name. Draw it at random, or count the starts
+    ///   on disk. The lock service recognizes retries by it, so a second holder with the same
+    ///   incarnation could get the same grant.
     /// - `seed`: for the random part of all waiting times. Use a different one for each holder.
     ///
     /// # Errors
@@ -220,7 +229,8 @@ impl LeaseHolder {
         })
     }
 
-    /// Acquires the lease, and keeps it until [`release`](Self::release). Calling it again does nothing.
+    /// Acquires the lease, and keeps it until [`release`](Self::release). Calling it again does
+    /// nothing.
     pub fn acquire(&mut self, now: Instant) {
         self.advance(now);
         if !self.wanted {
@@ -244,8 +254,8 @@ impl LeaseHolder {
         }
     }
 
-    /// Reports progress of the work, for [`progress_within`](HolderConfig::progress_within). It counts only if it is
-    /// larger than all before.
+    /// Reports progress of the work, for [`progress_within`](HolderConfig::progress_within). It
+    /// counts only if it is larger than all before.
     pub fn handle_progress(&mut self, mark: Progress, now: Instant) {
         self.advance(now);
         if self.progress < Some(mark) {
@@ -256,10 +266,10 @@ impl LeaseHolder {
 
     /// Reports two clocks of this machine, read one right after the other, to detect a suspension.
     ///
-    /// `now` is the clock of all other calls. `other` must treat suspended time differently: on Linux `CLOCK_BOOTTIME`
-    /// counts it, and `CLOCK_MONOTONIC` does not. If they disagree by more than
-    /// [`clock_tolerance`](HolderConfig::clock_tolerance), the stretch ends. A shorter suspension shortens it by the
-    /// time that `now` has missed.
+    /// `now` is the clock of all other calls. `other` must treat suspended time differently: on
+    /// Linux `CLOCK_BOOTTIME` counts it, and `CLOCK_MONOTONIC` does not. If they disagree by more
+    /// than [`clock_tolerance`](HolderConfig::clock_tolerance), the stretch ends. A shorter
+    /// suspension shortens it by the time that `now` has missed.
     ///
     /// Call this before each request is sent and before each answer is handled.
     pub fn handle_clocks(&mut self, now: Instant, other: Instant) {
@@ -286,11 +296,12 @@ impl LeaseHolder {
         }
     }
 
-    /// Reports that the machine was restored from a snapshot, cloned or moved. All its clocks may have jumped together,
-    /// and there may be a second copy of this holder. Hypervisors report this by a number that changes (`VMGENID`, or
-    /// the disruption marker of VMClock).
+    /// Reports that the machine was restored from a snapshot, cloned or moved. All its clocks may
+    /// have jumped together, and there may be a second copy of this holder. Hypervisors report this
+    /// by a number that changes (`VMGENID`, or the disruption marker of VMClock).
     ///
-    /// `incarnation` must be new, as in [`new`](Self::new). You can use the number of the hypervisor.
+    /// `incarnation` must be new, as in [`new`](Self::new). You can use the number of the
+    /// hypervisor.
     pub fn handle_disruption(&mut self, incarnation: Incarnation, now: Instant) {
         // The clock may have jumped in either direction.
         (self.now, self.last_read) = (now, now);
@@ -303,7 +314,8 @@ impl LeaseHolder {
         self.advance(now);
     }
 
-    /// The current stretch, if the holder may act at `now`. Publish it with a [`LeaseFlag`](crate::LeaseFlag).
+    /// The current stretch, if the holder may act at `now`. Publish it with a
+    /// [`LeaseFlag`](crate::LeaseFlag).
     ///
     /// Poll all [events](Self::poll_event) first. If the start of the stretch was not polled,
     /// [`release`](Self::release) assumes that no work is running, and does not wait for
@@ -342,8 +354,8 @@ impl LeaseHolder {
         }
     }
 
-    /// Makes all deadlines earlier by the time that the clock went back. The clock counts this time twice, but the lock
-    /// service counts it once.
+    /// Makes all deadlines earlier by the time that the clock went back. The clock counts this time
+    /// twice, but the lock service counts it once.
     fn shorten(&mut self, back: Duration) {
         for attempt in self.attempts.iter_mut().flatten() {
             attempt.back = attempt.back.saturating_add(back);
@@ -362,8 +374,8 @@ impl LeaseHolder {
         }
     }
 
-    /// The deadline by both clocks. `safe` is that by the first one, and `sent` the reading before the request was
-    /// sent.
+    /// The deadline by both clocks. `safe` is that by the first one, and `sent` the reading before
+    /// the request was sent.
     pub(super) fn by_both_clocks(&self, safe: SafeUntil, sent: Option<TwoClocks>) -> SafeUntil {
         match (sent, self.clocks) {
             (Some(sent), Some(clocks)) => safe.guarded(clocks.missed(sent)),
@@ -432,7 +444,8 @@ impl LeaseHolder {
         }
     }
 
-    /// After a jump of the clock nothing is known about the lease. Forgets it, and acquires it again.
+    /// After a jump of the clock nothing is known about the lease. Forgets it, and acquires it
+    /// again.
     fn start_over(&mut self, why: EndReason) {
         self.end(why);
         self.release = None;

@@ -1,8 +1,8 @@
 //! The holder: keeps a lease, and knows until when it may act.
 //!
-//! [`LeaseHolder`] is the complete loop. [`LeaseFlag`] tells other threads whether the lease is held. [`SafeUntil`] is
-//! the deadline alone, for a loop of your own, and [`Observer`] is for somebody who waits for a lease without a lock
-//! service.
+//! [`LeaseHolder`] is the complete loop. [`LeaseFlag`] tells other threads whether the lease is
+//! held. [`SafeUntil`] is the deadline alone, for a loop of your own, and [`Observer`] is for
+//! somebody who waits for a lease without a lock service.
 
 mod answers;
 mod clocks;

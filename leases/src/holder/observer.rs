@@ -7,18 +7,21 @@ use quorate_clocks::Instant;
 
 use super::Drift;
 
-/// Watches the record of a lease that somebody else holds, and says when the lease may have expired.
+/// Watches the record of a lease that somebody else holds, and says when the lease may have
+/// expired.
 ///
-/// In many systems there is no lock service. The lease is a row or an object that its holder writes again and again. If
-/// the record is too old, another client takes the lease (Kubernetes' `Lease`, DynamoDB's lock client). The time *in*
-/// the record cannot show its age, because it comes from the clock of another machine.
+/// In many systems there is no lock service. The lease is a row or an object that its holder writes
+/// again and again. If the record is too old, another client takes the lease (Kubernetes' `Lease`,
+/// DynamoDB's lock client). The time *in* the record cannot show its age, because it comes from the
+/// clock of another machine.
 ///
-/// So the observer counts on its own clock from the moment when it last saw the record change. The holder wrote the
-/// record before that. After `T (1 + r) / (1 - r)`, for a time to live `T` and a bound on drift `r`, the holder has
-/// counted `T` even if its clock is slow and the observer's is fast.
+/// So the observer counts on its own clock from the moment when it last saw the record change. The
+/// holder wrote the record before that. After `T (1 + r) / (1 - r)`, for a time to live `T` and a
+/// bound on drift `r`, the holder has counted `T` even if its clock is slow and the observer's is
+/// fast.
 ///
-/// The holder may be renewing the lease at the same moment. So take the record with a compare-and-set against the
-/// [`version`](Self::version) that was seen, never with a plain write.
+/// The holder may be renewing the lease at the same moment. So take the record with a
+/// compare-and-set against the [`version`](Self::version) that was seen, never with a plain write.
 ///
 /// ```
 /// use core::time::Duration;
@@ -55,7 +58,8 @@ impl<V: Clone + Debug + Eq> Observer<V> {
         Self { drift, seen: None }
     }
 
-    /// Reports the record. Read `now` **after** the record, because the record may have been written a moment before.
+    /// Reports the record. Read `now` **after** the record, because the record may have been
+    /// written a moment before.
     ///
     /// `version` is anything that changes with every write, such as a revision or a random number.
     pub fn handle_record(&mut self, version: V, ttl: Duration, now: Instant) {
@@ -77,8 +81,8 @@ impl<V: Clone + Debug + Eq> Observer<V> {
         self.seen = None;
     }
 
-    /// Reports that the clock may have jumped, for example after a restore from a snapshot. The observer starts to
-    /// count again.
+    /// Reports that the clock may have jumped, for example after a restore from a snapshot. The
+    /// observer starts to count again.
     pub fn handle_disruption(&mut self, now: Instant) {
         if let Some(seen) = &mut self.seen {
             seen.since = now;

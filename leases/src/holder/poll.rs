@@ -8,11 +8,12 @@ use super::machine::{Attempt, LeaseHolder, Release, Reported};
 use super::{Ask, HolderEvent, HolderRequest, RequestId, Ticket};
 
 impl LeaseHolder {
-    /// The next request for the lock service. Send it **after** this call has returned: it counts as sent at `now`.
-    /// Time that it spends in a queue of the caller shortens the lease, but is otherwise harmless.
+    /// The next request for the lock service. Send it **after** this call has returned: it counts
+    /// as sent at `now`. Time that it spends in a queue of the caller shortens the lease, but is
+    /// otherwise harmless.
     ///
-    /// Poll again after every other call, and when [`poll_timeout`](Self::poll_timeout) has come. Returns at most two
-    /// requests in a row.
+    /// Poll again after every other call, and when [`poll_timeout`](Self::poll_timeout) has come.
+    /// Returns at most two requests in a row.
     pub fn poll_transmit(&mut self, now: Instant) -> Option<HolderRequest> {
         self.advance(now);
         if let Some(request) = self.poll_release() {
@@ -64,8 +65,9 @@ impl LeaseHolder {
         Some(HolderEvent::Acquired(standing))
     }
 
-    /// When to call [`handle_timeout`](Self::handle_timeout) and [`poll_transmit`](Self::poll_transmit) again, if
-    /// nothing else happens before. It is in the past if a request waits to be sent. Every other call may change it.
+    /// When to call [`handle_timeout`](Self::handle_timeout) and
+    /// [`poll_transmit`](Self::poll_transmit) again, if nothing else happens before. It is in the
+    /// past if a request waits to be sent. Every other call may change it.
     pub fn poll_timeout(&self) -> Option<Instant> {
         let ask = self.wanted.then(|| self.next_at.max(self.not_before()));
         let end = self.held.map(|held| held.standing.safe.deadline());

@@ -9,8 +9,8 @@ use crate::{AcquireError, FencingToken, RenewError};
 
 /// The number of an attempt. Pass it back with the answer.
 ///
-/// A retry is the same request with a new ticket. The deadline of the lease counts from when the answered attempt was
-/// sent, so a mix-up would make the lease too long.
+/// A retry is the same request with a new ticket. The deadline of the lease counts from when the
+/// answered attempt was sent, so a mix-up would make the lease too long.
 ///
 /// ```
 /// use core::time::Duration;
@@ -86,9 +86,9 @@ pub enum Ask {
 
 /// Why a request of a holder failed.
 ///
-/// It can be converted from the errors of a [`LeaseTable`](crate::LeaseTable). Errors that no retry can solve, such as
-/// a name that is too long, become [`Unavailable`](Self::Unavailable), and the holder retries. Check for them before
-/// the conversion.
+/// It can be converted from the errors of a [`LeaseTable`](crate::LeaseTable). Errors that no retry
+/// can solve, such as a name that is too long, become [`Unavailable`](Self::Unavailable), and the
+/// holder retries. Check for them before the conversion.
 ///
 /// ```
 /// use core::time::Duration;
@@ -113,7 +113,8 @@ pub enum Refusal {
     },
     /// The grant of this request has ended: it expired, was released or was revoked.
     Ended,
-    /// The lock service did not decide: no connection, a timeout, or a full table. The request may have been executed.
+    /// The lock service did not decide: no connection, a timeout, or a full table. The request may
+    /// have been executed.
     Unavailable,
 }
 

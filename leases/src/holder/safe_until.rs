@@ -9,10 +9,11 @@ use super::Drift;
 
 /// The time until which a holder may act on its lease, on the holder's own clock.
 ///
-/// It counts from the moment when the request was **sent**. To count from the answer is the classic mistake: the answer
-/// may have been on its way for longer than the lease lasts.
+/// It counts from the moment when the request was **sent**. To count from the answer is the classic
+/// mistake: the answer may have been on its way for longer than the lease lasts.
 ///
-/// No deadline helps a holder that is paused between the check and the write. Only a [`Fence`](crate::Fence) does.
+/// No deadline helps a holder that is paused between the check and the write. Only a
+/// [`Fence`](crate::Fence) does.
 ///
 /// ```
 /// use core::time::Duration;
@@ -29,18 +30,19 @@ use super::Drift;
 ///
 /// # Why it is safe
 ///
-/// Let the speed of both clocks be between `1 - r` and `1 + r`. The lock service starts to count the time to live `T`
-/// after the request was sent, at true time `s`. Its clock may be fast, so it frees the lease at `s + T / (1 + r)` or
-/// later. The holder's clock may be slow, so when it has counted `d`, it is `s + d / (1 - r)` or earlier. The holder
-/// always stops first if
+/// Let the speed of both clocks be between `1 - r` and `1 + r`. The lock service starts to count
+/// the time to live `T` after the request was sent, at true time `s`. Its clock may be fast, so it
+/// frees the lease at `s + T / (1 + r)` or later. The holder's clock may be slow, so when it has
+/// counted `d`, it is `s + d / (1 - r)` or earlier. The holder always stops first if
 ///
 /// ```text
 /// d <= T * (1 - r) / (1 + r)
 /// ```
 ///
-/// The `margin` is subtracted from that, for the time between a check and the write. The bound is tight: if the clocks
-/// are one percent worse than `r`, there can be two holders. (See D. Ongaro, "Consensus: Bridging Theory and Practice",
-/// 2014, section 6.4.1, and C. Gray and D. Cheriton, "Leases", SOSP 1989.)
+/// The `margin` is subtracted from that, for the time between a check and the write. The bound is
+/// tight: if the clocks are one percent worse than `r`, there can be two holders. (See D. Ongaro,
+/// "Consensus: Bridging Theory and Practice", 2014, section 6.4.1, and C. Gray and D. Cheriton,
+/// "Leases", SOSP 1989.)
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct SafeUntil {
     sent_at: Instant,
@@ -50,13 +52,13 @@ pub struct SafeUntil {
 impl SafeUntil {
     /// The deadline for a lease that was acquired or renewed.
     ///
-    /// - `sent_at`: when the request was sent, on the holder's clock. The clock must count the time in which the
-    ///   machine sleeps.
-    /// - `ttl`: [`Grant::remaining`](crate::Grant::remaining) of the answer. After a retry this is less than the
-    ///   requested time to live, which must not be used then.
+    /// - `sent_at`: when the request was sent, on the holder's clock. The clock must count the time
+    ///   in which the machine sleeps.
+    /// - `ttl`: [`Grant::remaining`](crate::Grant::remaining) of the answer. After a retry this is
+    ///   less than the requested time to live, which must not be used then.
     /// - `drift`: how wrong the speed of either clock can be.
-    /// - `margin`: the longest time between a check and the write at the resource, plus the resolution of the clock if
-    ///   it is coarse.
+    /// - `margin`: the longest time between a check and the write at the resource, plus the
+    ///   resolution of the clock if it is coarse.
     pub fn new(sent_at: Instant, ttl: Duration, drift: Drift, margin: Duration) -> Self {
         let safe = drift.at_least(ttl).saturating_sub(margin);
         Self {
@@ -65,7 +67,8 @@ impl SafeUntil {
         }
     }
 
-    /// The deadline for *starting* an operation that takes up to `op_margin` longer than the margin.
+    /// The deadline for *starting* an operation that takes up to `op_margin` longer than the
+    /// margin.
     ///
     /// ```
     /// use core::time::Duration;
@@ -89,13 +92,14 @@ impl SafeUntil {
         self.sent_at
     }
 
-    /// Whether the holder may act at `now`, on the clock of `sent_at`. It may not if the clock has gone back to before
-    /// `sent_at`.
+    /// Whether the holder may act at `now`, on the clock of `sent_at`. It may not if the clock has
+    /// gone back to before `sent_at`.
     pub fn is_safe(&self, now: Instant) -> bool {
         self.sent_at <= now && now < self.deadline
     }
 
-    /// The first instant at which the holder may not act. Equal to `sent_at` if drift and margin leave no time.
+    /// The first instant at which the holder may not act. Equal to `sent_at` if drift and margin
+    /// leave no time.
     pub const fn deadline(&self) -> Instant {
         self.deadline
     }
@@ -133,8 +137,9 @@ mod tests {
         u128::from(safe.deadline().as_nanos())
     }
 
-    /// Whether a holder with a slow clock stops before a lock service with a fast clock frees the lease.
-    /// Both clocks are wrong by `drift` parts per million. In true time: `d / (1 - r) <= T / (1 + r)`.
+    /// Whether a holder with a slow clock stops before a lock service with a fast clock frees the
+    /// lease. Both clocks are wrong by `drift` parts per million. In true time:
+    /// `d / (1 - r) <= T / (1 + r)`.
     fn holder_stops_first(safe_nanos: u128, ttl_nanos: u64, drift: u128) -> bool {
         safe_nanos * (MILLION + drift) <= u128::from(ttl_nanos) * (MILLION - drift)
     }

@@ -6,7 +6,8 @@ use quorate_clocks::{Instant, SplitMix64};
 
 use super::{HolderConfig, SafeUntil};
 
-/// When to renew a lease: after `renew_percent` of its safe time, or up to a quarter of that earlier.
+/// When to renew a lease: after `renew_percent` of its safe time, or up to a quarter of that
+/// earlier.
 pub(super) fn renew_at(config: &HolderConfig, safe: SafeUntil, random: &mut SplitMix64) -> Instant {
     let whole = safe.deadline().since(safe.sent_at());
     // Dividing first avoids an overflow, and costs less than a microsecond.
@@ -14,11 +15,12 @@ pub(super) fn renew_at(config: &HolderConfig, safe: SafeUntil, random: &mut Spli
     safe.sent_at() + latest.saturating_sub(up_to(random, latest / 4))
 }
 
-/// How long to wait for an answer after `failures` attempts without one. `left` is the time that is left of the lease.
+/// How long to wait for an answer after `failures` attempts without one. `left` is the time that is
+/// left of the lease.
 ///
-/// The time doubles with each failure, and half of it is random, so that a lock service that comes back is not
-/// overloaded (equal jitter: M. Brooker, "Exponential Backoff And Jitter", 2015). A holder waits for at most half of
-/// the time that is left, so that there is another attempt.
+/// The time doubles with each failure, and half of it is random, so that a lock service that comes
+/// back is not overloaded (equal jitter: M. Brooker, "Exponential Backoff And Jitter", 2015). A
+/// holder waits for at most half of the time that is left, so that there is another attempt.
 pub(super) fn wait(
     config: &HolderConfig,
     failures: u32,

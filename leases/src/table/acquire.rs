@@ -1,7 +1,8 @@
 //! Granting a lease.
 //!
-//! [`LeaseTable::acquire_with`] and the functions below it are in the order in which a request passes them: check the
-//! limits, answer a retry, look for an obstacle, make room, and write the grant down.
+//! [`LeaseTable::acquire_with`] and the functions below it are in the order in which a request
+//! passes them: check the limits, answer a retry, look for an obstacle, make room, and write the
+//! grant down.
 
 use core::time::Duration;
 
@@ -14,15 +15,17 @@ use super::{Acquire, AcquireError, Acquired, Grant, LeaseEvent, LeaseTable, Plac
 use crate::{FencingToken, Mode};
 
 impl LeaseTable {
-    /// Grants `name` to `owner` alone for `ttl`. Fails if somebody holds `name`, even if that is the same `owner`.
+    /// Grants `name` to `owner` alone for `ttl`. Fails if somebody holds `name`, even if that is
+    /// the same `owner`.
     ///
-    /// If the answer can get lost on its way to the owner, use [`acquire_once`](Self::acquire_once). Otherwise the
-    /// owner must wait until the lease that it does not know of has expired.
+    /// If the answer can get lost on its way to the owner, use
+    /// [`acquire_once`](Self::acquire_once). Otherwise the owner must wait until the lease that it
+    /// does not know of has expired.
     ///
     /// # Errors
     ///
-    /// [`AcquireError::Held`] says who holds the lease and for how long. The other variants name the limit that was
-    /// exceeded. The table is unchanged.
+    /// [`AcquireError::Held`] says who holds the lease and for how long. The other variants name
+    /// the limit that was exceeded. The table is unchanged.
     pub fn acquire(
         &mut self,
         now: Instant,
@@ -33,16 +36,17 @@ impl LeaseTable {
         self.acquire_at_once(now, &Acquire::new(name, owner, ttl))
     }
 
-    /// Like [`acquire`](Self::acquire), but safe to retry: the same `owner` and `request` get the same grant.
+    /// Like [`acquire`](Self::acquire), but safe to retry: the same `owner` and `request` get the
+    /// same grant.
     ///
-    /// The answer to a retry is the original grant, with the time that is left of it. The `ttl` of a retry changes
-    /// nothing. **Two clients that use the same owner and request both hold the lease**, so use a
-    /// [new number](Acquire::request) for each new request.
+    /// The answer to a retry is the original grant, with the time that is left of it. The `ttl` of
+    /// a retry changes nothing. **Two clients that use the same owner and request both hold the
+    /// lease**, so use a [new number](Acquire::request) for each new request.
     ///
     /// # Errors
     ///
-    /// As [`acquire`](Self::acquire), and [`AcquireError::Ended`] if this request was granted before and that grant
-    /// has ended. The table is unchanged.
+    /// As [`acquire`](Self::acquire), and [`AcquireError::Ended`] if this request was granted
+    /// before and that grant has ended. The table is unchanged.
     pub fn acquire_once(
         &mut self,
         now: Instant,
@@ -70,21 +74,23 @@ impl LeaseTable {
 
     /// Grants a lease, or adds the request to the queue if it may [wait](Acquire::wait).
     ///
-    /// A retry has the same owner and [request number](Acquire::request) as an earlier request. Its answer is one of
+    /// A retry has the same owner and [request number](Acquire::request) as an earlier request. Its
+    /// answer is one of
     ///
     /// - the original grant, with the time that is left of it;
     /// - the place in the queue, which is kept for another [`Acquire::wait`];
-    /// - [`AcquireError::Ended`]. The table remembers the latest ended request of each name, and all those that shared
-    ///   it, for [`Limits::remember_for`](super::Limits::remember_for).
+    /// - [`AcquireError::Ended`]. The table remembers the latest ended request of each name, and
+    ///   all those that shared it, for [`Limits::remember_for`](super::Limits::remember_for).
     ///
-    /// The next in the queue is granted the lease by the command that frees it, or by [`expire`](Self::expire). If it
-    /// wants to share the lease, those right behind it that want to share are granted it too. The lease runs from that
-    /// moment. The waiter learns of it by a retry or by an [event](Self::poll_event).
+    /// The next in the queue is granted the lease by the command that frees it, or by
+    /// [`expire`](Self::expire). If it wants to share the lease, those right behind it that want to
+    /// share are granted it too. The lease runs from that moment. The waiter learns of it by a
+    /// retry or by an [event](Self::poll_event).
     ///
     /// # Errors
     ///
-    /// [`AcquireError`] if the lease cannot be granted and the request does not wait, or if a limit is exceeded. The
-    /// table is unchanged.
+    /// [`AcquireError`] if the lease cannot be granted and the request does not wait, or if a limit
+    /// is exceeded. The table is unchanged.
     pub fn acquire_with(
         &mut self,
         now: Instant,
@@ -147,7 +153,8 @@ impl LeaseTable {
 
     /// The number of the request, or a unique one for a request without a number.
     ///
-    /// Each request that is not refused uses up a token or a queue number, so their sum is never the same twice.
+    /// Each request that is not refused uses up a token or a queue number, so their sum is never
+    /// the same twice.
     pub(super) fn request_id(&self, request: &Acquire<'_>) -> u128 {
         let used = u128::from(self.last_token.0) + u128::from(self.last_number);
         request.request.unwrap_or(u128::MAX - used)
@@ -259,7 +266,8 @@ impl LeaseTable {
         waits: bool,
     ) -> Result<(), AcquireError> {
         let max = self.limits.max_leases as usize;
-        // Forgetting one grant of a shared name frees nothing for other names, so check again after each.
+        // Forgetting one grant of a shared name frees nothing for other names, so check again after
+        // each.
         while self.records.entries.len() + self.waiting as usize >= max
             && self.needs_entry(name, mode, waits)
         {

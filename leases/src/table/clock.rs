@@ -8,39 +8,44 @@ use super::LeaseTable;
 
 /// The clock with which a leader stamps the commands of a replicated lease table.
 ///
-/// The monotonic clocks of two machines are unrelated. If a new leader used its own clock, leases would end immediately
-/// or never. Instead it continues the clock of the table: from the latest instant that it has applied, at the speed of
-/// its own clock. The time between that instant and the first command of the new leader is not counted. So a change of
-/// leader makes leases longer, never shorter, and touches none of them.
+/// The monotonic clocks of two machines are unrelated. If a new leader used its own clock, leases
+/// would end immediately or never. Instead it continues the clock of the table: from the latest
+/// instant that it has applied, at the speed of its own clock. The time between that instant and
+/// the first command of the new leader is not counted. So a change of leader makes leases longer,
+/// never shorter, and touches none of them.
 ///
 /// Create this clock when the new leader has applied all commands of its predecessors.
 ///
 /// # The leader has to tick
 ///
-/// A new leader only knows the time that is in the log. If the last command was long ago, all the time since then is
-/// lost. If leaders change more often than leases expire, the lease of a dead holder **never ends**.
+/// A new leader only knows the time that is in the log. If the last command was long ago, all the
+/// time since then is lost. If leaders change more often than leases expire, the lease of a dead
+/// holder **never ends**.
 ///
 /// So a leader replicates [`LeaseTable::tick`] when there was no other command for a while.
-/// [`next_tick`](Self::next_tick) says when. An interval of one second suits most systems: after a change of leader
-/// clients wait at most one second longer, and the log grows by one small entry per second while there are leases and
-/// no other commands. For leases of minutes use a tenth of their time.
+/// [`next_tick`](Self::next_tick) says when. An interval of one second suits most systems: after a
+/// change of leader clients wait at most one second longer, and the log grows by one small entry
+/// per second while there are leases and no other commands. For leases of minutes use a tenth of
+/// their time.
 ///
 /// # A stamp belongs to its term
 ///
-/// A command must enter the log in the term in which it was stamped. Between two terms the log's time stands still, so an
-/// earlier stamp can be ahead of it, and would end leases early. For the same reason, read your own clock after the table's
-/// time when you call [`continue_from`](Self::continue_from).
+/// A command must enter the log in the term in which it was stamped. Between two terms the log's
+/// time stands still, so an earlier stamp can be ahead of it, and would end leases early. For the
+/// same reason, read your own clock after the table's time when you call
+/// [`continue_from`](Self::continue_from).
 ///
 /// # Why not expire leases on the leader?
 ///
-/// etcd's leader decides that a lease has expired and replicates the decision. This design avoids three of its
-/// problems:
+/// etcd's leader decides that a lease has expired and replicates the decision. This design avoids
+/// three of its problems:
 ///
-/// - A new leader of etcd renews every lease before it answers (etcd PR #9699, #9496). Here it notes two instants.
-/// - A change of leader restarts the whole time to live of each lease, unless checkpoints were written (#9888, #9924).
-///   Here a lease grows by at most the outage and one tick.
-/// - A leader that was paused revoked leases that its successor had renewed (#15247). Here the stamps in the log
-///   decide, and all replicas apply them in the same order.
+/// - A new leader of etcd renews every lease before it answers (etcd PR #9699, #9496). Here it
+///   notes two instants.
+/// - A change of leader restarts the whole time to live of each lease, unless checkpoints were
+///   written (#9888, #9924). Here a lease grows by at most the outage and one tick.
+/// - A leader that was paused revoked leases that its successor had renewed (#15247). Here the
+///   stamps in the log decide, and all replicas apply them in the same order.
 ///
 /// Like [`SafeUntil`](crate::SafeUntil), this assumes that the drift of all clocks is bounded.
 ///
@@ -91,8 +96,8 @@ pub struct LeaseClock {
 }
 
 impl LeaseClock {
-    /// Continues from `table`, a [`LeaseTable::now`](crate::LeaseTable::now), at the moment when the leader's own clock
-    /// shows `own`.
+    /// Continues from `table`, a [`LeaseTable::now`](crate::LeaseTable::now), at the moment when
+    /// the leader's own clock shows `own`.
     pub const fn continue_from(table: Instant, own: Instant) -> Self {
         Self { table, own }
     }
@@ -102,8 +107,8 @@ impl LeaseClock {
         self.table.saturating_add(own.since(self.own))
     }
 
-    /// When to replicate a [`LeaseTable::tick`], on the leader's own clock: `every` after the latest command. `None` if
-    /// nothing in the table can expire.
+    /// When to replicate a [`LeaseTable::tick`], on the leader's own clock: `every` after the
+    /// latest command. `None` if nothing in the table can expire.
     pub fn next_tick(&self, table: &LeaseTable, every: Duration) -> Option<Instant> {
         table.next_expiry()?;
         let latest = self.own.saturating_add(table.now().since(self.table));

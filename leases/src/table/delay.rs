@@ -23,8 +23,8 @@ impl LeaseTable {
 
     /// The end of the delay, if the name is free but delayed at `now`.
     ///
-    /// While somebody still shares the lease, others may join: the delay only holds back those that come after all
-    /// sharers.
+    /// While somebody still shares the lease, others may join: the delay only holds back those that
+    /// come after all sharers.
     pub(super) fn delayed_until(&self, main: u32, now: Instant) -> Option<Instant> {
         let (until, _) = self.records.contention.get(&main)?.delayed?;
         let is_free = self.records.holders(main, now).next().is_none();

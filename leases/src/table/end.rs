@@ -62,7 +62,8 @@ impl LeaseTable {
     /// Ends the grants of a name that have expired by `now`, and serves its queue.
     pub(super) fn catch_up(&mut self, main: u32, now: Instant) {
         self.serve_queue(main, now);
-        // Each round ends one grant. A request from the queue can expire immediately, if its time to live is zero.
+        // Each round ends one grant. A request from the queue can expire immediately, if its time
+        // to live is zero.
         while let Some((at, deadline)) = self.expired_grant(main, now) {
             self.end_expired(at, deadline, now);
             self.serve_queue(main, now);

@@ -76,7 +76,8 @@ pub enum AcquireError {
         "cannot bind lease {name:?} to {session}, which has ended or never existed. Open a new session"
     )]
     NoSession { name: String, session: SessionId },
-    /// [`Acquire::wait`](super::Acquire::wait) is longer than [`Limits::max_wait`](super::Limits::max_wait).
+    /// [`Acquire::wait`](super::Acquire::wait) is longer than
+    /// [`Limits::max_wait`](super::Limits::max_wait).
     #[error("cannot wait for {asked:?}: the limit is {max:?}. Wait for less, and retry")]
     Wait { asked: Duration, max: Duration },
     /// The lock delay is longer than [`Limits::max_lock_delay`](super::Limits::max_lock_delay).
@@ -111,8 +112,8 @@ pub enum AcquireError {
 
 /// Why a lease was not renewed. The table is unchanged.
 ///
-/// After [`Ended`](Self::Ended) or [`Superseded`](Self::Superseded) the caller holds nothing. It must stop its work
-/// under the lease. To go on, it needs a new grant with a new token.
+/// After [`Ended`](Self::Ended) or [`Superseded`](Self::Superseded) the caller holds nothing. It
+/// must stop its work under the lease. To go on, it needs a new grant with a new token.
 #[derive(Clone, Debug, Eq, PartialEq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]

@@ -8,7 +8,8 @@ use quorate_clocks::Instant;
 use super::SessionId;
 use crate::{FencingToken, Mode};
 
-/// Something that happened to a lease, from [`LeaseTable::poll_event`](crate::LeaseTable::poll_event).
+/// Something that happened to a lease, from
+/// [`LeaseTable::poll_event`](crate::LeaseTable::poll_event).
 ///
 /// The token tells grants of the same name apart.
 ///
@@ -36,8 +37,8 @@ use crate::{FencingToken, Mode};
 pub enum LeaseEvent {
     /// A lease was granted.
     ///
-    /// A client that waited must repeat its request before it acts. Its deadline counts from sending that request,
-    /// because nobody knows how long this event was on its way.
+    /// A client that waited must repeat its request before it acts. Its deadline counts from
+    /// sending that request, because nobody knows how long this event was on its way.
     Granted {
         name: String,
         owner: String,
@@ -90,8 +91,8 @@ pub enum LeaseEvent {
         /// The client closed it.
         closed: bool,
     },
-    /// Events were dropped here, because [`Limits::max_events`](crate::Limits::max_events) events waited to be polled.
-    /// Read the state that you need from the table.
+    /// Events were dropped here, because [`Limits::max_events`](crate::Limits::max_events) events
+    /// waited to be polled. Read the state that you need from the table.
     Missed { count: u64 },
 }
 

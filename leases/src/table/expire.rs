@@ -7,8 +7,8 @@ use quorate_clocks::Instant;
 use super::end::End;
 use super::{Expired, LeaseTable};
 
-/// The most ended leases that one call of [`LeaseTable::expire`] forgets, so that its work is bounded. The others are
-/// forgotten later, or when the table needs their room.
+/// The most ended leases that one call of [`LeaseTable::expire`] forgets, so that its work is
+/// bounded. The others are forgotten later, or when the table needs their room.
 const FORGET_AT_ONCE: usize = 64;
 
 /// What [`LeaseTable::expire_step`] did.
@@ -25,21 +25,25 @@ impl Step {
 }
 
 impl LeaseTable {
-    /// Ends all leases that have expired by `now`, and returns them: the earliest first, those of one instant by
-    /// token. Each lease is returned once.
+    /// Ends all leases that have expired by `now`, and returns them: the earliest first, those of
+    /// one instant by token. Each lease is returned once.
     ///
     /// A lease ends when its time has passed, even if nobody calls this. Call it, for example at
-    /// [`next_expiry`](Self::next_expiry), to learn of ended leases, to serve the queues and to free memory.
+    /// [`next_expiry`](Self::next_expiry), to learn of ended leases, to serve the queues and to
+    /// free memory.
     ///
-    /// Leases whose place in the table was needed earlier are not returned. They were ended by the next request for
-    /// the same name, or by any request when the table was full. There is an [event](Self::poll_event) for them too.
+    /// Leases whose place in the table was needed earlier are not returned. They were ended by the
+    /// next request for the same name, or by any request when the table was full. There is an
+    /// [event](Self::poll_event) for them too.
     ///
-    /// This is a command like the others: all replicas apply it at the same place of the log, with the same instant.
+    /// This is a command like the others: all replicas apply it at the same place of the log, with
+    /// the same instant.
     pub fn expire(&mut self, now: Instant) -> Vec<Expired> {
         core::iter::from_fn(|| self.expire_next(now)).collect()
     }
 
-    /// Like [`expire`](Self::expire), but ends one lease per call. Returns `None` if no further lease has expired.
+    /// Like [`expire`](Self::expire), but ends one lease per call. Returns `None` if no further
+    /// lease has expired.
     pub fn expire_next(&mut self, now: Instant) -> Option<Expired> {
         loop {
             match self.expire_step(now) {
@@ -50,8 +54,8 @@ impl LeaseTable {
         }
     }
 
-    /// Like [`expire`](Self::expire), but takes at most `max` steps. Ending a lease, a delay, a wait or an empty
-    /// session is one step each. Call it again until there is nothing left to do.
+    /// Like [`expire`](Self::expire), but takes at most `max` steps. Ending a lease, a delay, a
+    /// wait or an empty session is one step each. Call it again until there is nothing left to do.
     ///
     /// ```
     /// use core::time::Duration;
@@ -81,12 +85,12 @@ impl LeaseTable {
         ended
     }
 
-    /// Sorts up to `steps` expired leases, each in constant time, so that [`expire_next`](Self::expire_next) need not.
-    /// Returns `false` if all are sorted.
+    /// Sorts up to `steps` expired leases, each in constant time, so that
+    /// [`expire_next`](Self::expire_next) need not. Returns `false` if all are sorted.
     ///
-    /// It changes no answer and is not a command: a replica may call it whenever it is idle. Use it if very many leases
-    /// expire at the same nanosecond, or would have without a renewal. Otherwise the next `expire_next` has to look at
-    /// all of them.
+    /// It changes no answer and is not a command: a replica may call it whenever it is idle. Use it
+    /// if very many leases expire at the same nanosecond, or would have without a renewal.
+    /// Otherwise the next `expire_next` has to look at all of them.
     pub fn sort_ended(&mut self, steps: usize) -> bool {
         let now = self.now;
         (0..steps).all(|_| self.records.sort(now))
@@ -94,8 +98,9 @@ impl LeaseTable {
 
     /// When to call [`expire`](Self::expire) next. `None` if nothing can expire.
     ///
-    /// Nothing ends before this instant; the first lease may end somewhat later. The instant is in the past if
-    /// something has ended since the last `expire`. Every command that succeeds may change it.
+    /// Nothing ends before this instant; the first lease may end somewhat later. The instant is in
+    /// the past if something has ended since the last `expire`. Every command that succeeds may
+    /// change it.
     ///
     /// It may differ between replicas, so the replicated state must not depend on it.
     pub fn next_expiry(&self) -> Option<Instant> {

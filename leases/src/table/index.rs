@@ -8,8 +8,8 @@ use super::slab::{NONE, Slab};
 
 /// Entries by name.
 ///
-/// Clients choose the names, so they are hashed with a secret. Without it nobody can choose names that collide. The
-/// order of the hash table has no influence on any answer.
+/// Clients choose the names, so they are hashed with a secret. Without it nobody can choose names
+/// that collide. The order of the hash table has no influence on any answer.
 #[derive(Clone)]
 pub(super) struct NameIndex {
     secret: Secret,
@@ -90,8 +90,8 @@ impl NumberIndex {
 
 /// Hashes a number. The table counts the numbers itself, so no secret is needed.
 ///
-/// Consecutive numbers stay neighbours, because leases are mostly renewed in the order in which they were granted. The
-/// top seven bits are mixed: the hash table uses them to tell entries apart.
+/// Consecutive numbers stay neighbours, because leases are mostly renewed in the order in which
+/// they were granted. The top seven bits are mixed: the hash table uses them to tell entries apart.
 const fn spread(number: u64) -> u64 {
     let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     number & (u64::MAX >> 7) | mixed & !(u64::MAX >> 7)

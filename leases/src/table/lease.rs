@@ -10,8 +10,8 @@ use crate::{FencingToken, Mode};
 
 /// The answer when a lease was granted or renewed.
 ///
-/// A holder does not use `expires_at`, which is on the clock of the table. It computes a deadline on its own clock from
-/// `remaining`: see [`SafeUntil`](crate::SafeUntil).
+/// A holder does not use `expires_at`, which is on the clock of the table. It computes a deadline
+/// on its own clock from `remaining`: see [`SafeUntil`](crate::SafeUntil).
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub struct Grant {
@@ -41,8 +41,9 @@ pub struct Lease<'a> {
     pub name: &'a str,
     pub owner: &'a str,
     pub token: FencingToken,
-    /// The [number of the request](crate::Acquire::request) that was granted. If a table goes back to an earlier state, it
-    /// can grant a token twice, and only this number tells the two grants apart.
+    /// The [number of the request](crate::Acquire::request) that was granted. If a table goes back
+    /// to an earlier state, it can grant a token twice, and only this number tells the two grants
+    /// apart.
     pub request: u128,
     pub mode: Mode,
     /// When the lease ends unless it is renewed, on the table's clock.
@@ -96,6 +97,7 @@ pub enum Cancelled {
     Left,
     /// The request had been granted, and the grant is released.
     Released(FencingToken),
-    /// The request neither waits nor holds the lease: it never arrived, has ended, or was cancelled before.
+    /// The request neither waits nor holds the lease: it never arrived, has ended, or was cancelled
+    /// before.
     Nothing,
 }

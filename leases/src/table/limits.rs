@@ -4,8 +4,8 @@ use core::time::Duration;
 
 /// The limits of a [`LeaseTable`](crate::LeaseTable).
 ///
-/// Each command is checked against them. A snapshot that was made under wider limits is restored completely; the table
-/// then accepts no new name until it is below its limit.
+/// Each command is checked against them. A snapshot that was made under wider limits is restored
+/// completely; the table then accepts no new name until it is below its limit.
 ///
 /// ```
 /// use core::time::Duration;
@@ -16,8 +16,8 @@ use core::time::Duration;
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct Limits {
-    /// Maximum number of grants: current ones, remembered ones, and one for each request that waits. A contended name
-    /// without a grant of its own counts as one too. Default: 100,000.
+    /// Maximum number of grants: current ones, remembered ones, and one for each request that
+    /// waits. A contended name without a grant of its own counts as one too. Default: 100,000.
     ///
     /// A full table forgets ended leases early. If there is none, new requests fail.
     pub max_leases: u32,
@@ -25,13 +25,13 @@ pub struct Limits {
     pub max_name_bytes: u16,
     /// Maximum length of an owner, in bytes of UTF-8. Default: 255.
     pub max_owner_bytes: u16,
-    /// Shortest time to live. Default: 1 s. It should be several round trips to the table, so that a holder can renew
-    /// in time.
+    /// Shortest time to live. Default: 1 s. It should be several round trips to the table, so that
+    /// a holder can renew in time.
     pub min_ttl: Duration,
     /// Longest time to live. Default: 1 h. A dead holder blocks its name for up to this time.
     pub max_ttl: Duration,
-    /// How long the table remembers an ended lease, to recognize a late retry of its request. Default: 60 s. Make it
-    /// longer than the time over which clients retry.
+    /// How long the table remembers an ended lease, to recognize a late retry of its request.
+    /// Default: 60 s. Make it longer than the time over which clients retry.
     pub remember_for: Duration,
     /// Maximum number of requests that wait for one name. Default: 1,000.
     pub max_waiting_per_name: u32,
@@ -43,12 +43,13 @@ pub struct Limits {
     pub max_lock_delay: Duration,
     /// Who may [steal](crate::LeaseTable::steal) a lease. Default: nobody.
     pub steal: StealPolicy,
-    /// Maximum number of sessions, including ended ones whose leases are not freed yet. Default: 10,000.
+    /// Maximum number of sessions, including ended ones whose leases are not freed yet.
+    /// Default: 10,000.
     pub max_sessions: u32,
     /// Maximum number of watches, of all names and sessions. Default: 10,000.
     pub max_watches: u32,
-    /// Maximum number of events that wait to be polled. Default: 1,000. Further events are dropped and counted. `0`
-    /// disables events.
+    /// Maximum number of events that wait to be polled. Default: 1,000. Further events are dropped
+    /// and counted. `0` disables events.
     pub max_events: u32,
 }
 
@@ -59,8 +60,8 @@ pub struct Limits {
 pub enum StealPolicy {
     #[default]
     Nobody,
-    /// The owner that holds the lease: after a restart it takes over from its former self. The caller must authenticate
-    /// owners.
+    /// The owner that holds the lease: after a restart it takes over from its former self. The
+    /// caller must authenticate owners.
     SameOwner,
     /// Everybody who can call the table. The caller must authorize them.
     Anybody,

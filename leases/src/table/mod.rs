@@ -1,6 +1,7 @@
 //! The lock service: grants leases, and ends them.
 //!
-//! [`LeaseTable`] is the service itself. The other types are its requests, answers, events and errors.
+//! [`LeaseTable`] is the service itself. The other types are its requests, answers, events and
+//! errors.
 //!
 //! With the clock of the machine:
 //!
@@ -78,21 +79,27 @@ use watch::Watches;
 
 /// Leases by name. Each has one holder, or several that share it, for a limited time.
 ///
-/// - **A grant is known by its token.** Only the token renews and releases it. The owner's name identifies nobody: an
-///   owner whose lease expired and who acquired it again is a new holder, and its own late messages cannot harm it.
-/// - **Tokens only grow**, over all names of the table. No token is granted twice, even after a restore.
+/// - **A grant is known by its token.** Only the token renews and releases it. The owner's name
+///   identifies nobody: an owner whose lease expired and who acquired it again is a new holder, and
+///   its own late messages cannot harm it.
+/// - **Tokens only grow**, over all names of the table. No token is granted twice, even after a
+///   restore.
 /// - **A retry is not a second request.** A client that may lose the answer gives its request a
-///   [number](Acquire::request), and gets the same grant again ([`acquire_once`](Self::acquire_once)).
+///   [number](Acquire::request), and gets the same grant again
+///   ([`acquire_once`](Self::acquire_once)).
 /// - **Time never runs backwards.** An instant before the latest one counts as the latest one.
-/// - **An expired lease has ended**, even if nobody has called [`expire`](Self::expire), and cannot be renewed.
-/// - **Queues are fair.** Requests are served in the order in which they came. Readers do not overtake a writer that
-///   waits.
+/// - **An expired lease has ended**, even if nobody has called [`expire`](Self::expire), and cannot
+///   be renewed.
+/// - **Queues are fair.** Requests are served in the order in which they came. Readers do not
+///   overtake a writer that waits.
 ///
-/// The table is deterministic: it depends on its commands and their instants alone. Apply the same commands in the same
-/// order on several replicas, and all tables are the same, byte for byte ([`snapshot`](Self::snapshot)). Use a
-/// [`LeaseClock`] for the instants, because the clock changes with the leader.
+/// The table is deterministic: it depends on its commands and their instants alone. Apply the same
+/// commands in the same order on several replicas, and all tables are the same, byte for byte
+/// ([`snapshot`](Self::snapshot)). Use a [`LeaseClock`] for the instants, because the clock changes
+/// with the leader.
 ///
-/// A holder may be paused and write after its lease has expired. Only a [`Fence`](crate::Fence) prevents that.
+/// A holder may be paused and write after its lease has expired. Only a [`Fence`](crate::Fence)
+/// prevents that.
 ///
 /// | to | use |
 /// |---|---|
@@ -142,8 +149,8 @@ pub struct LeaseTable {
     /// The last number of an alarm.
     last_number: u64,
     records: Records,
-    /// When requests stop waiting and delays end, with the number of the alarm. The value is the main entry of the
-    /// name.
+    /// When requests stop waiting and delays end, with the number of the alarm. The value is the
+    /// main entry of the name.
     alarms: BTreeMap<(Instant, u64), u32>,
     /// The number of requests that wait, for all names.
     waiting: u32,
@@ -153,28 +160,32 @@ pub struct LeaseTable {
 }
 
 impl LeaseTable {
-    /// An empty table. Its first grant has token 1, so use it only with resources whose fences are new too.
+    /// An empty table. Its first grant has token 1, so use it only with resources whose fences are
+    /// new too.
     ///
-    /// Clients choose the names, so the table hashes them with a secret from the operating system. Without the feature
-    /// `std` everybody knows the secret: set one with [`with_hash_secret`](Self::with_hash_secret).
+    /// Clients choose the names, so the table hashes them with a secret from the operating system.
+    /// Without the feature `std` everybody knows the secret: set one with
+    /// [`with_hash_secret`](Self::with_hash_secret).
     pub fn new(limits: Limits) -> Self {
         Self::with_tokens_after(limits, FencingToken::NONE)
     }
 
-    /// An empty table whose tokens are all larger than `last`, to replace a table that was lost. Take `last` from the
-    /// fences: it is the newest token that any of them has seen.
+    /// An empty table whose tokens are all larger than `last`, to replace a table that was lost.
+    /// Take `last` from the fences: it is the newest token that any of them has seen.
     ///
     /// Clients that waited in the lost table must send new requests, without the number of their
-    /// [place](Place::request). The new table may give the same number to another request, and both would get the same
-    /// lease.
+    /// [place](Place::request). The new table may give the same number to another request, and both
+    /// would get the same lease.
     pub fn with_tokens_after(limits: Limits, last: FencingToken) -> Self {
         Self::empty(limits, last, Secret::random())
     }
 
-    /// Makes the token of the next grant at least `next`. Never lowers it, and leaves all grants as they are.
+    /// Makes the token of the next grant at least `next`. Never lowers it, and leaves all grants as
+    /// they are.
     ///
-    /// A table that is restored from an old snapshot would grant its later tokens again. To prevent that, pass the time in
-    /// microseconds since 1970 before each grant. This is a command: replicas must apply it in the same order.
+    /// A table that is restored from an old snapshot would grant its later tokens again. To prevent
+    /// that, pass the time in microseconds since 1970 before each grant. This is a command:
+    /// replicas must apply it in the same order.
     ///
     /// ```
     /// use core::time::Duration;
@@ -194,7 +205,8 @@ impl LeaseTable {
         self.last_token = self.last_token.max(before);
     }
 
-    /// Sets the secret that names are hashed with. It changes no answer, so each replica may have its own.
+    /// Sets the secret that names are hashed with. It changes no answer, so each replica may have
+    /// its own.
     #[must_use]
     pub fn with_hash_secret(self, secret: [u64; 2]) -> Self {
         let bytes = self.snapshot();
@@ -216,7 +228,8 @@ impl LeaseTable {
         }
     }
 
-    /// The holder of `name` at `now`. Of several that share the lease, the one with the oldest grant.
+    /// The holder of `name` at `now`. Of several that share the lease, the one with the oldest
+    /// grant.
     pub fn get(&self, now: Instant, name: &str) -> Option<Lease<'_>> {
         self.holders(now, name).next()
     }
@@ -263,9 +276,9 @@ impl LeaseTable {
 
     /// The next event, in the order in which things happened. Every command may add events.
     ///
-    /// At most [`Limits::max_events`] wait to be polled. Further events are dropped and reported as one
-    /// [`LeaseEvent::Missed`]. Events are not part of a snapshot and change no answer, so each replica may poll them or
-    /// not.
+    /// At most [`Limits::max_events`] wait to be polled. Further events are dropped and reported as
+    /// one [`LeaseEvent::Missed`]. Events are not part of a snapshot and change no answer, so each
+    /// replica may poll them or not.
     pub fn poll_event(&mut self) -> Option<LeaseEvent> {
         self.events.pop()
     }

@@ -17,7 +17,8 @@ impl LeaseTable {
         main.map_or(0, |main| self.queue_len(main))
     }
 
-    /// The name, the owner and the place of each request that waits. The order of the names differs between replicas.
+    /// The name, the owner and the place of each request that waits. The order of the names differs
+    /// between replicas.
     ///
     /// ```
     /// use core::time::Duration;
@@ -55,11 +56,11 @@ impl LeaseTable {
             })
     }
 
-    /// Withdraws a request: one that waits leaves the queue, and one that was granted releases its lease. Cancelling
-    /// again does nothing.
+    /// Withdraws a request: one that waits leaves the queue, and one that was granted releases its
+    /// lease. Cancelling again does nothing.
     ///
-    /// Call this when a client gives up waiting. It cannot know whether it was granted the lease in the meantime, and
-    /// would block the others until that grant expires (CURATOR-62).
+    /// Call this when a client gives up waiting. It cannot know whether it was granted the lease in
+    /// the meantime, and would block the others until that grant expires (CURATOR-62).
     ///
     /// ```
     /// use core::time::Duration;
@@ -225,7 +226,8 @@ impl LeaseTable {
         while self.expired_grant(main, now).is_none() && self.serve_first(main, now) {}
     }
 
-    /// Returns whether the first request left the queue, because it was granted or had stopped waiting.
+    /// Returns whether the first request left the queue, because it was granted or had stopped
+    /// waiting.
     fn serve_first(&mut self, main: u32, now: Instant) -> bool {
         let contention = self.records.contention.get(&main);
         let first = contention.and_then(|contention| contention.queue.first_key_value());

@@ -15,11 +15,11 @@ use super::slab::{NONE, Slab};
 use super::timeline::{Deadlines, Rank, Timeline};
 use crate::{FencingToken, Mode};
 
-/// Each name has one *main* entry. Functions take an entry by its index, `at`, or a name by that of its main entry,
-/// `main`.
+/// Each name has one *main* entry. Functions take an entry by its index, `at`, or a name by that of
+/// its main entry, `main`.
 ///
-/// A current grant is in `ends` or in the list of its session. An ended one is in `ended`, in the order in which they
-/// are forgotten.
+/// A current grant is in `ends` or in the list of its session. An ended one is in `ended`, in the
+/// order in which they are forgotten.
 #[derive(Clone)]
 pub(super) struct Records {
     pub(super) entries: Slab<Entry>,
@@ -197,7 +197,8 @@ impl Records {
         }
     }
 
-    /// Marks a grant as ended. `forget_at` must not be earlier than that of any grant that ended before.
+    /// Marks a grant as ended. `forget_at` must not be earlier than that of any grant that ended
+    /// before.
     pub(super) fn end(&mut self, at: u32, released: bool, forget_at: Instant) {
         self.unlink(at);
         let main = self.main(at);
@@ -287,7 +288,8 @@ impl Records {
         self.tidy(main);
     }
 
-    /// Removes the parts of a name that it no longer needs, and the name itself if it has no grants and no queue.
+    /// Removes the parts of a name that it no longer needs, and the name itself if it has no grants
+    /// and no queue.
     pub(super) fn tidy(&mut self, main: u32) {
         if let Some(contention) = self.contention.get_mut(&main) {
             let own = self.entries.get(main).filter(|entry| entry.is_granted());
@@ -311,8 +313,8 @@ impl Records {
         }
     }
 
-    /// Sorts at most one expired lease or session, in constant time. Returns `false` when all that expired by `now` are
-    /// sorted.
+    /// Sorts at most one expired lease or session, in constant time. Returns `false` when all that
+    /// expired by `now` are sorted.
     pub(super) fn sort(&mut self, now: Instant) -> bool {
         self.ends.step(now, &mut LeaseEnds(&mut self.entries)) || self.sort_sessions(now)
     }

@@ -16,8 +16,8 @@ impl LeaseTable {
     ///
     /// # Errors
     ///
-    /// [`RenewError`] if this grant does not hold the lease. An expired grant cannot be renewed, even if nobody else
-    /// has the lease.
+    /// [`RenewError`] if this grant does not hold the lease. An expired grant cannot be renewed,
+    /// even if nobody else has the lease.
     pub fn renew(
         &mut self,
         now: Instant,

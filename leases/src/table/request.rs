@@ -38,27 +38,29 @@ use crate::Mode;
 pub struct Acquire<'a> {
     pub name: &'a str,
     pub owner: &'a str,
-    /// A number that makes the request safe to retry. By default the table chooses one, which is enough if the answer
-    /// cannot get lost.
+    /// A number that makes the request safe to retry. By default the table chooses one, which is
+    /// enough if the answer cannot get lost.
     ///
-    /// Over a network, choose a number and use it for every attempt. **Never use it for another request of the same
-    /// owner name**, even after a restart: the second request would get the grant of the first, or be told that it has
-    /// ended. Draw the number at random, like a UUID, or combine a counter with the incarnation of the owner, as
-    /// [`RequestId`](crate::RequestId) does. The last 2⁶⁵ numbers are reserved for the table.
+    /// Over a network, choose a number and use it for every attempt. **Never use it for another
+    /// request of the same owner name**, even after a restart: the second request would get the
+    /// grant of the first, or be told that it has ended. Draw the number at random, like a UUID, or
+    /// combine a counter with the incarnation of the owner, as [`RequestId`](crate::RequestId)
+    /// does. The last 2⁶⁵ numbers are reserved for the table.
     pub request: Option<u128>,
     /// By default [`Mode::Exclusive`].
     pub mode: Mode,
     pub term: Term,
-    /// For how long to wait in the queue if the lease is not free. By default the request does not wait.
+    /// For how long to wait in the queue if the lease is not free. By default the request does not
+    /// wait.
     ///
-    /// Each retry with the [same number](Place::request) starts this time again, so a client that waits has to show
-    /// that it is alive.
+    /// Each retry with the [same number](Place::request) starts this time again, so a client that
+    /// waits has to show that it is alive.
     pub wait: Option<Duration>,
-    /// For how long nobody gets the lease after it ended without a release. By default zero. Others that shared the
-    /// lease keep it, and more can still join them.
+    /// For how long nobody gets the lease after it ended without a release. By default zero. Others
+    /// that shared the lease keep it, and more can still join them.
     ///
-    /// This gives writes of the old holder time to arrive before those of the new one, at resources without a fence. It
-    /// is Chubby's lock-delay (Burrows, OSDI 2006, section 2.4).
+    /// This gives writes of the old holder time to arrive before those of the new one, at resources
+    /// without a fence. It is Chubby's lock-delay (Burrows, OSDI 2006, section 2.4).
     pub lock_delay: Duration,
 }
 
@@ -151,7 +153,8 @@ impl Acquired {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub struct Place {
-    /// The number of the request, to [retry](Acquire::request) or [cancel](crate::LeaseTable::cancel) it.
+    /// The number of the request, to [retry](Acquire::request) or
+    /// [cancel](crate::LeaseTable::cancel) it.
     pub request: u128,
     /// The number of requests that are served first.
     pub ahead: u32,

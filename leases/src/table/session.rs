@@ -12,7 +12,8 @@ use super::index::Numbered;
 use super::slab::Slab;
 use super::timeline::Rank;
 
-/// The number of a session of a [`LeaseTable`](crate::LeaseTable). No two sessions have the same, even after a restore.
+/// The number of a session of a [`LeaseTable`](crate::LeaseTable). No two sessions have the same,
+/// even after a restore.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct SessionId(pub u64);
 
@@ -81,8 +82,9 @@ impl Session {
         now < self.deadline
     }
 
-    /// Among sessions and leases that end at the same instant, a session comes where its oldest lease does, and without
-    /// leases after all of them. So its rank only grows when it loses leases.
+    /// Among sessions and leases that end at the same instant, a session comes where its oldest
+    /// lease does, and without leases after all of them. So its rank only grows when it loses
+    /// leases.
     pub(super) fn rank(&self, entries: &Slab<Entry>) -> Rank {
         let first = self.leases.first().and_then(|at| entries.get(at));
         (first.map_or(u64::MAX, |entry| entry.token.0), self.id.0)

@@ -16,8 +16,8 @@ use super::{LeaseEvent, LeaseTable, SessionError, SessionGrant, SessionId};
 impl LeaseTable {
     /// Opens a session. It ends after `ttl`, unless [`keep_alive`](Self::keep_alive) extends it.
     ///
-    /// A lease that is acquired [in a session](super::Acquire::in_session) lasts exactly as long as the session. So a
-    /// client with a thousand leases keeps them all with one message.
+    /// A lease that is acquired [in a session](super::Acquire::in_session) lasts exactly as long as
+    /// the session. So a client with a thousand leases keeps them all with one message.
     ///
     /// If the answer is lost, open another session. The first one expires unused.
     ///
@@ -42,8 +42,8 @@ impl LeaseTable {
     ///
     /// # Errors
     ///
-    /// [`SessionError::Ttl`] if `ttl` is outside the limits for leases; [`SessionError::Full`] if there are too many
-    /// sessions.
+    /// [`SessionError::Ttl`] if `ttl` is outside the limits for leases; [`SessionError::Full`] if
+    /// there are too many sessions.
     pub fn open_session(
         &mut self,
         now: Instant,
@@ -65,11 +65,13 @@ impl LeaseTable {
         Ok(SessionGrant::new(id, expires_at, now))
     }
 
-    /// Extends a session and all its leases by the session's time to live from `now`. Takes constant time.
+    /// Extends a session and all its leases by the session's time to live from `now`. Takes
+    /// constant time.
     ///
     /// # Errors
     ///
-    /// [`SessionError::Ended`] if the session has ended. It does not come back, and neither do its leases.
+    /// [`SessionError::Ended`] if the session has ended. It does not come back, and neither do its
+    /// leases.
     pub fn keep_alive(
         &mut self,
         now: Instant,
@@ -84,8 +86,8 @@ impl LeaseTable {
         Ok(SessionGrant::new(session, open.deadline, now))
     }
 
-    /// Ends a session. All its leases count as released immediately. [`expire`](Self::expire), or the next request for
-    /// their names, frees them.
+    /// Ends a session. All its leases count as released immediately. [`expire`](Self::expire), or
+    /// the next request for their names, frees them.
     ///
     /// # Errors
     ///
@@ -113,8 +115,8 @@ impl LeaseTable {
         found.is_open(now).then_some(at)
     }
 
-    /// Takes one step to clean up a session that has ended: ends a request that waits, a watch or a lease of it, or
-    /// removes the session.
+    /// Takes one step to clean up a session that has ended: ends a request that waits, a watch or a
+    /// lease of it, or removes the session.
     pub(super) fn expire_session_step(&mut self, due: Due, now: Instant) -> Step {
         let (deadline, rank, at) = due;
         let Some(session) = self.records.sessions.get_mut(at) else {

@@ -1,6 +1,7 @@
 //! Leases with several holders.
 //!
-//! The first holder of a shared lease is in the main entry of the name, and each further one in an entry beside it.
+//! The first holder of a shared lease is in the main entry of the name, and each further one in an
+//! entry beside it.
 
 use quorate_clocks::Instant;
 
@@ -28,7 +29,8 @@ impl Records {
     pub(super) fn grants(&self, main: u32) -> impl Iterator<Item = u32> {
         let token = self.entries.get(main).map(|entry| entry.token);
         let token = token.unwrap_or(FencingToken::NONE);
-        // A newer holder may have taken the main entry after its first holder left, so that is not always the oldest.
+        // A newer holder may have taken the main entry after its first holder left, so that is not
+        // always the oldest.
         let beside = self
             .contention
             .get(&main)

@@ -2,8 +2,8 @@
 
 use alloc::vec::Vec;
 
-/// The number of values in a chunk. Growing adds a chunk and copies nothing, so a table of a million leases does not
-/// pause.
+/// The number of values in a chunk. Growing adds a chunk and copies nothing, so a table of a
+/// million leases does not pause.
 const CHUNK: usize = 1 << 10;
 
 /// The index of nothing.

@@ -16,8 +16,8 @@ use crate::FencingToken;
 impl LeaseTable {
     /// Asks all holders of `name` to give the lease up when they can. Returns the newest of them.
     ///
-    /// Each holder is asked once, by an [event](Self::poll_event), and [`Lease::asked_to_yield`](super::Lease) is set.
-    /// Nothing else happens: the holders decide.
+    /// Each holder is asked once, by an [event](Self::poll_event), and
+    /// [`Lease::asked_to_yield`](super::Lease) is set. Nothing else happens: the holders decide.
     ///
     /// ```
     /// use core::time::Duration;
@@ -57,11 +57,13 @@ impl LeaseTable {
 
     /// Takes the lease from the grant `seen` and grants it to `request`, ahead of the queue.
     ///
-    /// It is for an operator, or for an owner that was restarted and does not want to wait for its former self. It
-    /// fails unless the grant `seen` holds the lease. If the lease is shared, all its holders lose it.
+    /// It is for an operator, or for an owner that was restarted and does not want to wait for its
+    /// former self. It fails unless the grant `seen` holds the lease. If the lease is shared, all
+    /// its holders lose it.
     ///
-    /// The lock delay of the former holder is skipped. That holder does not know that it lost the lease; only a
-    /// [`Fence`](crate::Fence) stops it. A request [with a number](Acquire::request) can be retried.
+    /// The lock delay of the former holder is skipped. That holder does not know that it lost the
+    /// lease; only a [`Fence`](crate::Fence) stops it. A request [with a number](Acquire::request)
+    /// can be retried.
     ///
     /// ```
     /// use core::time::Duration;
@@ -86,8 +88,9 @@ impl LeaseTable {
     ///
     /// # Errors
     ///
-    /// [`StealError::NotAllowed`] if the [policy](super::Limits::steal) forbids it, [`StealError::NotHeldBy`] if `seen`
-    /// does not hold the lease, and the errors of [`acquire_with`](Self::acquire_with). The table is unchanged.
+    /// [`StealError::NotAllowed`] if the [policy](super::Limits::steal) forbids it,
+    /// [`StealError::NotHeldBy`] if `seen` does not hold the lease, and the errors of
+    /// [`acquire_with`](Self::acquire_with). The table is unchanged.
     pub fn steal(
         &mut self,
         now: Instant,
@@ -205,8 +208,8 @@ impl LeaseTable {
         }
     }
 
-    /// Ends the grant `token` of `name` against the will of its holder. Its lock delay begins, and then the next in the
-    /// queue gets the lease. The caller decides who may do this.
+    /// Ends the grant `token` of `name` against the will of its holder. Its lock delay begins, and
+    /// then the next in the queue gets the lease. The caller decides who may do this.
     ///
     /// ```
     /// use core::time::Duration;

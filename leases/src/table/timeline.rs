@@ -4,7 +4,8 @@ use alloc::collections::BTreeSet;
 
 use quorate_clocks::{Instant, TimerId, TimingWheel, WheelStep};
 
-/// The order of leases and sessions that expire at the same instant: by token, and for sessions also by their number.
+/// The order of leases and sessions that expire at the same instant: by token, and for sessions
+/// also by their number.
 pub(super) type Rank = (u64, u64);
 
 /// The deadline, the rank and the index of an expired lease or session.
@@ -12,11 +13,11 @@ pub(super) type Due = (Instant, Rank, u32);
 
 /// The deadlines of leases or sessions, known by their index.
 ///
-/// Extending a deadline does not move its timer. The timer fires too early, and is then set again. So a renewal changes
-/// only one entry, however many there are.
+/// Extending a deadline does not move its timer. The timer fires too early, and is then set again.
+/// So a renewal changes only one entry, however many there are.
 ///
-/// Expired items are sorted by deadline and rank. So replicas with the same leases end them in the same order, whatever
-/// their history.
+/// Expired items are sorted by deadline and rank. So replicas with the same leases end them in the
+/// same order, whatever their history.
 #[derive(Clone)]
 pub(super) struct Timeline {
     wheel: TimingWheel<u32>,
@@ -48,7 +49,8 @@ impl Timeline {
         }
     }
 
-    /// Sorts at most one expired item, in constant time. Returns `false` when all that expired by `now` are sorted.
+    /// Sorts at most one expired item, in constant time. Returns `false` when all that expired by
+    /// `now` are sorted.
     pub(super) fn step(&mut self, now: Instant, of: &mut impl Deadlines) -> bool {
         match self.wheel.step(now) {
             WheelStep::Idle => false,
@@ -58,7 +60,8 @@ impl Timeline {
                 item: at,
             } => {
                 if let Some((deadline, rank)) = of.deadline(at) {
-                    // The wheel cannot go back, so a timer that has fired is due even if `now` is earlier.
+                    // The wheel cannot go back, so a timer that has fired is due even if `now` is
+                    // earlier.
                     if deadline <= now.max(timer) {
                         self.due.insert((deadline, rank, at));
                     } else {

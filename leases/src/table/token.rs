@@ -4,11 +4,11 @@ use core::fmt;
 
 /// The number of a grant. Each grant of a table has a larger one than all before.
 ///
-/// A holder sends its token with every write, and a [`Fence`](crate::Fence) at the resource refuses tokens that are
-/// older than one it has seen.
+/// A holder sends its token with every write, and a [`Fence`](crate::Fence) at the resource refuses
+/// tokens that are older than one it has seen.
 ///
-/// A token is not a secret. Everybody who knows it can renew and release the lease, so authenticate clients by other
-/// means.
+/// A token is not a secret. Everybody who knows it can renew and release the lease, so authenticate
+/// clients by other means.
 ///
 /// ```
 /// use quorate_leases::FencingToken;

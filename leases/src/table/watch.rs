@@ -23,8 +23,8 @@ impl Watches {
 }
 
 impl LeaseTable {
-    /// Records that a session watches `name`, which need not be held. The watch ends with the session. Watching again
-    /// changes nothing.
+    /// Records that a session watches `name`, which need not be held. The watch ends with the
+    /// session. Watching again changes nothing.
     ///
     /// The table sends nothing itself. Poll its [events](Self::poll_event), and pass each on to the
     /// [`watchers`](Self::watchers) of its name.

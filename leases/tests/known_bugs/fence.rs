@@ -420,8 +420,8 @@ fn trap_28_the_oldest_marks_are_forgotten_first() {
     assert_eq!(fences.floor().newest(), FencingToken(90));
 }
 
-/// Three resources, five holders, any order, and crashes of the resource. For each resource the tokens of accepted
-/// writes never decrease, and a refused holder never gets in later.
+/// Three resources, five holders, any order, and crashes of the resource. For each resource the
+/// tokens of accepted writes never decrease, and a refused holder never gets in later.
 #[test]
 fn trap_32_random_interleavings_against_all_that_passed() {
     for seed in 0..200 {

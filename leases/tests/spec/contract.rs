@@ -1,5 +1,5 @@
-//! Holders and candidates keep the contract of a machine: any order of calls, time that goes back, and the same result
-//! for the same calls. One of the nodes also has a lease table.
+//! Holders and candidates keep the contract of a machine: any order of calls, time that goes back,
+//! and the same result for the same calls. One of the nodes also has a lease table.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;

@@ -1,5 +1,5 @@
-//! The rules of shared leases, queues, delays, sessions and stealing, checked with random commands against a simple
-//! model. The model keeps everything in vectors, and forgets nothing.
+//! The rules of shared leases, queues, delays, sessions and stealing, checked with random commands
+//! against a simple model. The model keeps everything in vectors, and forgets nothing.
 
 mod crowd_model;
 

@@ -1,10 +1,11 @@
-//! Every schedule of a small world: a lease table, two holders whose clocks drift as far as allowed, and a resource
-//! with a fence.
+//! Every schedule of a small world: a lease table, two holders whose clocks drift as far as
+//! allowed, and a resource with a fence.
 //!
-//! In each step a second passes; or a holder sends a request, gives up or does nothing; or a message arrives, perhaps
-//! for the second time; or a holder that may act sends a write; or the lock service restarts. So there can be any pause
-//! between a check and its write. The table, the deadlines and the fence are the real ones. The loop of a real holder
-//! is explored in `known_bugs/holder`.
+//! In each step a second passes; or a holder sends a request, gives up or does nothing; or a
+//! message arrives, perhaps for the second time; or a holder that may act sends a write; or the
+//! lock service restarts. So there can be any pause between a check and its write. The table, the
+//! deadlines and the fence are the real ones. The loop of a real holder is explored in
+//! `known_bugs/holder`.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -68,8 +69,8 @@ struct Explored {
 const TTL: Duration = Duration::from_millis(2_000);
 const NAME: &str = "disk";
 const OWNERS: [&str; 2] = ["ann", "bob"];
-/// Milliseconds that the clocks of the lock service and of the holders count in a second. The drift is as large as
-/// allowed.
+/// Milliseconds that the clocks of the lock service and of the holders count in a second. The drift
+/// is as large as allowed.
 const FAST: u64 = 1_100;
 const SLOW: u64 = 900;
 const DECLARED: u32 = 100_000;

@@ -1,5 +1,5 @@
-//! The rules of the lease table, checked with random commands and a clock that stands still, jumps and goes back,
-//! against a model that remembers every grant.
+//! The rules of the lease table, checked with random commands and a clock that stands still, jumps
+//! and goes back, against a model that remembers every grant.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! A replicated lease table. One leader at a time stamps the commands with its own clock. What it has not committed
-//! when it is cut off never happens.
+//! A replicated lease table. One leader at a time stamps the commands with its own clock. What it
+//! has not committed when it is cut off never happens.
 
 use quorate_clocks::{Instant, LyingClock, SplitMix64};
 use quorate_leases::{Ask, FencingToken, HolderRequest, LeaseClock, LeaseTable, Limits};

@@ -1,7 +1,9 @@
-//! Everything together: holders with the real loop, a lease table that changes its leader, a resource with a fence, a
-//! bad network, and a wrong clock for everybody. Only the test knows the true time.
+//! Everything together: holders with the real loop, a lease table that changes its leader, a
+//! resource with a fence, a bad network, and a wrong clock for everybody. Only the test knows the
+//! true time.
 //!
-//! First there are faults, and all rules must hold. Then the faults stop, and every holder must get the lease.
+//! First there are faults, and all rules must hold. Then the faults stop, and every holder must get
+//! the lease.
 
 mod holder;
 mod leaders;
@@ -241,8 +243,8 @@ impl World {
         }
     }
 
-    /// A write arrives at the resource. A write with an older token must never pass after one with a newer token,
-    /// whatever the clocks do.
+    /// A write arrives at the resource. A write with an older token must never pass after one with
+    /// a newer token, whatever the clocks do.
     fn write(&mut self, token: FencingToken) {
         if self.fence.check_and_raise(token).is_err() {
             self.seen.refused += 1;
@@ -290,8 +292,9 @@ fn add(all: &mut Seen, one: Seen) {
 /// The number of worlds, each with its own seed.
 const SEEDS: u64 = 300;
 
-/// Traps 7, 8, 14, 15 and 32: clocks that drift, sleep and stand still, changes of leader, and messages that are lost,
-/// late and repeated. Two holders never believe at the same time that they may act.
+/// Traps 7, 8, 14, 15 and 32: clocks that drift, sleep and stand still, changes of leader, and
+/// messages that are lost, late and repeated. Two holders never believe at the same time that they
+/// may act.
 #[test]
 fn trap_32_two_holders_never_act_at_the_same_time() {
     let mut all = Seen::default();

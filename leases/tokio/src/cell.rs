@@ -22,7 +22,8 @@ pub(crate) struct TableCell {
     /// What this holder wrote last. As long as nobody else writes, a renewal needs no load.
     written: Option<Known>,
     granted: Granted,
-    /// The grant that the latest new grant has replaced. Kept here, because a retry after a lost answer no longer sees it.
+    /// The grant that the latest new grant has replaced. Kept here, because a retry after a lost
+    /// answer no longer sees it.
     replaced: Option<Expired>,
 }
 
@@ -50,7 +51,8 @@ pub(crate) enum Denied {
     Failed(Failure),
 }
 
-/// A grant that no clock vouches for. Its holder is alive if the version of the cell changes before the time has passed.
+/// A grant that no clock vouches for. Its holder is alive if the version of the cell changes before
+/// the time has passed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Doubt {
     version: Option<Version>,
@@ -108,10 +110,12 @@ impl TableCell {
         Reported::begin(name, owner, self.granted.token, self.replaced.take())
     }
 
-    /// Executes a request of a holder, or fails after `within`. Writes nothing if the table refuses the request.
+    /// Executes a request of a holder, or fails after `within`. Writes nothing if the table refuses
+    /// the request.
     pub(crate) async fn ask(&mut self, ask: Ask, within: Duration) -> Result<Answer, Denied> {
         let written = self.written.take();
-        // A refusal writes nothing, so it would not notice that `written` is outdated and the lease is free.
+        // A refusal writes nothing, so it would not notice that `written` is outdated and the lease
+        // is free.
         let known = written.filter(|_| !matches!(ask, Ask::Acquire { .. }));
         let (driver, cell) = (self.driver.clone(), self.table.clone());
         let decide = |table: &mut LeaseTable, time| {
@@ -143,7 +147,8 @@ impl TableCell {
         Ok(Answer { token, remaining })
     }
 
-    /// Watches a doubtful grant. Returns `false` after another write, and `true` when its time has passed. Each load may take `within`.
+    /// Watches a doubtful grant. Returns `false` after another write, and `true` when its time has
+    /// passed. Each load may take `within`.
     pub(crate) async fn is_abandoned(&self, doubt: Doubt, within: Duration) -> bool {
         let clock = self.driver.own_clock();
         let end = clock.now() + doubt.remaining;
@@ -161,8 +166,8 @@ impl TableCell {
         true
     }
 
-    /// A request that was granted before is written again. Without a store clock, others count from the first write, whose
-    /// answer was lost, and the new version makes them start again.
+    /// A request that was granted before is written again. Without a store clock, others count from
+    /// the first write, whose answer was lost, and the new version makes them start again.
     fn acquire(
         &mut self,
         table: &mut LeaseTable,
@@ -185,7 +190,8 @@ impl TableCell {
             }
             Some(_) => time.now,
         };
-        // The store may have lost an earlier grant of this holder, which only accepts larger tokens.
+        // The store may have lost an earlier grant of this holder, which only accepts larger
+        // tokens.
         table.skip_tokens_to(FencingToken(self.granted.token.0.saturating_add(1)));
         let grant = table.acquire_once(now, &self.name, &self.owner, ttl, request)?;
         Ok(executed(grant.token, grant.remaining))
@@ -211,8 +217,8 @@ impl TableCell {
         Ok(executed(token, Duration::ZERO))
     }
 
-    /// Fails unless this holder has the lease. The token alone does not show that: after the store has lost the grant, and with
-    /// a clock that is behind, the next holder gets the same token.
+    /// Fails unless this holder has the lease. The token alone does not show that: after the store
+    /// has lost the grant, and with a clock that is behind, the next holder gets the same token.
     fn end_of_own_grant(&self, table: &LeaseTable, time: Time) -> Result<Instant, Denied> {
         match table.get(time.now, &self.name) {
             Some(lease) if lease.request == self.granted.request => Ok(lease.expires_at),
@@ -233,8 +239,8 @@ const fn executed(token: FencingToken, remaining: Duration) -> Step {
     Step::Executed(Answer { token, remaining })
 }
 
-/// The instant for a write. Without a store clock, the table's time catches up with the wall clock, but at most until `latest`.
-/// So other processes can compare it with their wall clocks.
+/// The instant for a write. Without a store clock, the table's time catches up with the wall clock,
+/// but at most until `latest`. So other processes can compare it with their wall clocks.
 fn following_wall(time: Time, latest: Instant) -> Instant {
     match time.store {
         Some(_) => time.now,

@@ -12,8 +12,8 @@ const LONGEST_SLEEP: Duration = Duration::from_secs(1);
 
 /// Waits until `clock` shows `at`.
 ///
-/// Timers may not count the time in which the machine is suspended. So this reads the clock whenever it is polled, and at least
-/// once in [`LONGEST_SLEEP`].
+/// Timers may not count the time in which the machine is suspended. So this reads the clock
+/// whenever it is polled, and at least once in [`LONGEST_SLEEP`].
 pub(crate) async fn sleep_until(clock: &OwnClock, at: Instant) {
     while clock.now() < at {
         let mut timer = pin!(tokio::time::sleep(at.since(clock.now()).min(LONGEST_SLEEP)));

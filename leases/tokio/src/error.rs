@@ -6,7 +6,8 @@ use quorate_cells::{CellError, Source};
 use quorate_leases::{AcquireError, EndReason, FencingToken, RestoreError};
 use thiserror::Error;
 
-/// Why a lease could not be acquired, looked up or revoked. That somebody else holds it is not an error.
+/// Why a lease could not be acquired, looked up or revoked. That somebody else holds it is not an
+/// error.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]

@@ -1,4 +1,5 @@
-//! Tells `tracing` and `metrics` what happens to leases. Names and owners are fields of events, but never labels.
+//! Tells `tracing` and `metrics` what happens to leases. Names and owners are fields of events, but
+//! never labels.
 
 use std::sync::Arc;
 

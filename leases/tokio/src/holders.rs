@@ -10,24 +10,29 @@ use quorate_leases::{Acquire, AcquireError, FencingToken, Lease, LeaseTable, Lim
 use crate::table::{Failure, PREFIX, Table, vouches};
 use crate::{LeaseError, Leases, events};
 
-/// The owner of the grant that blocks a revoked lease. The number of its request is the token that was revoked.
+/// The owner of the grant that blocks a revoked lease. The number of its request is the token that
+/// was revoked.
 const REVOKED: &str = "(revoked)";
 
-/// Who holds a lease. Only for display and for [`Leases::revoke`]: the lease may have changed hands since.
+/// Who holds a lease. Only for display and for [`Leases::revoke`]: the lease may have changed hands
+/// since.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct Holder {
-    /// The name from [`Leases::with_owner`], or `(revoked)` after a revocation. Versions of this crate without owners write `-`.
+    /// The name from [`Leases::with_owner`], or `(revoked)` after a revocation. Versions of this
+    /// crate without owners write `-`.
     pub owner: String,
     #[allow(missing_docs)]
     pub token: FencingToken,
     /// The lease ends after at most this time, unless it is renewed.
     pub remaining: Duration,
-    /// The holder may have died long ago. Always `false` if the store has a clock that did not go back.
+    /// The holder may have died long ago. Always `false` if the store has a clock that did not go
+    /// back.
     ///
-    /// Without such a clock, a lease only expires for a process that has seen it unchanged for `remaining`. So a new process also
-    /// sees the leases of dead holders, until somebody acquires them. This is `true` if the wall clock of this process is past
-    /// the end of the lease, or far before its start. Ask the same [`Leases`] again after `remaining` to be sure.
+    /// Without such a clock, a lease only expires for a process that has seen it unchanged for
+    /// `remaining`. So a new process also sees the leases of dead holders, until somebody acquires
+    /// them. This is `true` if the wall clock of this process is past the end of the lease, or far
+    /// before its start. Ask the same [`Leases`] again after `remaining` to be sure.
     pub may_have_expired: bool,
 }
 
@@ -54,8 +59,8 @@ impl Leases {
     ///
     /// # Errors
     ///
-    /// [`LeaseError`] if the name is empty or longer than 255 bytes, if the cell is unreadable, or if the store gives no answer
-    /// for as long as a lease lasts.
+    /// [`LeaseError`] if the name is empty or longer than 255 bytes, if the cell is unreadable, or
+    /// if the store gives no answer for as long as a lease lasts.
     pub async fn holder(&self, name: &str) -> Result<Option<Holder>, LeaseError> {
         let cell = checked_table(name)?;
         let looked = self.driver.look(&cell, deadline_after(self.ttl)).await;
@@ -70,8 +75,9 @@ impl Leases {
 
     /// Lists the leases that are held. `cells` must be the store of these leases.
     ///
-    /// The listing reads the cells of all names, also of free ones, with one page in memory. It is no snapshot: a lease that is
-    /// held all the time appears at least once, in an order that the store chooses.
+    /// The listing reads the cells of all names, also of free ones, with one page in memory. It is
+    /// no snapshot: a lease that is held all the time appears at least once, in an order that the
+    /// store chooses.
     ///
     /// ```
     /// use quorate_cells::MemoryCells;
@@ -98,15 +104,17 @@ impl Leases {
 
     /// Takes a lease from the holder of `token`, for example one that hangs but still renews.
     ///
-    /// The holder [loses](crate::Term::lost) the lease at its next renewal. It may work until then, so the lease is not free at
-    /// once: the owner `(revoked)` holds it for the time that was left. After that anybody can acquire it, the old holder too.
+    /// The holder [loses](crate::Term::lost) the lease at its next renewal. It may work until then,
+    /// so the lease is not free at once: the owner `(revoked)` holds it for the time that was left.
+    /// After that anybody can acquire it, the old holder too.
     ///
-    /// Returns `true` if the grant is revoked, also by an earlier call whose time still runs. Returns `false`, and changes
-    /// nothing, if the lease is free or has another token.
+    /// Returns `true` if the grant is revoked, also by an earlier call whose time still runs.
+    /// Returns `false`, and changes nothing, if the lease is free or has another token.
     ///
     /// # Errors
     ///
-    /// As [`holder`](Self::holder). If the store did not answer, the grant may be revoked. Repeating the call is safe.
+    /// As [`holder`](Self::holder). If the store did not answer, the grant may be revoked.
+    /// Repeating the call is safe.
     pub async fn revoke(&self, name: &str, token: FencingToken) -> Result<bool, LeaseError> {
         let cell = checked_table(name)?;
         let mut revoked_owner = None;
@@ -118,8 +126,9 @@ impl Leases {
             if let Some(revoked) = revoked_by(&lease) {
                 return Ok(Decision::Keep(revoked == token));
             }
-            // The new grant ends when the old one would have, which is after the deadline of its holder. It has a new token and
-            // a new request, so that holder can neither renew nor release it.
+            // The new grant ends when the old one would have, which is after the deadline of its
+            // holder. It has a new token and a new request, so that holder can neither renew nor
+            // release it.
             let block = Acquire::new(name, REVOKED, lease.remaining).request(token.0.into());
             let owner = lease.owner.to_owned();
             match table.steal(time.now, token, &block) {
@@ -143,7 +152,8 @@ impl Leases {
     }
 }
 
-/// The token that `lease` has replaced, if it is a revocation. The request of a holder never fits into 64 bits.
+/// The token that `lease` has replaced, if it is a revocation. The request of a holder never fits
+/// into 64 bits.
 fn revoked_by(lease: &Lease<'_>) -> Option<FencingToken> {
     let token = u64::try_from(lease.request).ok().map(FencingToken);
     token.filter(|_| lease.owner == REVOKED)
@@ -165,12 +175,13 @@ pub struct Holders<'a> {
 }
 
 impl Holders<'_> {
-    /// Returns the name and the holder of the next lease, or `None` at the end. Dropping the future skips no lease.
+    /// Returns the name and the holder of the next lease, or `None` at the end. Dropping the future
+    /// skips no lease.
     ///
     /// # Errors
     ///
-    /// The listing can continue after each error. After [`LeaseError::Unreadable`] it continues with the next cell. If the store
-    /// did not answer, it continues at the same place.
+    /// The listing can continue after each error. After [`LeaseError::Unreadable`] it continues
+    /// with the next cell. If the store did not answer, it continues at the same place.
     pub async fn next(&mut self) -> Result<Option<(String, Holder)>, LeaseError> {
         loop {
             let current = self.scan.current().await;
@@ -178,7 +189,8 @@ impl Holders<'_> {
                 return Ok(None);
             };
             let name = String::from_utf8_lossy(key.get(PREFIX.len()..).unwrap_or_default());
-            // Most cells are released, and need no further call. For the others, only a load tells the time.
+            // Most cells are released, and need no further call. For the others, only a load tells
+            // the time.
             let is_candidate = Table::of(&name)
                 .restore(Some(&value))
                 .map(|table| table.get(table.now(), &name).is_some());

@@ -90,10 +90,12 @@ impl Keeper {
             if self.guard.is_closed() {
                 self.holder.release(now);
                 self.holder.handle_stopped(u64::MAX, now);
-                // The term must end before the release is sent: a successor may start before the answer arrives.
+                // The term must end before the release is sent: a successor may start before the
+                // answer arrives.
                 self.report(now);
             }
-            // One request at a time: if a renewal overtook the release, successors would wait for a whole lease.
+            // One request at a time: if a renewal overtook the release, successors would wait for a
+            // whole lease.
             if let Some(request) = self.holder.poll_transmit(now) {
                 let answer = self.ask(request.ask).await;
                 now = self.clock.now();
@@ -115,7 +117,8 @@ impl Keeper {
         }
     }
 
-    /// Asks the store. For a caller that does not wait, this finds out whether a doubtful holder is dead.
+    /// Asks the store. For a caller that does not wait, this finds out whether a doubtful holder is
+    /// dead.
     async fn ask(&mut self, ask: Ask) -> Result<Answer, Denied> {
         // One slow call must not use up the time that is left for others.
         let within = self.holder.config().safe_time() / 3;
@@ -125,7 +128,8 @@ impl Keeper {
                     is_abandoned = self.cell.is_abandoned(doubt, within) => is_abandoned,
                     () = self.guard.closed() => false,
                 };
-                // After `Unavailable`, the holder repeats its request, and counts its lease from then.
+                // After `Unavailable`, the holder repeats its request, and counts its lease from
+                // then.
                 Err(if is_abandoned {
                     Denied::Refused(Refusal::Unavailable)
                 } else {
@@ -183,7 +187,8 @@ impl Keeper {
         Ok(true)
     }
 
-    /// Fails if the store has never answered, for as long as a lease lasts. Later it may be down for any time.
+    /// Fails if the store has never answered, for as long as a lease lasts. Later it may be down
+    /// for any time.
     fn check_patience(&self, source: CellError, now: Instant) -> Result<(), LeaseError> {
         let waited = self.silent_since.map(|since| now.since(since));
         match waited {

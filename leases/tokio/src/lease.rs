@@ -14,8 +14,8 @@ use crate::clock::sleep_until;
 
 /// A lease that this process holds and renews, until it is released or dropped.
 ///
-/// Dropping it releases the lease in the background, also after a panic. If the process ends before that, the lease expires
-/// by itself. To be sure, use [`release`](Self::release).
+/// Dropping it releases the lease in the background, also after a panic. If the process ends before
+/// that, the lease expires by itself. To be sure, use [`release`](Self::release).
 ///
 /// Its [`Term`] has the token, and says whether the lease is still held.
 #[derive(Debug)]
@@ -31,10 +31,12 @@ impl Lease {
         Self { term, guard }
     }
 
-    /// Releases the lease, and returns when the next holder can get it. If the store does not answer, that is when the
-    /// lease has expired. A lease that was [revoked](crate::Leases::revoke) stays blocked for the time that it had left.
+    /// Releases the lease, and returns when the next holder can get it. If the store does not
+    /// answer, that is when the lease has expired. A lease that was
+    /// [revoked](crate::Leases::revoke) stays blocked for the time that it had left.
     ///
-    /// Everything that works under the lease must have ended before: threads and tasks that it started, too.
+    /// Everything that works under the lease must have ended before: threads and tasks that it
+    /// started, too.
     pub async fn release(self) {
         let Self { mut term, guard } = self;
         drop(guard);
@@ -50,9 +52,11 @@ impl Deref for Lease {
     }
 }
 
-/// One uninterrupted time of holding a lease. Clone it for each thread and task that works under the lease.
+/// One uninterrupted time of holding a lease. Clone it for each thread and task that works under
+/// the lease.
 ///
-/// A term that has ended does not come back. A clone does not keep the lease: only the [`Lease`] does.
+/// A term that has ended does not come back. A clone does not keep the lease: only the [`Lease`]
+/// does.
 #[derive(Clone, Debug)]
 pub struct Term {
     name: Arc<str>,
@@ -97,23 +101,25 @@ impl Term {
         }
     }
 
-    /// The number of this term, which is larger than those of all terms before. Send it with every write, so that a fence
-    /// can refuse the writes of earlier holders.
+    /// The number of this term, which is larger than those of all terms before. Send it with every
+    /// write, so that a fence can refuse the writes of earlier holders.
     pub const fn token(&self) -> FencingToken {
         self.pass.token()
     }
 
     /// A random number that identifies this term.
     ///
-    /// If the store loses writes and its clock goes back too, two terms can have the same [`token`](Self::token). A fence
-    /// that also compares this number admits only one of them, as `raise_fence_for` of `quorate-cells-sqlx` does.
+    /// If the store loses writes and its clock goes back too, two terms can have the same
+    /// [`token`](Self::token). A fence that also compares this number admits only one of them, as
+    /// `raise_fence_for` of `quorate-cells-sqlx` does.
     pub const fn grant(&self) -> u128 {
         self.grant
     }
 
     /// Whether the lease is still held. Costs no more than reading the clock, and needs no runtime.
     ///
-    /// The process can be paused right after this check. Only a fence refuses a write that comes too late.
+    /// The process can be paused right after this check. Only a fence refuses a write that comes
+    /// too late.
     pub fn is_held(&self) -> bool {
         self.flag.allows(&self.pass, self.clock.now())
     }

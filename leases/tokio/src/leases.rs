@@ -20,7 +20,8 @@ const DEFAULT_TTL: Duration = Duration::from_secs(10);
 /// Acquires leases whose records are in a store. Create one for the process, and clone it.
 #[derive(Clone)]
 pub struct Leases {
-    /// Remembers since when each cell is unchanged. Without a store clock, a dead lease is taken over by that.
+    /// Remembers since when each cell is unchanged. Without a store clock, a dead lease is taken
+    /// over by that.
     pub(crate) driver: Driver,
     renewals: Arc<Renewals>,
     pub(crate) ttl: Duration,
@@ -34,8 +35,9 @@ type RaiseFence =
 impl Leases {
     /// Leases in `store`, which a thread of their own renews.
     ///
-    /// A connection that the program shares with other work can be busy when a lease must be renewed. Give the leases a
-    /// connection or a small pool of their own, and open it with [`connect`](Self::connect).
+    /// A connection that the program shares with other work can be busy when a lease must be
+    /// renewed. Give the leases a connection or a small pool of their own, and open it with
+    /// [`connect`](Self::connect).
     ///
     /// # Panics
     ///
@@ -44,8 +46,8 @@ impl Leases {
         Self::with(store, OwnClock::system(), Renewals::on_own_thread())
     }
 
-    /// Like [`new`](Self::new), but opens the store on the renewing thread. So the leases are renewed even while the
-    /// program blocks the runtime that calls this.
+    /// Like [`new`](Self::new), but opens the store on the renewing thread. So the leases are
+    /// renewed even while the program blocks the runtime that calls this.
     ///
     /// # Errors
     ///
@@ -66,7 +68,8 @@ impl Leases {
         Ok(Self::with(store, OwnClock::system(), renewals))
     }
 
-    /// Renews the leases on the current tokio runtime, and measures them by its clock. For tests that pause the time.
+    /// Renews the leases on the current tokio runtime, and measures them by its clock. For tests
+    /// that pause the time.
     ///
     /// # Panics
     ///
@@ -89,15 +92,17 @@ impl Leases {
         }
     }
 
-    /// Sets how long a lease lasts after its holder died: 1 s to 1 h, by default 10 s. The holder renews it after a third
-    /// of this time. Whoever waits asks again after a tenth to a fifth of it.
+    /// Sets how long a lease lasts after its holder died: 1 s to 1 h, by default 10 s. The holder
+    /// renews it after a third of this time. Whoever waits asks again after a tenth to a fifth of
+    /// it.
     #[must_use]
     pub fn with_ttl(self, ttl: Duration) -> Self {
         Self { ttl, ..self }
     }
 
-    /// Sets the name by which [`holder`](Self::holder) and [`list`](Self::list) show this process: 1 to 255 bytes. The default is
-    /// `PID@HOST`, or the process id alone if the name of the host is unknown.
+    /// Sets the name by which [`holder`](Self::holder) and [`list`](Self::list) show this process:
+    /// 1 to 255 bytes. The default is `PID@HOST`, or the process id alone if the name of the host
+    /// is unknown.
     ///
     /// The name gives no rights. Two holders with the same name exclude each other like any others.
     #[must_use]
@@ -106,7 +111,8 @@ impl Leases {
         Self { owner, ..self }
     }
 
-    /// Raises a fence before each lease is handed out. From then on the fence refuses the writes of all earlier holders.
+    /// Raises a fence before each lease is handed out. From then on the fence refuses the writes of
+    /// all earlier holders.
     ///
     /// `raise` gets the name of the lease and its token. If it fails, the lease is released.
     ///
@@ -148,14 +154,17 @@ impl Leases {
         }
     }
 
-    /// Acquires a lease, and waits while somebody else holds it. To wait no longer, drop the future.
+    /// Acquires a lease, and waits while somebody else holds it. To wait no longer, drop the
+    /// future.
     ///
-    /// There is no queue: of those who wait, the first one that asks after the release gets the lease.
+    /// There is no queue: of those who wait, the first one that asks after the release gets the
+    /// lease.
     ///
     /// # Errors
     ///
-    /// [`LeaseError`] if the name or the owner is empty or longer than 255 bytes, if the fence cannot be raised, or if the store
-    /// gives no answer at all for as long as a lease lasts. A store that fails later is asked again until it answers.
+    /// [`LeaseError`] if the name or the owner is empty or longer than 255 bytes, if the fence
+    /// cannot be raised, or if the store gives no answer at all for as long as a lease lasts. A
+    /// store that fails later is asked again until it answers.
     pub async fn acquire(&self, name: &str) -> Result<Lease, LeaseError> {
         loop {
             if let Some(lease) = self.request(name, true).await? {
@@ -166,9 +175,10 @@ impl Leases {
 
     /// Acquires a lease, or returns `None` if somebody else holds it.
     ///
-    /// This can wait if the store has no clock, as etcd, or if its clock went back. If the wall clock of this process is then past the
-    /// other holder's time, or far behind it, the call watches the lease. It returns `None` after the next renewal or release, and
-    /// the lease if there is neither for the holder's time to live.
+    /// This can wait if the store has no clock, as etcd, or if its clock went back. If the wall
+    /// clock of this process is then past the other holder's time, or far behind it, the call
+    /// watches the lease. It returns `None` after the next renewal or release, and the lease if
+    /// there is neither for the holder's time to live.
     ///
     /// # Errors
     ///
@@ -179,12 +189,13 @@ impl Leases {
 
     /// Runs `work` on one process at a time, of all those that call this with the same name.
     ///
-    /// Waits until this process leads, runs `work`, and returns its result. If the process loses the lease, `work` is
-    /// dropped, and starts again in a later [`Term`] when the process leads again. Dropping the future of `lead` drops the
-    /// work, and then releases the lease.
+    /// Waits until this process leads, runs `work`, and returns its result. If the process loses
+    /// the lease, `work` is dropped, and starts again in a later [`Term`] when the process leads
+    /// again. Dropping the future of `lead` drops the work, and then releases the lease.
     ///
-    /// In a spawned task, write `async move |term|`, and let the closure own what it uses. The compiler cannot prove that an async
-    /// closure which borrows is `Send`, and reports "implementation of `Send` is not general enough".
+    /// In a spawned task, write `async move |term|`, and let the closure own what it uses. The
+    /// compiler cannot prove that an async closure which borrows is `Send`, and reports
+    /// "implementation of `Send` is not general enough".
     ///
     /// ```
     /// use quorate_cells::MemoryCells;
@@ -204,8 +215,8 @@ impl Leases {
     ///
     /// # Errors
     ///
-    /// As [`acquire`](Self::acquire), but only until `work` has started for the first time. Later failures of the store or
-    /// the fence are logged, and it tries again.
+    /// As [`acquire`](Self::acquire), but only until `work` has started for the first time. Later
+    /// failures of the store or the fence are logged, and it tries again.
     pub async fn lead<T>(
         &self,
         name: &str,
@@ -275,7 +286,8 @@ impl Leases {
             return Err(AcquireError::Ttl { ttl, min, max }.into());
         }
         let config = HolderConfig {
-            // The random part of a wait is as long as the shortest one, so this also spreads those who wait.
+            // The random part of a wait is as long as the shortest one, so this also spreads those
+            // who wait.
             min_pause: ttl / 10,
             max_pause: ttl / 10,
             ..HolderConfig::new(ttl)

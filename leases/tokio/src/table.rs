@@ -13,10 +13,12 @@ use crate::LeaseError;
 /// The key of a cell is this and the name of the lease.
 pub(crate) const PREFIX: &str = "lease/";
 
-/// How long a store keeps the cell of a name that is no longer used. Programs may use a name for each order or file.
+/// How long a store keeps the cell of a name that is no longer used. Programs may use a name for
+/// each order or file.
 ///
-/// Tokens follow the time, so those of a new cell are larger than those of a cell that was deleted. Without a clock in the
-/// store this is the own wall clock, which may have gone back, so such cells are kept forever.
+/// Tokens follow the time, so those of a new cell are larger than those of a cell that was deleted.
+/// Without a clock in the store this is the own wall clock, which may have gone back, so such cells
+/// are kept forever.
 const KEEP_UNUSED: Duration = Duration::from_secs(30 * 86_400);
 
 /// The table in the cell with this key.
@@ -70,7 +72,8 @@ impl Machine for Table {
 
     fn restore(&self, value: Option<&Bytes>) -> Result<LeaseTable, Failure> {
         let limits = Limits {
-            // A revocation replaces a grant for any time that is left. `Leases` checks the time to live of its holders.
+            // A revocation replaces a grant for any time that is left. `Leases` checks the time to
+            // live of its holders.
             steal: StealPolicy::Anybody,
             min_ttl: Duration::ZERO,
             ..Limits::default()
@@ -100,10 +103,12 @@ impl Machine for Table {
 
 /// Whether a clock says that a grant still lasts, which was written at `written` and ends at `end`.
 ///
-/// Without a store clock, or with one that went back, a process counts from its first sight of the cell. To a new process,
-/// every grant looks fresh. So its wall clock decides whether to watch the cell. It never decides whether to acquire.
+/// Without a store clock, or with one that went back, a process counts from its first sight of the
+/// cell. To a new process, every grant looks fresh. So its wall clock decides whether to watch the
+/// cell. It never decides whether to acquire.
 pub(crate) fn vouches(time: Time, written: Instant, end: Instant) -> bool {
-    // Replicas that start together must not wait for each other, although their wall clocks differ a little.
+    // Replicas that start together must not wait for each other, although their wall clocks differ
+    // a little.
     let start = written.saturating_sub(end.since(written));
     time.store.is_some_and(|store| store >= written) || (start..end).contains(&time.wall)
 }

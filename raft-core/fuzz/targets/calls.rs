@@ -1,5 +1,5 @@
-//! Makes calls on one member in any order, with arbitrary messages. No call may panic, terms, commits and applied entries may
-//! never go back, and all queues must stay within the settings.
+//! Makes calls on one member in any order, with arbitrary messages. No call may panic, terms,
+//! commits and applied entries may never go back, and all queues must stay within the settings.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! Runs three members. The input chooses each event: deliveries in any order, losses, copies, timeouts, crashes that lose
-//! unwritten data, and proposals. Each term must have at most one leader, and all members must apply the same entries.
+//! Runs three members. The input chooses each event: deliveries in any order, losses, copies,
+//! timeouts, crashes that lose unwritten data, and proposals. Each term must have at most one
+//! leader, and all members must apply the same entries.
 
 use std::collections::BTreeMap;
 

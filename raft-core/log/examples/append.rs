@@ -1,4 +1,5 @@
-//! Measures how many durable entries per second the log writes, compared with writing the same bytes to a plain file.
+//! Measures how many durable entries per second the log writes, compared with writing the same
+//! bytes to a plain file.
 //!
 //! `cargo run --release -p quorate-raft-log --example append [directory]`
 //!

@@ -7,11 +7,11 @@ use crate::OpenError;
 use crate::disk::LOCK;
 use crate::files::{FileSystem, Kind};
 
-/// Creates the directory and its parents if they do not exist, and makes them durable. Synced files are lost if a directory above
-/// them is not durable.
+/// Creates the directory and its parents if they do not exist, and makes them durable. Synced files
+/// are lost if a directory above them is not durable.
 ///
-/// Each directory is synced before another is created in it. So after a crash, only the entry of the last existing directory may
-/// not be durable, and it is synced first.
+/// Each directory is synced before another is created in it. So after a crash, only the entry of
+/// the last existing directory may not be durable, and it is synced first.
 pub(crate) fn establish(files: &dyn FileSystem, path: &Path) -> Result<(), OpenError> {
     let mut missing = Vec::new();
     let mut at = Some(path);
@@ -30,7 +30,8 @@ pub(crate) fn establish(files: &dyn FileSystem, path: &Path) -> Result<(), OpenE
     }
     if let Some(parent) = at.and_then(parent) {
         match files.sync_directory(parent) {
-            // If the parent cannot be read or synced, this process did not create the directory. It may be a mount point.
+            // If the parent cannot be read or synced, this process did not create the directory. It
+            // may be a mount point.
             Err(error) if !is_not_ours(&error) => {
                 return Err(failed("sync the directory", parent)(error));
             }
@@ -48,7 +49,8 @@ pub(crate) fn establish(files: &dyn FileSystem, path: &Path) -> Result<(), OpenE
     Ok(())
 }
 
-/// Whether the directory does not exist, or contains only a lock file. Other errors are reported when the log is opened.
+/// Whether the directory does not exist, or contains only a lock file. Other errors are reported
+/// when the log is opened.
 pub(crate) fn is_bare(files: &dyn FileSystem, path: &Path) -> bool {
     match files.list(path) {
         Ok(names) => names.iter().all(|name| name == LOCK),
@@ -69,7 +71,8 @@ fn create(files: &dyn FileSystem, path: &Path) -> io::Result<()> {
     }
 }
 
-/// The parent directory. `None` for the root and for the current directory, which existed before this process.
+/// The parent directory. `None` for the root and for the current directory, which existed before
+/// this process.
 fn parent(path: &Path) -> Option<&Path> {
     let here = Path::new(".");
     let parent = path.parent().filter(|_| path != here)?;

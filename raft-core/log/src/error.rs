@@ -38,7 +38,8 @@ pub enum OpenError {
         /// The path.
         path: PathBuf,
     },
-    /// The directory has no log, and [`LogOptions::must_exist`](crate::LogOptions::must_exist) is set.
+    /// The directory has no log, and [`LogOptions::must_exist`](crate::LogOptions::must_exist) is
+    /// set.
     #[error(
         "{} has no log, although this member has run before. Check that the right volume is mounted. If the disk is lost, \
          remove this member from the cluster and add a new one: without its log, it would forget its vote and \
@@ -71,7 +72,8 @@ pub enum OpenError {
         /// The newest version that this crate reads.
         newest: u32,
     },
-    /// The log is damaged in a place that a crash cannot damage. A vote or acknowledged entries may be lost.
+    /// The log is damaged in a place that a crash cannot damage. A vote or acknowledged entries may
+    /// be lost.
     #[error(
         "{} is damaged at byte {offset}: {what}. The log is intact up to entry {intact}. Nothing was changed. Remove this \
          member from the cluster and add a new one; if it restarts with an empty directory or an old copy, it forgets its \
@@ -88,7 +90,8 @@ pub enum OpenError {
         /// The last intact entry.
         intact: Index,
     },
-    /// The log does not start at the first entry, and no intact snapshot contains the entries before it.
+    /// The log does not start at the first entry, and no intact snapshot contains the entries
+    /// before it.
     #[error(
         "the log in {} starts after {start}, and no intact snapshot contains the entries before: {what}. Nothing was \
          changed. Remove this member from the cluster and add a new one; if it restarts with an empty directory or an \
@@ -133,8 +136,8 @@ pub enum OpenError {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum WriteError {
-    /// A call to the operating system failed. The content of the disk is unknown, so the log refuses all further calls.
-    /// Drop it, and open it again.
+    /// A call to the operating system failed. The content of the disk is unknown, so the log
+    /// refuses all further calls. Drop it, and open it again.
     #[error("cannot {doing} {}: {source}. Open the log again", path.display())]
     Io {
         /// The operation that failed.
@@ -161,8 +164,8 @@ pub enum WriteError {
         /// The limit.
         limit: usize,
     },
-    /// The entries are not consecutive, do not continue the log, or would replace entries of a snapshot. Nothing was
-    /// written, and the log can be used.
+    /// The entries are not consecutive, do not continue the log, or would replace entries of a
+    /// snapshot. Nothing was written, and the log can be used.
     #[error("cannot write {found} after {after}: {what}")]
     OutOfOrder {
         /// The position before the refused one.
@@ -172,7 +175,8 @@ pub enum WriteError {
         /// The reason.
         what: &'static str,
     },
-    /// The log does not have the last entry of this member's own snapshot. Nothing was written, and the log can be used.
+    /// The log does not have the last entry of this member's own snapshot. Nothing was written, and
+    /// the log can be used.
     #[error(
         "cannot save a snapshot at {position}: the log has only the entries after {start} up to {last}"
     )]
@@ -232,7 +236,8 @@ pub enum ReadError {
     },
 }
 
-/// An error of a [`LogStore`](crate::LogStore). The operator `?` makes it from any other error, and from a text.
+/// An error of a [`LogStore`](crate::LogStore). The operator `?` makes it from any other error, and
+/// from a text.
 ///
 /// ```
 /// use std::fs;
@@ -246,8 +251,8 @@ pub enum ReadError {
 /// assert!(size().unwrap_err().to_string().contains("No such file"));
 /// ```
 ///
-/// That conversion keeps `StoreError` from being an [`Error`](trait@Error) itself. To pass it on as a `Box<dyn Error>`, or to find its cause, call
-/// [`into_inner`](Self::into_inner):
+/// That conversion keeps `StoreError` from being an [`Error`](trait@Error) itself. To pass it on as
+/// a `Box<dyn Error>`, or to find its cause, call [`into_inner`](Self::into_inner):
 ///
 /// ```
 /// use std::error::Error;

@@ -13,8 +13,8 @@
 //! | 4 | zero |
 //! | 4 | checksum of the fields above |
 //!
-//! The magic, the version and the checksum stay at these places in every version, so that a damaged version is not taken for a newer
-//! one.
+//! The magic, the version and the checksum stay at these places in every version, so that a damaged
+//! version is not taken for a newer one.
 //!
 //! Records follow, up to the first bytes that are not a record of this segment:
 //!
@@ -33,11 +33,12 @@
 //! | 16 | bit 2, a snapshot that replaces the log: term 8, index 8 |
 //! | 16 and entries | bit 3, the position before the first entry 16, and the entries [as on the wire](quorate_raft_core::wire) |
 //!
-//! The first record of a segment repeats the hard state, so that older segments can be removed. A segment gets its name when
-//! its first record is durable.
+//! The first record of a segment repeats the hard state, so that older segments can be removed. A
+//! segment gets its name when its first record is durable.
 //!
-//! The batch distinguishes a torn end from damage. A batch is written only after the one before it is durable. So if a record
-//! is unreadable and a record of a later batch follows, the unreadable one was durable, and the log is damaged.
+//! The batch distinguishes a torn end from damage. A batch is written only after the one before it
+//! is durable. So if a record is unreadable and a record of a later batch follows, the unreadable
+//! one was durable, and the log is damaged.
 
 use bytes::{Buf, BufMut};
 
@@ -58,7 +59,8 @@ pub(crate) const RECORD_FIRST_BYTE: u8 = b'Q';
 pub(crate) struct SegmentHeader {
     /// Starts at 1, without gaps.
     pub(crate) number: u64,
-    /// Repeated in each record of the segment, to recognise records from an earlier use of the file.
+    /// Repeated in each record of the segment, to recognise records from an earlier use of the
+    /// file.
     pub(crate) salt: u64,
     pub(crate) first_sequence: u64,
     /// Whether the file was another segment before.
@@ -115,8 +117,8 @@ pub(crate) struct RecordHeader {
     pub(crate) salt: u64,
     /// Starts at 1, without gaps over all segments.
     pub(crate) sequence: u64,
-    /// The sequence number of the first record in the same sync. All records before it were durable before this one was
-    /// written.
+    /// The sequence number of the first record in the same sync. All records before it were durable
+    /// before this one was written.
     pub(crate) batch: u64,
     pub(crate) body_len: u32,
     pub(crate) body_crc: u32,

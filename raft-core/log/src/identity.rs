@@ -95,7 +95,8 @@ impl dyn LogStore {
     ///
     /// # Errors
     ///
-    /// If the log belongs to another member, if the cluster has other founders, or if the store fails.
+    /// If the log belongs to another member, if the cluster has other founders, or if the store
+    /// fails.
     pub fn claim(&mut self, id: NodeId, asked: &Membership) -> Result<DiskRecord, ClaimError> {
         let disk = self.write_claim(id, asked)?;
         self.sync()?;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use quorate_raft_core::{Entries, Entry, Index, Membership, Position};
 
-/// The index has the offset of one record in this many bytes. Reading starts there. A larger value saves memory, and reads more
-/// unneeded records.
+/// The index has the offset of one record in this many bytes. Reading starts there. A larger value
+/// saves memory, and reads more unneeded records.
 pub(crate) const SPAN_BYTES: u64 = 16 << 10;
 
 /// Consecutive records in one segment.
@@ -78,8 +78,8 @@ impl LogIndex {
         self.position_at(position.index) == Some(position)
     }
 
-    /// Checks that `entries` are consecutive, that their terms do not decrease, and that they follow an entry of the log.
-    /// Returns the position before the first one.
+    /// Checks that `entries` are consecutive, that their terms do not decrease, and that they
+    /// follow an entry of the log. Returns the position before the first one.
     pub(crate) fn check(
         &self,
         entries: &Entries,
@@ -103,7 +103,8 @@ impl LogIndex {
         Ok(previous)
     }
 
-    /// Adds entries that [`check`](Self::check) has accepted. They replace all entries from the first one's index on.
+    /// Adds entries that [`check`](Self::check) has accepted. They replace all entries from the
+    /// first one's index on.
     pub(crate) fn append(&mut self, entries: &Entries, segment: u64, offset: u64) {
         let Some(first) = entries.first() else {
             return;

@@ -1,10 +1,12 @@
 //! A durable log for a Raft member: its vote, entries and snapshots, in one directory.
 //!
-//! A Raft member may send a vote or an acknowledgement only after the data behind it is on disk. If it forgets one in a
-//! crash, the cluster can lose committed entries. Waiting for the disk also takes most of a cluster's time. And disks fail
-//! in more ways than losing the last write: writes are torn, a failed sync seems to succeed the next time, bits flip.
+//! A Raft member may send a vote or an acknowledgement only after the data behind it is on disk. If
+//! it forgets one in a crash, the cluster can lose committed entries. Waiting for the disk also
+//! takes most of a cluster's time. And disks fail in more ways than losing the last write: writes
+//! are torn, a failed sync seems to succeed the next time, bits flip.
 //!
-//! [`quorate-raft-node`](https://docs.rs/quorate-raft-node) uses this crate. Use it directly if you drive the Raft core yourself.
+//! [`quorate-raft-node`](https://docs.rs/quorate-raft-node) uses this crate. Use it directly if you
+//! drive the Raft core yourself.
 //!
 //! # Example
 //!
@@ -55,25 +57,28 @@
 //!
 //! * After a crash, each [`Persist`](quorate_raft_core::Persist) is there completely or not at all.
 //! * [`Log::sync`] uses one write and one `fdatasync` for everything written since the last call.
-//! * After a failed write or sync, the log refuses all calls until it is opened again. The operating system may have dropped the
-//!   data, and could report success for a second sync.
-//! * [`Log::open`] removes a torn end, which was never acknowledged. It refuses a log with damage before the end, names the file
-//!   and the byte, and changes nothing.
+//! * After a failed write or sync, the log refuses all calls until it is opened again. The
+//!   operating system may have dropped the data, and could report success for a second sync.
+//! * [`Log::open`] removes a torn end, which was never acknowledged. It refuses a log with damage
+//!   before the end, names the file and the byte, and changes nothing.
 //! * [`Log::purge`] never removes entries that the newest durable snapshot does not contain.
 //!
 //! # Another storage engine
 //!
-//! To keep the log in a database that you already operate, implement [`LogStore`]. Its docs list the rules that Raft relies on, and
-//! [`contract`] tests them: it makes random calls, and kills a process that writes. The package
-//! [`quorate-redb-log`](https://github.com/quorate/quorate/tree/main/raft-core/log/redb) is a complete example in one file.
+//! To keep the log in a database that you already operate, implement [`LogStore`]. Its docs list
+//! the rules that Raft relies on, and [`contract`] tests them: it makes random calls, and kills a
+//! process that writes. The package
+//! [`quorate-redb-log`](https://github.com/quorate/quorate/tree/main/raft-core/log/redb) is a
+//! complete example in one file.
 //!
 //! # Limits
 //!
-//! * Damage that reaches from a record to the end of the log can look like a torn end (Alagappan and others, *Protocol-Aware
-//!   Recovery for Consensus-Based Storage*, TOS 2018).
+//! * Damage that reaches from a record to the end of the log can look like a torn end (Alagappan
+//!   and others, *Protocol-Aware Recovery for Consensus-Based Storage*, TOS 2018).
 //! * [`Log::open`] reads the whole log.
 //! * One process can open a directory at a time.
-//! * On Windows, a crash of the machine can undo the newest changes of file names, so use it for development only.
+//! * On Windows, a crash of the machine can undo the newest changes of file names, so use it for
+//!   development only.
 //!
 //! # Files
 //!
@@ -87,10 +92,11 @@
 //! | `snapshot-<index>-<term>.snapshot` | a snapshot; only the newest is kept |
 //! | `*.tmp` | unfinished; removed when the log is opened |
 //!
-//! **Do not use copies of the directory as backups.** A copy lacks the newest votes and acknowledged entries, so a member on it can make
-//! the cluster lose entries. If a tool backs up whole machines, exclude the file `disk`: the other members then reject a restored copy.
-//! A [`SharedLog`], which a `Host` uses, and other stores, such as redb, have no such file. Their identity is inside their data, so
-//! exclude all of it.
+//! **Do not use copies of the directory as backups.** A copy lacks the newest votes and
+//! acknowledged entries, so a member on it can make the cluster lose entries. If a tool backs up
+//! whole machines, exclude the file `disk`: the other members then reject a restored copy. A
+//! [`SharedLog`], which a `Host` uses, and other stores, such as redb, have no such file. Their
+//! identity is inside their data, so exclude all of it.
 //!
 //! Each file has a format version. This version reads all of them:
 //!
@@ -102,8 +108,9 @@
 //! | snapshot of a [`SharedLog`] | 1 | no group has metadata |
 //! | snapshot of a [`SharedLog`] | 2 | a group has metadata, such as the record of `Groups` in `quorate-raft`; the entries can have it too |
 //!
-//! A [`SharedLog`] has the same files, except `disk`. Each of its entries contains a write of one group, and its snapshot what the groups
-//! need besides. It belongs to the highest id, so no single member starts on it.
+//! A [`SharedLog`] has the same files, except `disk`. Each of its entries contains a write of one
+//! group, and its snapshot what the groups need besides. It belongs to the highest id, so no single
+//! member starts on it.
 // This crate does I/O on files.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 

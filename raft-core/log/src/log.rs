@@ -33,7 +33,8 @@ const KEPT_BUFFER_BYTES: usize = 4 << 20;
 
 /// The vote, the entries and the snapshots of a Raft member, in one directory.
 ///
-/// Dropping it discards writes that are not synced, and unlocks the directory when the last [`SnapshotWriter`] is dropped, too.
+/// Dropping it discards writes that are not synced, and unlocks the directory when the last
+/// [`SnapshotWriter`] is dropped, too.
 ///
 /// The [crate docs](crate) have an example.
 pub struct Log {
@@ -48,7 +49,8 @@ pub struct Log {
     pub(crate) index: LogIndex,
     /// The newest durable snapshot.
     pub(crate) snapshot: Option<Position>,
-    /// A snapshot from the leader. Its file is durable, but the record that names it is still in the buffer.
+    /// A snapshot from the leader. Its file is durable, but the record that names it is still in
+    /// the buffer.
     pub(crate) buffered_snapshot: Option<Position>,
     /// All snapshots with a file.
     snapshots: Vec<Position>,
@@ -70,23 +72,24 @@ pub struct Log {
 /// The content of a log when it was opened.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Opened {
-    /// The argument for [`Raft::new`](quorate_raft_core::Raft::new). `applied` is the index of the snapshot, or zero. Raise it
-    /// if the application stores its own state durably.
+    /// The argument for [`Raft::new`](quorate_raft_core::Raft::new). `applied` is the index of the
+    /// snapshot, or zero. Raise it if the application stores its own state durably.
     pub recovered: Recovered,
     /// The newest snapshot. Restore the application's state from it.
     pub snapshot: Option<Snapshot>,
-    /// Bytes of torn records that were removed from the end of the log. They were never acknowledged. In a reused file, the
-    /// number can be too low.
+    /// Bytes of torn records that were removed from the end of the log. They were never
+    /// acknowledged. In a reused file, the number can be too low.
     pub torn_bytes: u64,
     /// Damaged snapshots that are not needed, because the log still has their entries.
     pub damaged_snapshots: Vec<PathBuf>,
 }
 
 impl Log {
-    /// Opens the log in `directory` and locks it. Creates the directory and its parents if they do not exist.
+    /// Opens the log in `directory` and locks it. Creates the directory and its parents if they do
+    /// not exist.
     ///
-    /// Reads and checks the whole log. A torn end is removed and reported. Damage before the end is an error, and leaves the
-    /// files unchanged.
+    /// Reads and checks the whole log. A torn end is removed and reported. Damage before the end is
+    /// an error, and leaves the files unchanged.
     pub fn open(directory: &Path, options: LogOptions) -> Result<(Self, Opened), OpenError> {
         Self::open_in(Arc::new(System), directory, options)
     }
@@ -151,10 +154,11 @@ impl Log {
         Ok((log, opened))
     }
 
-    /// Adds a write to the buffer. The next [`sync`](Self::sync) makes it durable, completely or not at all.
+    /// Adds a write to the buffer. The next [`sync`](Self::sync) makes it durable, completely or
+    /// not at all.
     ///
-    /// The entries replace all entries of the log from the first one's index on. A snapshot replaces the whole log; its
-    /// file is written immediately.
+    /// The entries replace all entries of the log from the first one's index on. A snapshot
+    /// replaces the whole log; its file is written immediately.
     pub fn write(&mut self, persist: &Persist) -> Result<(), WriteError> {
         self.check_health()?;
         if *persist == Persist::default() {
@@ -191,10 +195,11 @@ impl Log {
         Ok(())
     }
 
-    /// Makes all writes since the last call durable, with one write to the file and one `fdatasync`.
+    /// Makes all writes since the last call durable, with one write to the file and one
+    /// `fdatasync`.
     ///
-    /// After an error, the log refuses all further calls: the operating system may have dropped the data, and could report
-    /// success for a second sync.
+    /// After an error, the log refuses all further calls: the operating system may have dropped the
+    /// data, and could report success for a second sync.
     pub fn sync(&mut self) -> Result<(), WriteError> {
         self.check_health()?;
         if self.buffer.is_empty() {
@@ -235,11 +240,13 @@ impl Log {
         Ok(())
     }
 
-    /// Saves a snapshot that this member has taken, and syncs all earlier writes. [`purge`](Self::purge) removes the entries.
+    /// Saves a snapshot that this member has taken, and syncs all earlier writes.
+    /// [`purge`](Self::purge) removes the entries.
     ///
     /// Does nothing if the log has a snapshot that is as new.
     ///
-    /// The log cannot sync anything else meanwhile. For large snapshots, use [`snapshot_writer`](Self::snapshot_writer).
+    /// The log cannot sync anything else meanwhile. For large snapshots, use
+    /// [`snapshot_writer`](Self::snapshot_writer).
     pub fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), WriteError> {
         self.sync()?;
         if !self.lacks_snapshot(snapshot.position)? {
@@ -255,8 +262,8 @@ impl Log {
         self.snapshot_writer.clone()
     }
 
-    /// Like [`save_snapshot`](Self::save_snapshot), for a snapshot that a [`SnapshotWriter`] has written. This only renames
-    /// its file.
+    /// Like [`save_snapshot`](Self::save_snapshot), for a snapshot that a [`SnapshotWriter`] has
+    /// written. This only renames its file.
     pub fn save_prepared(&mut self, prepared: PreparedSnapshot) -> Result<(), WriteError> {
         self.sync()?;
         let position = prepared.position();
@@ -301,7 +308,8 @@ impl Log {
         }
     }
 
-    /// Removes entries up to `through`, but never beyond the newest durable snapshot. Syncs all earlier writes.
+    /// Removes entries up to `through`, but never beyond the newest durable snapshot. Syncs all
+    /// earlier writes.
     ///
     /// Removes whole segments, so some entries before `through` can stay.
     ///
@@ -336,7 +344,8 @@ impl Log {
         Ok(())
     }
 
-    /// Removes the oldest segment. Returns false if it is in use, or has entries after `through` or after the newest durable snapshot.
+    /// Removes the oldest segment. Returns false if it is in use, or has entries after `through` or
+    /// after the newest durable snapshot.
     pub(crate) fn remove_oldest_segment(&mut self, through: Index) -> Result<bool, WriteError> {
         debug_assert!(self.poison.is_none() && self.buffered_snapshot.is_none());
         let through = through.min(self.snapshot.unwrap_or_default().index);
@@ -477,7 +486,8 @@ impl Log {
         Ok(())
     }
 
-    /// Whether a snapshot at `position` is newer than all others. Fails if the log does not have that position.
+    /// Whether a snapshot at `position` is newer than all others. Fails if the log does not have
+    /// that position.
     fn lacks_snapshot(&self, position: Position) -> Result<bool, WriteError> {
         debug_assert!(
             self.is_synced(),
@@ -518,7 +528,8 @@ impl Log {
         self.stats.written_bytes += bytes;
     }
 
-    /// Does not sync the directory: if a removed file reappears after a crash, opening the log removes it.
+    /// Does not sync the directory: if a removed file reappears after a crash, opening the log
+    /// removes it.
     fn remove_old_snapshots(&mut self, newest: Position) -> Result<(), WriteError> {
         debug_assert!(self.is_synced() && self.snapshot == Some(newest));
         debug_assert!(self.snapshots.contains(&newest), "{newest} has no file");

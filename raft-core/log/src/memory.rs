@@ -10,13 +10,17 @@ use quorate_raft_core::{Entries, Entry, EntryRef, HardState, Index, Persist, Sna
 
 use crate::{LogStore, StoreError};
 
-/// A [`LogStore`] that keeps everything in memory, for tests and comparisons. **It is not durable.**
+/// A [`LogStore`] that keeps everything in memory, for tests and comparisons. **It is not
+/// durable.**
 ///
-/// The vote, the entries, the snapshot and the identity of the member are lost with the process. A member that starts on a new
-/// `MemoryLog` counts as one that has lost its disk, and the other members reject it. Replace it by a member with a new id. If a majority
-/// of the voters lose their logs, the cluster commits nothing more. If all members lose them, the cluster starts again with an empty state.
+/// The vote, the entries, the snapshot and the identity of the member are lost with the process. A
+/// member that starts on a new `MemoryLog` counts as one that has lost its disk, and the other
+/// members reject it. Replace it by a member with a new id. If a majority of the voters lose their
+/// logs, the cluster commits nothing more. If all members lose them, the cluster starts again with
+/// an empty state.
 ///
-/// `MemoryLog::default()` is an empty log that is lost when it is dropped. To restart a member on the same log, use a [`MemoryDisk`].
+/// `MemoryLog::default()` is an empty log that is lost when it is dropped. To restart a member on
+/// the same log, use a [`MemoryDisk`].
 #[derive(Default)]
 pub struct MemoryLog {
     content: Content,
@@ -24,7 +28,8 @@ pub struct MemoryLog {
     disk: Option<MemoryDisk>,
 }
 
-/// Keeps the content of a [`MemoryLog`] while it is closed, so that a test can restart a member. Clones are the same disk.
+/// Keeps the content of a [`MemoryLog`] while it is closed, so that a test can restart a member.
+/// Clones are the same disk.
 ///
 /// ```
 /// use quorate_raft_log::{LogStore, MemoryDisk};
@@ -49,7 +54,8 @@ struct Content {
     hard_state: HardState,
     snapshot: Option<Snapshot>,
     identity: Bytes,
-    /// The entries of each write, oldest first. They are shared with the Raft core, so a write costs the same for any number of entries.
+    /// The entries of each write, oldest first. They are shared with the Raft core, so a write
+    /// costs the same for any number of entries.
     writes: VecDeque<Entries>,
 }
 
@@ -156,7 +162,8 @@ impl LogStore for MemoryLog {
 }
 
 impl Content {
-    /// Removes the entry at `index` and all later ones. Leaves no empty write, because the searches need the last index of each.
+    /// Removes the entry at `index` and all later ones. Leaves no empty write, because the searches
+    /// need the last index of each.
     fn truncate(&mut self, index: Index) {
         while let Some(newest) = self.writes.back_mut()
             && last_index(newest) >= index

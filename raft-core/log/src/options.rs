@@ -8,20 +8,22 @@
 /// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct LogOptions {
-    /// The size at which a segment is closed and the next one begins. [`Log::purge`](crate::Log::purge) removes whole
-    /// segments. At least 4 KiB; the default is 8 MiB.
+    /// The size at which a segment is closed and the next one begins.
+    /// [`Log::purge`](crate::Log::purge) removes whole segments. At least 4 KiB; the default is 8
+    /// MiB.
     pub segment_bytes: u64,
-    /// The size of the newest entries that [`Log::open`](crate::Log::open) returns in memory, counting 64 bytes for each
-    /// entry besides its payload. The default is 16 MiB.
+    /// The size of the newest entries that [`Log::open`](crate::Log::open) returns in memory,
+    /// counting 64 bytes for each entry besides its payload. The default is 16 MiB.
     pub tail_bytes: usize,
-    /// The largest record, which is one [`Persist`](quorate_raft_core::Persist) without its snapshot. At most 1 GiB; the
-    /// default is 256 MiB.
+    /// The largest record, which is one [`Persist`](quorate_raft_core::Persist) without its
+    /// snapshot. At most 1 GiB; the default is 256 MiB.
     pub max_record_bytes: usize,
-    /// Whether to refuse a directory without a log, with [`OpenError::Missing`](crate::OpenError::Missing), instead of
-    /// creating a log. The default is `false`.
+    /// Whether to refuse a directory without a log, with
+    /// [`OpenError::Missing`](crate::OpenError::Missing), instead of creating a log. The default is
+    /// `false`.
     ///
-    /// Set it for every start of a member but the first. A volume that is not mounted looks like an empty directory, and a
-    /// member that forgets its vote and entries can lose committed data.
+    /// Set it for every start of a member but the first. A volume that is not mounted looks like an
+    /// empty directory, and a member that forgets its vote and entries can lose committed data.
     pub must_exist: bool,
 }
 
@@ -43,7 +45,8 @@ impl LogOptions {
         self
     }
 
-    /// Lowers an internal limit for small segments, so that a small log takes the same paths as a large one.
+    /// Lowers an internal limit for small segments, so that a small log takes the same paths as a
+    /// large one.
     pub(crate) fn scaled(&self, limit_bytes: u64) -> u64 {
         limit_bytes.min(self.segment_bytes / 4)
     }

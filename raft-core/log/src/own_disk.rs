@@ -1,10 +1,12 @@
-//! The file `disk`, which identifies the disk of a member, so that the other members notice when it was lost.
+//! The file `disk`, which identifies the disk of a member, so that the other members notice when it
+//! was lost.
 //!
-//! It contains a [`DiskRecord`]. **Leave it out of backups**: an old copy of a directory has forgotten votes and
-//! acknowledged entries, but nobody can tell it from the real one. Without this file, it counts as a lost disk.
+//! It contains a [`DiskRecord`]. **Leave it out of backups**: an old copy of a directory has
+//! forgotten votes and acknowledged entries, but nobody can tell it from the real one. Without this
+//! file, it counts as a lost disk.
 //!
-//! Version 2 has the id of the cluster. A record without one is written as version 1, so that older programs can open the directory
-//! until all members are upgraded.
+//! Version 2 has the id of the cluster. A record without one is written as version 1, so that older
+//! programs can open the directory until all members are upgraded.
 
 use quorate_raft_core::{DiskId, DiskRecord, Position};
 
@@ -41,11 +43,13 @@ pub(crate) fn read(disk: &LockedDirectory) -> Result<DiskRecord, BadFile> {
 }
 
 impl Log {
-    /// Returns the record of this disk, for [`Raft::identify`](quorate_raft_core::Raft::identify). The first call on a directory
-    /// makes a random [`DiskId`] and saves it. Call it before [`claim`](Self::claim).
+    /// Returns the record of this disk, for [`Raft::identify`](quorate_raft_core::Raft::identify).
+    /// The first call on a directory makes a random [`DiskId`] and saves it. Call it before
+    /// [`claim`](Self::claim).
     ///
-    /// A directory of a version without records belongs to a member, so its disk is admitted. A directory that had a record and
-    /// lacks it was restored from a backup, so its disk counts as new.
+    /// A directory of a version without records belongs to a member, so its disk is admitted. A
+    /// directory that had a record and lacks it was restored from a backup, so its disk counts as
+    /// new.
     ///
     /// # Errors
     ///
@@ -60,7 +64,8 @@ impl Log {
         Ok(record)
     }
 
-    /// Saves the record of an [`Event::Remember`](quorate_raft_core::Event::Remember). It is durable when the call returns.
+    /// Saves the record of an [`Event::Remember`](quorate_raft_core::Event::Remember). It is
+    /// durable when the call returns.
     ///
     /// # Errors
     ///
@@ -81,7 +86,8 @@ impl Log {
         }
     }
 
-    /// Writes the files that differ. The file `disk` comes first, because the file `owner` says that it exists.
+    /// Writes the files that differ. The file `disk` comes first, because the file `owner` says
+    /// that it exists.
     pub(crate) fn save_identity_files(&mut self, identity: Identity) -> Result<(), WriteError> {
         if let Some(record) = identity.disk
             && self.disk_record.as_ref() != Some(&record)

@@ -1,11 +1,13 @@
-//! The file `owner`, which says which member the log belongs to. It is written before the member votes for the first time.
+//! The file `owner`, which says which member the log belongs to. It is written before the member
+//! votes for the first time.
 //!
 //! | field | bytes |
 //! |---|---|
 //! | the member's id | 8 |
 //! | the founders, as on the wire | variable |
 //!
-//! Version 2 has the same fields, and says that the directory has a file [`disk`](crate::own_disk), too.
+//! Version 2 has the same fields, and says that the directory has a file [`disk`](crate::own_disk),
+//! too.
 
 use std::io;
 use std::path::PathBuf;
@@ -33,7 +35,8 @@ const WITH_DISK_RECORD: u32 = 2;
 pub(crate) struct Owner {
     pub(crate) id: NodeId,
     pub(crate) founders: Membership,
-    /// Whether the directory must have a record of its disk. If it has none, it was restored from a backup.
+    /// Whether the directory must have a record of its disk. If it has none, it was restored from a
+    /// backup.
     pub(crate) has_disk_record: bool,
 }
 
@@ -107,7 +110,8 @@ impl From<StoreError> for ClaimError {
     }
 }
 
-/// Checks that a log with this owner belongs to `id`, and that `asked` are the founders of its cluster. Returns the founders.
+/// Checks that a log with this owner belongs to `id`, and that `asked` are the founders of its
+/// cluster. Returns the founders.
 pub(crate) fn founders(
     owner: Option<&Owner>,
     id: NodeId,
@@ -151,10 +155,11 @@ fn named(founders: &Membership) -> String {
 }
 
 impl Log {
-    /// Checks that the log belongs to `id` and that `asked` are the founders of its cluster, and returns the founders.
+    /// Checks that the log belongs to `id` and that `asked` are the founders of its cluster, and
+    /// returns the founders.
     ///
-    /// An empty `asked` always matches: a member that has run before need not name its founders, and a member that joined
-    /// later has none.
+    /// An empty `asked` always matches: a member that has run before need not name its founders,
+    /// and a member that joined later has none.
     ///
     /// # Errors
     ///
@@ -163,8 +168,9 @@ impl Log {
         founders(self.owner.as_ref(), id, asked, || self.directory())
     }
 
-    /// Like [`founders`](Self::founders), and durably writes the owner and the founders at the first start. Call it before the
-    /// member votes or acknowledges anything, and after its settings are checked: the owner cannot be changed.
+    /// Like [`founders`](Self::founders), and durably writes the owner and the founders at the
+    /// first start. Call it before the member votes or acknowledges anything, and after its
+    /// settings are checked: the owner cannot be changed.
     ///
     /// # Errors
     ///

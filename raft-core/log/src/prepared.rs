@@ -105,12 +105,14 @@ impl PreparedSnapshot {
 
 impl Drop for PreparedSnapshot {
     fn drop(&mut self) {
-        // Fails if the log has renamed the file. If it stays for another reason, opening the log removes it.
+        // Fails if the log has renamed the file. If it stays for another reason, opening the log
+        // removes it.
         let _ = self.disk.remove(&self.unfinished);
     }
 }
 
-/// The open file of a snapshot. It can be read on any thread, even after a newer snapshot has replaced it.
+/// The open file of a snapshot. It can be read on any thread, even after a newer snapshot has
+/// replaced it.
 #[derive(Debug)]
 pub struct SnapshotFile {
     pub(crate) file: Box<dyn OpenFile>,

@@ -40,10 +40,11 @@ impl Wanted {
 }
 
 impl Log {
-    /// Returns the entries from `from` to `to`, both inclusive, including those that are not synced.
+    /// Returns the entries from `from` to `to`, both inclusive, including those that are not
+    /// synced.
     ///
-    /// Stops when the encoded entries reach `max_bytes`, but returns at least one entry. Returns none if entry `from` is purged
-    /// or not written.
+    /// Stops when the encoded entries reach `max_bytes`, but returns at least one entry. Returns
+    /// none if entry `from` is purged or not written.
     pub fn entries(
         &self,
         from: Index,
@@ -73,7 +74,8 @@ impl Log {
         Ok(wanted.found)
     }
 
-    /// Reads the spans of one segment. Each comes with the first index after it. Returns whether more entries are wanted.
+    /// Reads the spans of one segment. Each comes with the first index after it. Returns whether
+    /// more entries are wanted.
     fn read_segment(
         &self,
         first: Span,

@@ -21,7 +21,8 @@ pub(crate) struct Record {
     pub(crate) opening: Option<Position>,
     /// A snapshot that replaced the log.
     pub(crate) snapshot: Option<Position>,
-    /// The position before the first entry. The log may start there when older segments are removed.
+    /// The position before the first entry. The log may start there when older segments are
+    /// removed.
     pub(crate) previous: Position,
     pub(crate) entries: Entries,
 }

@@ -30,7 +30,8 @@ pub(crate) fn recovered(
 }
 
 impl dyn LogStore {
-    /// Reads the whole log, for a start of the Raft core. Keeps the newest 16 MiB of the entries in memory.
+    /// Reads the whole log, for a start of the Raft core. Keeps the newest 16 MiB of the entries in
+    /// memory.
     ///
     /// # Errors
     ///
@@ -43,7 +44,8 @@ impl dyn LogStore {
         let oldest = self.entries(Index(1), Index(u64::MAX), 0)?;
         let start = match oldest.first().map(|entry| entry.position) {
             Some(first) if first.index == Index(1) => Position::ZERO,
-            // The term of the entry before is unknown. The snapshot contains this entry, so the log can begin after it.
+            // The term of the entry before is unknown. The snapshot contains this entry, so the log
+            // can begin after it.
             Some(first) if first.index <= newest.index => first,
             _ => newest,
         };

@@ -98,7 +98,8 @@ pub(crate) fn recover(
         disk.sync_names()
             .map_err(reader.failed("sync the directory", ""))
     };
-    // A killed process may have left names that are not durable. The newest snapshot must have its name before an older one is removed.
+    // A killed process may have left names that are not durable. The newest snapshot must have its
+    // name before an older one is removed.
     sync_names()?;
     for name in &removed {
         disk.remove(name).map_err(reader.failed("remove", name))?;
@@ -128,8 +129,8 @@ const PIECE_BYTES: usize = 64 << 10;
 
 /// Writes the last batch again.
 ///
-/// If it was never synced, or its sync failed, it may exist only in the operating system's cache, marked as written. From now
-/// on the member relies on it, so it must reach the disk.
+/// If it was never synced, or its sync failed, it may exist only in the operating system's cache,
+/// marked as written. From now on the member relies on it, so it must reach the disk.
 fn rewrite(file: &dyn OpenFile, from: u64, to: u64) -> io::Result<()> {
     let mut piece = vec![0; PIECE_BYTES];
     in_pieces(from, to, |at, count| {
@@ -141,7 +142,8 @@ fn rewrite(file: &dyn OpenFile, from: u64, to: u64) -> io::Result<()> {
 
 /// Overwrites a torn end with zeros, so that it is never read as a record later.
 ///
-/// Writes zeros over zeros, too: an earlier attempt may have reached only the operating system's cache.
+/// Writes zeros over zeros, too: an earlier attempt may have reached only the operating system's
+/// cache.
 fn erase(file: &dyn OpenFile, from: u64, to: u64) -> io::Result<()> {
     let zeros = vec![0; PIECE_BYTES];
     in_pieces(from, to, |at, count| {
@@ -331,7 +333,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Replays a segment, up to the record before the sequence number `until`, or to the end of the log.
+    /// Replays a segment, up to the record before the sequence number `until`, or to the end of the
+    /// log.
     fn replay_segment(
         &self,
         header: SegmentHeader,
@@ -364,8 +367,9 @@ impl Reader<'_> {
                     }
                     offset += found.record_len();
                 }
-                // Only the end of the last segment can be torn. The first record of a segment is durable before the
-                // segment gets its name, and all other records before the next segment begins.
+                // Only the end of the last segment can be torn. The first record of a segment is
+                // durable before the segment gets its name, and all other records before the next
+                // segment begins.
                 _ if replay.sequence == header.first_sequence || until.is_some() => {
                     let what = "a record does not match its checksum, or is missing";
                     return Err(self.corrupt(&name, offset, what, replay.intact()));
@@ -391,10 +395,12 @@ impl Reader<'_> {
         Ok((segment, last))
     }
 
-    /// Returns the number of torn bytes at the end of the last segment, or an error if the bytes are damaged.
+    /// Returns the number of torn bytes at the end of the last segment, or an error if the bytes
+    /// are damaged.
     ///
-    /// A batch is written only after the one before it is durable. So a crash can only tear the last batch: if a record of a
-    /// later batch follows, the unreadable record was durable, and is damaged.
+    /// A batch is written only after the one before it is durable. So a crash can only tear the
+    /// last batch: if a record of a later batch follows, the unreadable record was durable, and is
+    /// damaged.
     fn torn_bytes(
         &self,
         scanner: &mut Scanner<'_>,
@@ -427,7 +433,8 @@ impl Reader<'_> {
 
     /// Finds the newest intact snapshot whose position is in the log.
     ///
-    /// A snapshot at another position came from the leader, and the record that names it was lost in a crash. It is removed.
+    /// A snapshot at another position came from the leader, and the record that names it was lost
+    /// in a crash. It is removed.
     fn snapshots(
         &self,
         names: &[String],
@@ -487,7 +494,8 @@ impl Reader<'_> {
 
     /// Fails if a snapshot beyond the end of the log is this member's own.
     ///
-    /// A member takes snapshots only of durable entries. So the log has lost its end, even if the end looks torn.
+    /// A member takes snapshots only of durable entries. So the log has lost its end, even if the
+    /// end looks torn.
     fn check_not_own(
         &self,
         position: Position,

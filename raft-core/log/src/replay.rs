@@ -66,7 +66,8 @@ impl Replay {
         Ok(())
     }
 
-    /// Applies the state in the first record of a segment. For all segments but the first, it must match the replayed state.
+    /// Applies the state in the first record of a segment. For all segments but the first, it must
+    /// match the replayed state.
     fn open(&mut self, last: Position, hard_state: Option<HardState>) -> Result<(), String> {
         let Some(hard_state) = hard_state else {
             return Err("a segment has no hard state in its first record".to_owned());

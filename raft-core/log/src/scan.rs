@@ -9,7 +9,8 @@ use crate::format::{RECORD_FIRST_BYTE, RECORD_HEADER_BYTES, RecordHeader};
 
 const WINDOW_BYTES: usize = 64 << 10;
 
-/// Reads a file from front to back through a buffer. Never allocates more than the length of the file.
+/// Reads a file from front to back through a buffer. Never allocates more than the length of the
+/// file.
 #[derive(Debug)]
 pub(crate) struct Scanner<'a> {
     file: &'a dyn OpenFile,
@@ -102,8 +103,8 @@ impl<'a> Scanner<'a> {
 
     /// Finds the next record header of the segment, at `offset` or any byte after it.
     ///
-    /// A header has its own checksum and the segment's salt. So it proves that the record was written, even if its body is
-    /// damaged.
+    /// A header has its own checksum and the segment's salt. So it proves that the record was
+    /// written, even if its body is damaged.
     pub(crate) fn next_header(
         &mut self,
         mut offset: u64,
@@ -132,7 +133,8 @@ impl<'a> Scanner<'a> {
         Ok(None)
     }
 
-    /// Returns the offset after the last non-zero byte from `offset` on, or `offset` if all are zero.
+    /// Returns the offset after the last non-zero byte from `offset` on, or `offset` if all are
+    /// zero.
     pub(crate) fn end_of_data(&mut self, offset: u64) -> io::Result<u64> {
         let (mut at, mut end) = (offset, offset);
         while at < self.len {

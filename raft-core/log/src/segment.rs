@@ -10,8 +10,8 @@ use crate::files::OpenFile;
 use crate::format::{SEGMENT_HEADER_BYTES, SegmentHeader, UNFINISHED_SUFFIX, segment_name};
 use crate::record::Draft;
 
-/// The file grows in steps of at most this many bytes, which are filled with zeros. A sync is faster if the length of the file has
-/// not changed.
+/// The file grows in steps of at most this many bytes, which are filled with zeros. A sync is
+/// faster if the length of the file has not changed.
 pub(crate) const ZERO_STEP_BYTES: u64 = 256 << 10;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -43,8 +43,8 @@ pub(crate) struct Opening {
 
 /// Creates a segment, or reuses the file `spare`.
 ///
-/// The segment gets its name when its header and first record are durable. So if these are unreadable, the segment is damaged,
-/// not unfinished.
+/// The segment gets its name when its header and first record are durable. So if these are
+/// unreadable, the segment is damaged, not unfinished.
 pub(crate) fn begin(
     disk: &LockedDirectory,
     opening: Opening,

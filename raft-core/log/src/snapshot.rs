@@ -1,4 +1,5 @@
-//! Snapshot files. Each is written under a temporary name and then renamed, so that a file with its final name is complete.
+//! Snapshot files. Each is written under a temporary name and then renamed, so that a file with its
+//! final name is complete.
 //!
 //! | field | bytes |
 //! |---|---|
@@ -14,8 +15,8 @@
 //! | for each chunk: the data | up to 256 KiB |
 //! | CRC-32 of the header's CRC-32, the chunk's number and the data | 4 |
 //!
-//! The magic, the version and the header's checksum stay at these places in every version, so that a damaged version is not taken
-//! for a newer one.
+//! The magic, the version and the header's checksum stay at these places in every version, so that
+//! a damaged version is not taken for a newer one.
 
 use std::io;
 use std::path::PathBuf;
@@ -35,7 +36,8 @@ const HEADER_BYTES: usize = 52;
 const CHUNK_BYTES: usize = 256 << 10;
 const CRC_BYTES: usize = 4;
 
-/// Bytes between two syncs. The next sync of the log, on the same disk, has to wait for at most this much.
+/// Bytes between two syncs. The next sync of the log, on the same disk, has to wait for at most
+/// this much.
 const SYNC_BYTES: u64 = 4 << 20;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -302,7 +304,8 @@ fn membership_crc(header: &[u8; HEADER_BYTES], membership: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// The checksum includes the header and the number, so that a chunk from another place does not match.
+/// The checksum includes the header and the number, so that a chunk from another place does not
+/// match.
 fn chunk_crc(header: &[u8; HEADER_BYTES], number: u64, chunk: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&header[HEADER_BYTES - CRC_BYTES..]);

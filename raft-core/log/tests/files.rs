@@ -60,7 +60,8 @@ fn any_path_that_can_be_created_opens_a_log() {
             assert!(path.is_dir());
         }
     }
-    // A relative path starts at the current directory. For a test, this is the directory of the package.
+    // A relative path starts at the current directory. For a test, this is the directory of the
+    // package.
     let name = format!("log-of-test-{}", std::process::id());
     let path = Path::new(&name);
     let opened = [open(path).map(drop), open(path).map(drop)];

@@ -1,4 +1,5 @@
-//! A known bug of other implementations that concerns the disk. `raft-core/tests/known_bugs` has the others.
+//! A known bug of other implementations that concerns the disk. `raft-core/tests/known_bugs` has
+//! the others.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -46,8 +47,8 @@ fn files(directory: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     files
 }
 
-/// B-48: a write that replaces entries is atomic. After a crash, the log has all old entries and the old term, or all new
-/// ones and the new term.
+/// B-48: a write that replaces entries is atomic. After a crash, the log has all old entries and
+/// the old term, or all new ones and the new term.
 ///
 /// Source: openraft 9540c904; hashicorp/raft `raft.go`.
 #[test]

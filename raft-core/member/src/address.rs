@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 /// A membership records no longer address.
 const MAX_BYTES: usize = 255;
 
-/// Checks a `host:port` that others shall use. The error continues a sentence that begins with the name of the setting.
+/// Checks a `host:port` that others shall use. The error continues a sentence that begins with the
+/// name of the setting.
 pub fn host_and_port(text: &str) -> Result<String, String> {
     let port = match text.rsplit_once(':') {
         Some((host, port)) if !host.is_empty() && !host.contains(['/', '@', ' ']) => port.parse(),

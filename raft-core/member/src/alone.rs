@@ -1,4 +1,5 @@
-//! An application without a cluster and without sessions, so that the simulator can examine it alone.
+//! An application without a cluster and without sessions, so that the simulator can examine it
+//! alone.
 
 use std::io;
 use std::path::Path;
@@ -15,7 +16,8 @@ use crate::entry::Command;
 use crate::notes::Notes;
 use crate::{Stored, codec};
 
-/// A state machine whose commands are those of `A`. Commands, responses, snapshots and notes are encoded as in a member.
+/// A state machine whose commands are those of `A`. Commands, responses, snapshots and notes are
+/// encoded as in a member.
 pub struct Alone<A> {
     /// The state.
     pub app: A,

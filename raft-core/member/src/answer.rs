@@ -18,7 +18,8 @@ pub(crate) enum Answer {
     Busy,
 }
 
-/// The result of a write as the sessions keep it: `0u8` and the response, or `1u8` and a [`Failure`].
+/// The result of a write as the sessions keep it: `0u8` and the response, or `1u8` and a
+/// [`Failure`].
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) struct Outcome(pub(crate) Bytes);
 

@@ -11,18 +11,22 @@ use crate::codec;
 /// Every member must be able to read a snapshot on the stack of its apply thread.
 const MAX_STATE_DEPTH: usize = 256;
 
-/// Your state, and what a command does to it. Every member applies the same commands in the same order.
+/// Your state, and what a command does to it. Every member applies the same commands in the same
+/// order.
 ///
-/// A type that also has `Default`, `Serialize` and `Deserialize` lives in memory, and needs nothing else. `Default` is the state before
-/// the first command. For a state in a storage engine, implement [`Stored`].
+/// A type that also has `Default`, `Serialize` and `Deserialize` lives in memory, and needs nothing
+/// else. `Default` is the state before the first command. For a state in a storage engine,
+/// implement [`Stored`].
 ///
-/// The result of a command must depend only on the state and the command. So put times and random numbers into the command, and do not
-/// iterate over a `HashMap`. A panic stops the member, and the same command stops all others.
+/// The result of a command must depend only on the state and the command. So put times and random
+/// numbers into the command, and do not iterate over a `HashMap`. A panic stops the member, and the
+/// same command stops all others.
 ///
 /// # Upgrades
 ///
-/// During a rolling upgrade, old and new members apply the same log. So never change what an existing command does. Add a variant or a
-/// field, raise [`VERSION`](Self::VERSION), and let [`since`](Self::since) say which commands are old:
+/// During a rolling upgrade, old and new members apply the same log. So never change what an
+/// existing command does. Add a variant or a field, raise [`VERSION`](Self::VERSION), and let
+/// [`since`](Self::since) say which commands are old:
 ///
 /// ```
 /// # use quorate_raft::{App, StoreError};
@@ -51,23 +55,27 @@ const MAX_STATE_DEPTH: usize = 256;
 /// }
 /// ```
 ///
-/// * A new command fails with [`Error::NeedsUpgrade`](crate::Error::NeedsUpgrade) until every member has announced its version. From then
-///   on, a program with a lower version stops. So there is no way back after the last member is upgraded. A new cluster begins at
-///   version 1, so all its founders must run once before it accepts newer commands.
-/// * If you forget to raise the version, an old member stops at the first variant or field that it does not know. After an upgrade, it
-///   continues there. Serde hides unknown fields inside `flatten`, `untagged` and `tag`, and unknown variants with `other`. With these
-///   attributes, only the version protects you.
-/// * A new field of a command needs `#[serde(default, skip_serializing_if = "...")]`, and one of the state needs `#[serde(default)]`.
-///   Add no element to a tuple.
-/// * Never remove or rename a variant or a field: the log and the snapshots still have the name. Their order does not matter.
+/// * A new command fails with [`Error::NeedsUpgrade`](crate::Error::NeedsUpgrade) until every
+///   member has announced its version. From then on, a program with a lower version stops. So there
+///   is no way back after the last member is upgraded. A new cluster begins at version 1, so all
+///   its founders must run once before it accepts newer commands.
+/// * If you forget to raise the version, an old member stops at the first variant or field that it
+///   does not know. After an upgrade, it continues there. Serde hides unknown fields inside
+///   `flatten`, `untagged` and `tag`, and unknown variants with `other`. With these attributes,
+///   only the version protects you.
+/// * A new field of a command needs `#[serde(default, skip_serializing_if = "...")]`, and one of
+///   the state needs `#[serde(default)]`. Add no element to a tuple.
+/// * Never remove or rename a variant or a field: the log and the snapshots still have the name.
+///   Their order does not matter.
 ///
 /// # Encoding
 ///
-/// Commands, responses and a state in memory are saved as MessagePack. Like JSON, it has one value for "nothing". So `Some(None)` and
-/// `Some(())` come back as `None`: use an enum instead. A `Vec<u8>` is a list of numbers, and `bytes::Bytes` is faster.
+/// Commands, responses and a state in memory are saved as MessagePack. Like JSON, it has one value
+/// for "nothing". So `Some(None)` and `Some(())` come back as `None`: use an enum instead. A
+/// `Vec<u8>` is a list of numbers, and `bytes::Bytes` is faster.
 ///
-/// A state may be nested 256 levels deep. Each snapshot is read back before it replaces the log. If that fails, the member logs a warning
-/// and keeps its log.
+/// A state may be nested 256 levels deep. Each snapshot is read back before it replaces the log. If
+/// that fails, the member logs a warning and keeps its log.
 pub trait App: Sized + Send + 'static {
     /// A change of the state. At most 1 MiB when encoded, and nested at most 64 levels deep.
     type Command: Serialize + DeserializeOwned + Send + 'static;
@@ -79,64 +87,77 @@ pub trait App: Sized + Send + 'static {
 
     /// Applies a committed command.
     ///
-    /// An error is a fault of the disk, and stops this member. A command that cannot succeed has a response that says so.
+    /// An error is a fault of the disk, and stops this member. A command that cannot succeed has a
+    /// response that says so.
     fn apply(&mut self, command: Self::Command) -> Result<Self::Response, StoreError>;
 
-    /// Answers [`Client::read`](crate::Client::read), without the log. `None`, the default, refuses the command.
+    /// Answers [`Client::read`](crate::Client::read), without the log. `None`, the default, refuses
+    /// the command.
     fn query(&self, command: &Self::Command) -> Result<Option<Self::Response>, StoreError> {
         let _ = command;
         Ok(None)
     }
 
-    /// The first [`VERSION`](Self::VERSION) that can apply a command. By default, every command needs the current version.
+    /// The first [`VERSION`](Self::VERSION) that can apply a command. By default, every command
+    /// needs the current version.
     fn since(command: &Self::Command) -> u32 {
         let _ = command;
         Self::VERSION
     }
 
-    /// The id of the command's writer, and a number that grows with each of its commands. `None` by default.
+    /// The id of the command's writer, and a number that grows with each of its commands. `None` by
+    /// default.
     ///
-    /// A write runs once within one call. With a number, it also runs once if a new call repeats it, for example after the writer has
-    /// restarted: the call returns the first response. A writer sends its next command only after the answer to the last one. A lower
-    /// number fails with [`Error::NumberUsed`](crate::Error::NumberUsed). So does the same number if the command has other bytes, which a
-    /// `HashMap` or a `HashSet` in it can cause.
+    /// A write runs once within one call. With a number, it also runs once if a new call repeats
+    /// it, for example after the writer has restarted: the call returns the first response. A
+    /// writer sends its next command only after the answer to the last one. A lower number fails
+    /// with [`Error::NumberUsed`](crate::Error::NumberUsed). So does the same number if the command
+    /// has other bytes, which a `HashMap` or a `HashSet` in it can cause.
     ///
-    /// The members remember the newest number of 16,384 writers for good, with responses of up to 4 KiB. Further writers are refused. So
-    /// give a writer the same id at each start.
+    /// The members remember the newest number of 16,384 writers for good, with responses of up to 4
+    /// KiB. Further writers are refused. So give a writer the same id at each start.
     fn number(command: &Self::Command) -> Option<(u64, u64)> {
         let _ = command;
         None
     }
 }
 
-/// An [`App`] in a storage engine, such as redb or SQLite. It is opened in place after a restart, however large it is.
+/// An [`App`] in a storage engine, such as redb or SQLite. It is opened in place after a restart,
+/// however large it is.
 ///
 /// An `App` in memory has this trait already.
 ///
-/// [`apply`](App::apply) works inside a transaction, which [`commit`](Self::commit) ends. The transaction also saves a [`Note`], in which
-/// the member records how far it has come and what it has answered. So after a crash, no command is skipped or applied twice. Reads run
-/// only between two transactions.
+/// [`apply`](App::apply) works inside a transaction, which [`commit`](Self::commit) ends. The
+/// transaction also saves a [`Note`], in which the member records how far it has come and what it
+/// has answered. So after a crash, no command is skipped or applied twice. Reads run only between
+/// two transactions.
 ///
-/// An error is a fault of the disk, and stops this member. `raft-core/member/banks` in the repository has complete programs on redb and SQLite.
+/// An error is a fault of the disk, and stops this member. `raft-core/member/banks` in the
+/// repository has complete programs on redb and SQLite.
 pub trait Stored: App {
     #[doc(hidden)]
     const IN_MEMORY: Option<InMemory<Self>> = None;
 
-    /// Opens the state in a directory, and creates it if the directory is empty. The member chooses the directory.
+    /// Opens the state in a directory, and creates it if the directory is empty. The member chooses
+    /// the directory.
     fn open(directory: &Path) -> Result<Self, StoreError>;
 
     /// The bytes of all saved notes, ordered by their numbers.
     fn notes(&self) -> Result<Vec<Vec<u8>>, StoreError>;
 
-    /// Saves the note and the effects of all commands since the last call **in one transaction**. There may be no commands.
+    /// Saves the note and the effects of all commands since the last call **in one transaction**.
+    /// There may be no commands.
     ///
-    /// A crash may lose the newest transactions, but none up to the last note with [`must_sync`](Note::must_sync).
+    /// A crash may lose the newest transactions, but none up to the last note with
+    /// [`must_sync`](Note::must_sync).
     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError>;
 
-    /// Copies the state with its notes into an empty directory, for a member that joins or is far behind.
+    /// Copies the state with its notes into an empty directory, for a member that joins or is far
+    /// behind.
     ///
-    /// No command is applied during this call. So fix the content here, for example with a read transaction, and return the slow part.
-    /// All files must be in the directory itself, and need no sync.
+    /// No command is applied during this call. So fix the content here, for example with a read
+    /// transaction, and return the slow part. All files must be in the directory itself, and need
+    /// no sync.
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
 }
 

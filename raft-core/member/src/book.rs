@@ -1,7 +1,8 @@
 //! Decides which commands run. This is the part of the replicated state that belongs to this crate.
 //!
-//! The sessions are those of Ongaro, "Consensus: bridging theory and practice", 2014, section 6.3. A book depends only on the entries, so a
-//! change of its rules or constants needs a new kind of [entry](crate::entry).
+//! The sessions are those of Ongaro, "Consensus: bridging theory and practice", 2014, section 6.3.
+//! A book depends only on the entries, so a change of its rules or constants needs a new kind of
+//! [entry](crate::entry).
 
 use std::collections::BTreeMap;
 
@@ -96,7 +97,8 @@ impl Book {
         Ok(Answer::Number(0))
     }
 
-    /// At the limit, the oldest session ends. Its caller opens another one, so short-lived clients cannot lock anybody out.
+    /// At the limit, the oldest session ends. Its caller opens another one, so short-lived clients
+    /// cannot lock anybody out.
     fn open(&mut self, key: u64) -> Answer {
         let now = self.sessions.now();
         while self.sessions.len() >= self.sessions.limits().sessions
@@ -129,7 +131,8 @@ impl Book {
         };
         let outcome = match self.sessions.begin(now, &request) {
             Ok(SessionBegin::Run) => {
-                // A refusal is recorded too. Otherwise a delayed attempt could run after the caller was told that the command never will.
+                // A refusal is recorded too. Otherwise a delayed attempt could run after the caller
+                // was told that the command never will.
                 let outcome = match self.settled(command) {
                     Some(outcome) => outcome,
                     None => self.remember(command.numbered, run(&command.bytes)?),

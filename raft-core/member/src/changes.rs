@@ -19,7 +19,8 @@ const MAX_WAITING_BYTES: usize = 16 << 20;
 /// What a change counts besides its command and its response.
 const CHANGE_BYTES: usize = 256;
 
-/// The commands that a member applies, in order and each once. From [`Member::changes`](crate::Member::changes).
+/// The commands that a member applies, in order and each once. From
+/// [`Member::changes`](crate::Member::changes).
 pub struct Changes<A> {
     waiting: mpsc::UnboundedReceiver<Waiting>,
     app: PhantomData<fn() -> A>,
@@ -46,8 +47,10 @@ struct Waiting {
 impl<A: App> Changes<A> {
     /// Waits for the next command. The future can be dropped without a loss.
     ///
-    /// Returns `None` for good as soon as a command would be missing: 16 MiB of changes have waited, the member has caught up from a
-    /// snapshot, or it has stopped. Then call [`Member::changes`](crate::Member::changes) again, and continue from the state that it shows.
+    /// Returns `None` for good as soon as a command would be missing: 16 MiB of changes have
+    /// waited, the member has caught up from a snapshot, or it has stopped. Then call
+    /// [`Member::changes`](crate::Member::changes) again, and continue from the state that it
+    /// shows.
     pub async fn next(&mut self) -> Option<Change<A>> {
         let waiting = self.waiting.recv().await?;
         let read = || {

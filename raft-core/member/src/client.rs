@@ -25,9 +25,11 @@ const REFRESH: Duration = Duration::from_secs(10);
 /// A member answers that question from its memory.
 const REFRESH_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Calls a cluster from a process that is no member. Clones share their connections and their session.
+/// Calls a cluster from a process that is no member. Clones share their connections and their
+/// session.
 ///
-/// A client uses one member until that fails, and then the next one. While it is in use, it learns the addresses of new members.
+/// A client uses one member until that fails, and then the next one. While it is in use, it learns
+/// the addresses of new members.
 ///
 /// ```
 /// # use quorate_raft::{App, Client, ClientSettings, Error, StoreError};
@@ -55,7 +57,8 @@ pub struct ClientSettings {
     pub addresses: Vec<String>,
     /// As in [`Settings::cluster`](crate::Settings::cluster).
     pub cluster: String,
-    /// Required if the members use TLS. A certificate for the name `client.<domain>` allows commands, but no changes of the members.
+    /// Required if the members use TLS. A certificate for the name `client.<domain>` allows
+    /// commands, but no changes of the members.
     #[cfg(feature = "tls")]
     pub tls: Option<crate::TlsOptions>,
     /// How long a call retries. The default is 30 s.
@@ -76,7 +79,8 @@ impl ClientSettings {
 }
 
 impl<A: App> Client<A> {
-    /// Fails if an address or a certificate is unusable. The first call connects, and needs a tokio runtime with I/O and time.
+    /// Fails if an address or a certificate is unusable. The first call connects, and needs a tokio
+    /// runtime with I/O and time.
     pub fn new(settings: ClientSettings) -> Result<Self, Error> {
         let refused = |why| Error::Refused(format!("cannot create the client: {why}"));
         if settings.addresses.is_empty() {
@@ -103,7 +107,8 @@ impl<A: App> Client<A> {
         Ok(client(settings.addresses, link))
     }
 
-    /// A client for one group of the hosts at the addresses. It shares the connections, and has a session of its own, so keep it.
+    /// A client for one group of the hosts at the addresses. It shares the connections, and has a
+    /// session of its own, so keep it.
     pub fn group(&self, group: GroupId) -> Self {
         let mut link = self.remote.link.clone();
         link.group = Some(group);
@@ -119,7 +124,8 @@ impl<A: App> Client<A> {
         async move { read_response(&self.remote.write(command?).await?) }
     }
 
-    /// Lets [`App::query`] answer a command, without the log. It sees every write that has returned before.
+    /// Lets [`App::query`] answer a command, without the log. It sees every write that has returned
+    /// before.
     pub fn read(
         &self,
         command: A::Command,
@@ -149,7 +155,8 @@ pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
 
 struct Remote {
     link: Link,
-    /// The addresses of the settings. They are never forgotten, because a name may lead to a new member.
+    /// The addresses of the settings. They are never forgotten, because a name may lead to a new
+    /// member.
     named: Vec<String>,
     known: Mutex<Known>,
     writer: Writer,

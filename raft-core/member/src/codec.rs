@@ -1,4 +1,5 @@
-//! MessagePack with the names of fields and variants. A positional format would misread a type whose parts were reordered.
+//! MessagePack with the names of fields and variants. A positional format would misread a type
+//! whose parts were reordered.
 
 use std::cell::{Cell, RefCell};
 
@@ -14,7 +15,8 @@ use crate::skips::Watched;
 const SHARED_BYTES: usize = 256;
 const MAX_SHORT_BYTES: usize = SHARED_BYTES / 4;
 
-/// Like `Bytes::from`, which keeps two allocations for each value. Short values of one thread share theirs.
+/// Like `Bytes::from`, which keeps two allocations for each value. Short values of one thread share
+/// theirs.
 pub(crate) fn freeze(value: Vec<u8>) -> Bytes {
     thread_local!(static SHARED: RefCell<BytesMut> = RefCell::default());
     if value.len() > MAX_SHORT_BYTES {
@@ -57,7 +59,8 @@ pub(crate) fn read_all<T: DeserializeOwned>(bytes: &[u8], max_depth: usize) -> R
     if has_skipped.get() {
         return Err(name_skipped::<T>(bytes));
     }
-    // This reader copies nothing, but does not tell its position. Reading a `bool` fails with this error only if no byte is left.
+    // This reader copies nothing, but does not tell its position. Reading a `bool` fails with this
+    // error only if no byte is left.
     match bool::deserialize(&mut reader) {
         Err(InvalidMarkerRead(_)) => Ok(value),
         _ => Err("further bytes follow the value".to_owned()),
@@ -75,7 +78,8 @@ fn name_skipped<T: DeserializeOwned>(bytes: &[u8]) -> String {
     first.unwrap_or_else(|| "unknown field in or after a map with compound keys".to_owned())
 }
 
-/// Needs no recursion. The limit of `rmp-serde` does not count enums, so a long chain of variants would overflow the stack.
+/// Needs no recursion. The limit of `rmp-serde` does not count enums, so a long chain of variants
+/// would overflow the stack.
 fn check_depth(bytes: &[u8], max_depth: usize) -> Result<(), String> {
     // Each level takes at least a byte.
     if bytes.len() <= max_depth {

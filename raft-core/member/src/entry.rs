@@ -1,6 +1,7 @@
 //! The commands that this crate puts into the Raft log.
 //!
-//! Each begins with the format, `1u8`, and its kind, a `u8`. Numbers are varints, unless they have a type. Fixed numbers are little-endian.
+//! Each begins with the format, `1u8`, and its kind, a `u8`. Numbers are varints, unless they have
+//! a type. Fixed numbers are little-endian.
 //!
 //! ```text
 //! 0 open      key u64
@@ -34,7 +35,8 @@ pub(crate) enum Entry {
         key: u64,
     },
     Write(Ticket, Command),
-    /// A leader's marker. It hands out a fencing token, and sets the limits, so that all members use the same ones.
+    /// A leader's marker. It hands out a fencing token, and sets the limits, so that all members
+    /// use the same ones.
     Lead {
         floor: u64,
         limits: SessionLimits,
@@ -47,7 +49,8 @@ pub(crate) enum Entry {
     Versions(Vec<(NodeId, u32)>),
 }
 
-/// A session. Its id can repeat after a recovery or in another cluster, but its random key does not.
+/// A session. Its id can repeat after a recovery or in another cluster, but its random key does
+/// not.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) struct Session {
     pub(crate) id: u64,
@@ -63,7 +66,8 @@ pub(crate) struct Ticket {
     pub(crate) first_open: u64,
 }
 
-/// A command, with all that a member must know before it reads the bytes. An old member may be unable to read them.
+/// A command, with all that a member must know before it reads the bytes. An old member may be
+/// unable to read them.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Command {
     pub(crate) since: u32,

@@ -2,7 +2,8 @@ use std::fmt;
 
 use quorate_raft_node::{Fault, NodeId, StartError};
 
-/// Why a call has failed. A business error, such as an empty account, is a [`Response`](crate::App::Response) instead.
+/// Why a call has failed. A business error, such as an empty account, is a
+/// [`Response`](crate::App::Response) instead.
 ///
 /// | error | has the command run? | what to do |
 /// |---|---|---|
@@ -18,7 +19,8 @@ use quorate_raft_node::{Fault, NodeId, StartError};
 #[derive(Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The call had no effect. The timeout has passed, too many calls wait, or the member was shut down.
+    /// The call had no effect. The timeout has passed, too many calls wait, or the member was shut
+    /// down.
     #[error("not done: {0}")]
     NotDone(String),
     /// The call may have had its effect, or may have it later.
@@ -33,7 +35,8 @@ pub enum Error {
     /// These members have not announced the [version](crate::App::since) that the command needs.
     #[error("the command needs a newer `App::VERSION` on {}. Start, upgrade or remove them first", list(.0))]
     NeedsUpgrade(Vec<NodeId>),
-    /// A command of this [writer](crate::App::number) has run with the same or a higher number. The value is its newest number.
+    /// A command of this [writer](crate::App::number) has run with the same or a higher number. The
+    /// value is its newest number.
     #[error(
         "the writer has used its numbers up to {0}. This call has not run the command, but an earlier one may have"
     )]

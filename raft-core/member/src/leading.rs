@@ -1,4 +1,5 @@
-//! What a member does while it leads: it gets a fencing token, advances the time of the sessions, and records the members' versions.
+//! What a member does while it leads: it gets a fencing token, advances the time of the sessions,
+//! and records the members' versions.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -50,7 +51,8 @@ impl Leader<'_> {
     async fn serve(&self, version: u32, limits: SessionLimits) {
         // A recovery can lose the newest markers, so tokens also follow the calendar.
         let floor = self.local.link.env.wall().as_nanos() / 1_000;
-        // The marker follows all entries of earlier leaders. So the state is current when the marker has been applied.
+        // The marker follows all entries of earlier leaders. So the state is current when the
+        // marker has been applied.
         if let Answer::Number(token) = self.commit(&Entry::Lead { floor, limits }).await {
             self.local.token.send_replace(Some(token));
         }
@@ -73,7 +75,8 @@ impl Leader<'_> {
         }
     }
 
-    /// Puts the versions into the log whenever they change, unless the cluster has reached the highest one.
+    /// Puts the versions into the log whenever they change, unless the cluster has reached the
+    /// highest one.
     async fn record_versions(&self, own: u32) {
         let reached = self
             .local

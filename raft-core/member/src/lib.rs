@@ -1,8 +1,8 @@
 //! A replicated service from one method: typed commands that run exactly once, on Raft.
 //!
-//! A state that must survive the loss of a machine needs copies, and all copies must apply the same commands in the same order. A caller
-//! whose answer is lost must retry, and the retry must not run again. You write an [`App`], which says what a command does. This crate
-//! does the rest.
+//! A state that must survive the loss of a machine needs copies, and all copies must apply the same
+//! commands in the same order. A caller whose answer is lost must retry, and the retry must not run
+//! again. You write an [`App`], which says what a command does. This crate does the rest.
 //!
 //! ```no_run
 //! use quorate_raft::{App, Error, Member, ReadLevel, Settings, StoreError};
@@ -45,9 +45,10 @@
 //!
 //! # Exactly once
 //!
-//! Each member and each client has a session, and numbers its writes. The sessions are part of the replicated state, and remember each
-//! response until its caller has it. So a call can retry through elections, lost answers and restarts of members. The promise ends with the
-//! call: after [`Error::Unknown`] or the death of the caller, the command runs at most once.
+//! Each member and each client has a session, and numbers its writes. The sessions are part of the
+//! replicated state, and remember each response until its caller has it. So a call can retry
+//! through elections, lost answers and restarts of members. The promise ends with the call: after
+//! [`Error::Unknown`] or the death of the caller, the command runs at most once.
 //!
 //! # Limits
 //!
@@ -62,15 +63,20 @@
 //! | writers with [numbers](App::number) | 16,384 | `Refused` |
 //! | subscribers of a member | 1,024, each with 16 MiB of changes | `NotDone`; a full stream ends |
 //!
-//! * Raft and its connections run on a thread of their own, so a busy runtime delays no heartbeat. Calls are served on your runtime.
-//! * A state in memory is encoded for each snapshot, and commands wait meanwhile. Use [`Stored`] for a large state.
-//! * A member's directory is that of a node of `quorate-raft-node`, with entries, snapshots and notes in format 1 of this crate. A member
-//!   refuses a newer format by name, and data that this crate did not write.
-//! * The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a record of each group, in format 1.
-//! * Never start a member on a copy of its directory. It has forgotten its newest votes, so the cluster can lose commands.
+//! * Raft and its connections run on a thread of their own, so a busy runtime delays no heartbeat.
+//!   Calls are served on your runtime.
+//! * A state in memory is encoded for each snapshot, and commands wait meanwhile. Use [`Stored`]
+//!   for a large state.
+//! * A member's directory is that of a node of `quorate-raft-node`, with entries, snapshots and
+//!   notes in format 1 of this crate. A member refuses a newer format by name, and data that this
+//!   crate did not write.
+//! * The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has
+//!   a record of each group, in format 1.
+//! * Never start a member on a copy of its directory. It has forgotten its newest votes, so the
+//!   cluster can lose commands.
 //!
-//! The feature `tls` is on by default, and needs a C compiler. The feature `metrics` reports each member's status through the `metrics`
-//! facade, as `quorate-raft-node` describes.
+//! The feature `tls` is on by default, and needs a C compiler. The feature `metrics` reports each
+//! member's status through the `metrics` facade, as `quorate-raft-node` describes.
 #![cfg_attr(
     test,
     allow(clippy::disallowed_methods, reason = "tests use real files")

@@ -1,4 +1,5 @@
-//! A member without the types of its application: it writes and reads through the node in this process.
+//! A member without the types of its application: it writes and reads through the node in this
+//! process.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -39,7 +40,8 @@ impl Local {
         }
     }
 
-    /// Runs a task until the node has ended. So a task that holds a handle keeps nothing alive after that.
+    /// Runs a task until the node has ended. So a task that holds a handle keeps nothing alive
+    /// after that.
     pub(crate) fn spawn(&self, task: Boxed<'static, ()>) {
         let ended: Boxed<'static, _> = on_node!(&self.node, |node| Box::pin(node.failed()));
         self.link.env.spawn(Box::pin(async move {
@@ -114,7 +116,8 @@ impl Local {
         }
     }
 
-    /// After a start, the state is that of the last snapshot or sync. Waits until it has been current once.
+    /// After a start, the state is that of the last snapshot or sync. Waits until it has been
+    /// current once.
     pub(crate) fn catch_up(&self) -> Boxed<'_, Result<(), Error>> {
         Box::pin(async {
             if self.has_caught_up.load(Ordering::Relaxed) {
@@ -139,7 +142,8 @@ impl Local {
         )
     }
 
-    /// This member has the version of the command. If the refusal names it, the leader has not heard of its upgrade, and maybe of others.
+    /// This member has the version of the command. If the refusal names it, the leader has not
+    /// heard of its upgrade, and maybe of others.
     fn without_old_news(&self, answer: Answer) -> Answer {
         if let Answer::Settled(outcome) = &answer
             && !outcome.is_response()
@@ -160,7 +164,8 @@ impl Route for Local {
                 .propose_anywhere(entry.encode())
                 .await)
         });
-        // `Env::timeout` reads the clock three times, and tokio only once. The boxes keep rare paths out of the future of each write.
+        // `Env::timeout` reads the clock three times, and tokio only once. The boxes keep rare
+        // paths out of the future of each write.
         let proposed = if env.has_tokio_timers() {
             tokio::time::timeout(patience, proposed).await.ok()
         } else {

@@ -20,8 +20,9 @@ use crate::{Changes, Error, Roster, Stored, leading, serve};
 
 /// A running member of a cluster. Clones are handles of the same member.
 ///
-/// The member runs until [`shutdown`](Roster::shutdown), until its last handle is dropped, or until it fails or is removed. The methods of
-/// [`Roster`] change the members of the cluster. The [crate docs](crate) have a complete program.
+/// The member runs until [`shutdown`](Roster::shutdown), until its last handle is dropped, or until
+/// it fails or is removed. The methods of [`Roster`] change the members of the cluster. The [crate
+/// docs](crate) have a complete program.
 pub struct Member<A> {
     local: Arc<Local>,
     /// The member stops when this is dropped. The handle of a leader's task has none.
@@ -56,11 +57,13 @@ impl<A: Stored> Member<A> {
 
     /// Runs a command exactly once, and returns its response. Works on every member.
     ///
-    /// When the call returns, a majority has the command on disk, and this member has applied it. The call retries through elections and
-    /// lost answers, until [`Settings::timeout`](crate::Settings::timeout). [`Error`] says for each failure whether the command has run.
-    /// If you drop the future, the command runs at most once.
+    /// When the call returns, a majority has the command on disk, and this member has applied it.
+    /// The call retries through elections and lost answers, until
+    /// [`Settings::timeout`](crate::Settings::timeout). [`Error`] says for each failure whether the
+    /// command has run. If you drop the future, the command runs at most once.
     ///
-    /// Concurrent writes run in any order. If 4,096 are open on this member, a further one fails at once.
+    /// Concurrent writes run in any order. If 4,096 are open on this member, a further one fails at
+    /// once.
     pub fn write(
         &self,
         command: A::Command,
@@ -72,7 +75,8 @@ impl<A: Stored> Member<A> {
         }
     }
 
-    /// Runs `view` on this member's state, when the state is as current as `level` requires. Every level works on every member.
+    /// Runs `view` on this member's state, when the state is as current as `level` requires. Every
+    /// level works on every member.
     ///
     /// | level | `view` sees | needs |
     /// |---|---|---|
@@ -80,7 +84,8 @@ impl<A: Stored> Member<A> {
     /// | `Lease` | the same, if the [clocks](ReadLevel::Lease) are good | on the leader, nothing while it holds a lease |
     /// | `Local` | every write that has returned on this member. [`ReadAt::staleness`] bounds the age of the rest | that the member has caught up once since its start |
     ///
-    /// `view` runs on the thread that applies commands, so copy what you need and return. It runs again if the call must retry.
+    /// `view` runs on the thread that applies commands, so copy what you need and return. It runs
+    /// again if the call must retry.
     pub async fn read<R: Send + 'static>(
         &self,
         level: ReadLevel,
@@ -92,9 +97,11 @@ impl<A: Stored> Member<A> {
         read.await
     }
 
-    /// Runs `view` on this member's state as a `Local` read, and follows all commands after that state.
+    /// Runs `view` on this member's state as a `Local` read, and follows all commands after that
+    /// state.
     ///
-    /// A slow subscriber never delays the member: its [stream ends](Changes::next). A member has at most 1,024 subscribers.
+    /// A slow subscriber never delays the member: its [stream ends](Changes::next). A member has at
+    /// most 1,024 subscribers.
     ///
     /// ```
     /// # use quorate_raft::{App, Error, Member, StoreError};
@@ -133,14 +140,18 @@ impl<A: Stored> Member<A> {
         }
     }
 
-    /// Runs `task` each time this member becomes the leader, and drops it when the term ends. Returns at once.
+    /// Runs `task` each time this member becomes the leader, and drops it when the term ends.
+    /// Returns at once.
     ///
-    /// The task starts when the state has all commands of earlier leaders. It gets a handle and a fencing token, which is higher than
-    /// that of every earlier leader. A task that returns or panics starts again in the next term.
+    /// The task starts when the state has all commands of earlier leaders. It gets a handle and a
+    /// fencing token, which is higher than that of every earlier leader. A task that returns or
+    /// panics starts again in the next term.
     ///
-    /// A leader that is paused or cut off learns late that its term has ended, so two tasks can run at once. Writes through the task's
-    /// handle are safe: they fail with [`Error::Refused`] once a newer task has started. Send the token with each request to another
-    /// system, and let that system refuse lower ones. After a [recovery](Roster::recover), tokens keep growing only if the calendar is right.
+    /// A leader that is paused or cut off learns late that its term has ended, so two tasks can run
+    /// at once. Writes through the task's handle are safe: they fail with [`Error::Refused`] once a
+    /// newer task has started. Send the token with each request to another system, and let that
+    /// system refuse lower ones. After a [recovery](Roster::recover), tokens keep growing only if
+    /// the calendar is right.
     ///
     /// ```
     /// # use std::time::Duration;

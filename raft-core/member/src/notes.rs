@@ -1,7 +1,7 @@
 //! Saves the [`Book`] of a state on disk in the state's own transactions.
 //!
-//! Note 0 has the whole book. Each further note has the entries of one batch, without their commands, and with the outcomes of those that
-//! ran. A start applies them to the book again.
+//! Note 0 has the whole book. Each further note has the entries of one batch, without their
+//! commands, and with the outcomes of those that ran. A start applies them to the book again.
 //!
 //! ```text
 //! note   format u8 = 1, number, term, index (varints), then the book as MessagePack if the number is 0, or else items
@@ -92,14 +92,16 @@ impl Notes {
         }
     }
 
-    /// Passes the next note to `commit`. The book must contain all entries up to [`applied`](Self::applied).
+    /// Passes the next note to `commit`. The book must contain all entries up to
+    /// [`applied`](Self::applied).
     pub(crate) fn commit(
         &mut self,
         book: &Book,
         must_sync: bool,
         commit: impl FnOnce(Note<'_>) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        // The book is written again only when the later notes have outgrown it, so an entry costs constant time on average.
+        // The book is written again only when the later notes have outgrown it, so an entry costs
+        // constant time on average.
         let is_outgrown = self.later_bytes > self.first_bytes
             && (self.later_bytes > MIN_REPLACED_BYTES || self.replaces_early);
         let number = if is_outgrown { 0 } else { self.count };

@@ -8,8 +8,8 @@ use quorate_raft_node::StartError;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
-/// A thread with a tokio runtime of its own, for the Raft node and its connections. So the program's other work cannot delay
-/// heartbeats, and a write needs fewer thread switches.
+/// A thread with a tokio runtime of its own, for the Raft node and its connections. So the
+/// program's other work cannot delay heartbeats, and a write needs fewer thread switches.
 #[derive(Debug)]
 pub struct RaftThread {
     runtime: Handle,

@@ -1,6 +1,8 @@
-//! The state machine that a node runs: the application, and the [`Book`] that decides which commands reach it.
+//! The state machine that a node runs: the application, and the [`Book`] that decides which
+//! commands reach it.
 //!
-//! It is not generic, so a user's crate does not compile the node again. A snapshot of a state in memory is:
+//! It is not generic, so a user's crate does not compile the node again. A snapshot of a state in
+//! memory is:
 //!
 //! ```text
 //! format u8 = 1, the writer's App::VERSION u32, length u64, the book, the state; both as MessagePack
@@ -141,7 +143,8 @@ impl Replica {
         let (written_by, length) = (reader.u32()?, reader.u64()?);
         let book = codec::read(reader.bytes(length)?)?;
         check_version(&book, self.app.version())?;
-        // No command of a newer version has run, so the fields that such a version has added still have their defaults.
+        // No command of a newer version has run, so the fields that such a version has added still
+        // have their defaults.
         let unknown = if written_by > self.app.version() {
             Unknown::Skip
         } else {
@@ -184,7 +187,8 @@ impl StateMachine for Replica {
         self.write_snapshot().expect("the state can be encoded").0
     }
 
-    /// The snapshot replaces the log. So the thread that saves it first checks that a member can start from it.
+    /// The snapshot replaces the log. So the thread that saves it first checks that a member can
+    /// start from it.
     fn freeze(&self) -> Frozen {
         let (snapshot, check) = (self.write_snapshot(), self.app.checker());
         Frozen::new(move |out| {

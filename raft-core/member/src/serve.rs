@@ -1,4 +1,5 @@
-//! The requests of a [`Client`](crate::Client), and how a member answers them. The member makes one attempt, and the client retries.
+//! The requests of a [`Client`](crate::Client), and how a member answers them. The member makes one
+//! attempt, and the client retries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,7 +64,8 @@ pub(crate) fn answer<'a>(
                 since,
                 command,
             } => {
-                // The client may be another program. A command that this member cannot read would stop all members.
+                // The client may be another program. A command that this member cannot read would
+                // stop all members.
                 let mut command = check(command).map_err(CallError::Refused)?;
                 command.since = command.since.max(since);
                 local

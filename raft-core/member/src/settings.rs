@@ -21,10 +21,11 @@ use crate::entry::MAX_HEAD_BYTES;
 pub(crate) const CLUSTER: &str = "quorate-raft";
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The settings of a [`Member`](crate::Member). The same ones are right for its first start and for every later one.
+/// The settings of a [`Member`](crate::Member). The same ones are right for its first start and for
+/// every later one.
 ///
-/// On an empty directory, a member **founds** the cluster if it is one of the `founders` and replaces nobody. Otherwise it **joins**. With
-/// data in its directory, it continues.
+/// On an empty directory, a member **founds** the cluster if it is one of the `founders` and
+/// replaces nobody. Otherwise it **joins**. With data in its directory, it continues.
 ///
 /// ```
 /// use quorate_raft::{NodeId, Settings};
@@ -38,24 +39,29 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Settings {
     /// This member.
     pub id: NodeId,
-    /// A directory of its own, on a disk that keeps synced data. Never start a member on a copy of it.
+    /// A directory of its own, on a disk that keeps synced data. Never start a member on a copy of
+    /// it.
     pub data: PathBuf,
     /// The `host:port` on which this member listens for members and clients.
     pub listen: String,
-    /// The `host:port` at which others reach this member. The default is its address in `founders`, or else `listen`.
+    /// The `host:port` at which others reach this member. The default is its address in `founders`,
+    /// or else `listen`.
     pub advertise: Option<String>,
-    /// The name of the cluster. Members and clients with another name are refused. The default is `quorate-raft`.
+    /// The name of the cluster. Members and clients with another name are refused. The default is
+    /// `quorate-raft`.
     ///
-    /// Give each cluster its own name if an address can pass from one to another. A client cannot tell two clusters with one name apart.
+    /// Give each cluster its own name if an address can pass from one to another. A client cannot
+    /// tell two clusters with one name apart.
     pub cluster: String,
-    /// The first members of the cluster, with their `host:port`. All founders need the same list, also after the members have changed.
+    /// The first members of the cluster, with their `host:port`. All founders need the same list,
+    /// also after the members have changed.
     pub founders: BTreeMap<NodeId, String>,
     /// The `host:port` of members to ask for a place, besides the founders. Any member will do.
     pub join: Vec<String>,
     /// The lost member whose place this one takes. It may be the own id, after the loss of a disk.
     pub replaces: Option<NodeId>,
-    /// Certificates for members and clients, which are read at the start. Without TLS, every process that reaches the port can read and
-    /// change the state.
+    /// Certificates for members and clients, which are read at the start. Without TLS, every
+    /// process that reaches the port can read and change the state.
     #[cfg(feature = "tls")]
     pub tls: Option<TlsOptions>,
     /// How long a write, a read or a change of the members retries. The default is 30 s.
@@ -91,7 +97,8 @@ impl Settings {
         }
     }
 
-    /// Sets a function that changes the options of the Raft node, such as timeouts and the frequency of snapshots. It replaces the one before.
+    /// Sets a function that changes the options of the Raft node, such as timeouts and the
+    /// frequency of snapshots. It replaces the one before.
     ///
     /// ```
     /// # let mut settings = quorate_raft::Settings::new(quorate_raft::NodeId(1), "data", "n1.example:7000");
@@ -115,7 +122,8 @@ impl Settings {
     /// | `QUORATE_CLUSTER` | `bank` | `quorate-raft` |
     /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of `TlsOptions` | no TLS |
     ///
-    /// Without any of the first four, the program is the only member of its cluster, with the id 1, at `127.0.0.1:7001`.
+    /// Without any of the first four, the program is the only member of its cluster, with the id 1,
+    /// at `127.0.0.1:7001`.
     #[allow(
         clippy::disallowed_methods,
         reason = "the simulator passes its own settings"

@@ -1,4 +1,5 @@
-//! Notices that a type skips a value, such as an unknown field. `serde_ignored` also names the value, but allocates for every field.
+//! Notices that a type skips a value, such as an unknown field. `serde_ignored` also names the
+//! value, but allocates for every field.
 
 use std::cell::Cell;
 use std::fmt;
@@ -7,7 +8,8 @@ use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 
-/// Forwards every call to a part of serde, and wraps the parts in its arguments. Sets the flag if a value is skipped.
+/// Forwards every call to a part of serde, and wraps the parts in its arguments. Sets the flag if a
+/// value is skipped.
 pub(crate) struct Watched<'a, X>(pub(crate) X, pub(crate) &'a Cell<bool>);
 
 macro_rules! forward_with_visitor {

@@ -19,10 +19,12 @@ use crate::tcp::{self, Port};
 use crate::{Error, Member, Settings, Stored};
 
 impl<A: Stored> Member<A> {
-    /// Starts a member, whether it founds a cluster, joins one, replaces a lost member or restarts: see [`Settings`].
+    /// Starts a member, whether it founds a cluster, joins one, replaces a lost member or restarts:
+    /// see [`Settings`].
     ///
-    /// Call it inside a tokio runtime with I/O and time. It returns when the port and the directory are open, before there is a leader.
-    /// Writes and reads wait for one, and so does [`ready`](crate::Roster::ready). If the cluster refuses this member, they fail with the
+    /// Call it inside a tokio runtime with I/O and time. It returns when the port and the directory
+    /// are open, before there is a leader. Writes and reads wait for one, and so does
+    /// [`ready`](crate::Roster::ready). If the cluster refuses this member, they fail with the
     /// reason.
     pub async fn start(settings: Settings) -> Result<Self, Error> {
         let gate = Gate::new(settings.is_founder());

@@ -1,7 +1,9 @@
-//! Retries a write until it has run once. A [`Member`](crate::Member) and a [`Client`](crate::Client) differ only in their [`Route`].
+//! Retries a write until it has run once. A [`Member`](crate::Member) and a
+//! [`Client`](crate::Client) differ only in their [`Route`].
 //!
-//! All attempts of a write have the same [`Ticket`], so the [`Book`](crate::book) runs only the first one that arrives. A write gets
-//! another ticket only when no attempt with the old one can still run.
+//! All attempts of a write have the same [`Ticket`], so the [`Book`](crate::book) runs only the
+//! first one that arrives. A write gets another ticket only when no attempt with the old one can
+//! still run.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -20,7 +22,8 @@ use crate::{Error, codec, lock};
 
 /// Further writes of a handle are refused at once.
 pub(crate) const MAX_OPEN_WRITES: usize = 4_096;
-/// How long the first attempt waits for its answer. Each attempt without an answer doubles the time.
+/// How long the first attempt waits for its answer. Each attempt without an answer doubles the
+/// time.
 const FIRST_PATIENCE: Duration = Duration::from_secs(2);
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
@@ -206,7 +209,8 @@ impl Writer {
                     lock(&self.state)
                         .session
                         .take_if(|current| *current == session);
-                    // The session knew whether an earlier attempt has run. In a new session, the command could run again.
+                    // The session knew whether an earlier attempt has run. In a new session, the
+                    // command could run again.
                     if retries.is_in_doubt {
                         let why = "an answer was lost, and the session has ended since";
                         return Err(Error::Unknown(why.to_owned()));
@@ -243,7 +247,8 @@ impl Writer {
         Ok((Sequence(self, number), state.session))
     }
 
-    /// Opens a session, unless another caller has done so meanwhile. One whose answer is lost expires.
+    /// Opens a session, unless another caller has done so meanwhile. One whose answer is lost
+    /// expires.
     async fn open(&self, route: &impl Route, retries: &mut Retries<'_>) -> Result<Session, Error> {
         let env = &retries.link.env;
         let Ok(_turn) = env.timeout_at(retries.deadline, self.opening.lock()).await else {

@@ -123,7 +123,8 @@ async fn stop<A: Stored>(member: &Member<A>) {
     soon("a shutdown", member.shutdown()).await.unwrap();
 }
 
-/// Repeats a call that cannot run. On a busy machine, a client misses the first refusal, and cannot know that.
+/// Repeats a call that cannot run. On a busy machine, a client misses the first refusal, and cannot
+/// know that.
 async fn certain<T>(call: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
     let is_certain = |result: &Result<T, Error>| !matches!(result, Err(Error::Unknown(_)));
     eventually("an answer", async || Some(call().await).filter(is_certain)).await

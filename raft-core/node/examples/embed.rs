@@ -2,8 +2,8 @@
 //!
 //! Run it with `cargo run -p quorate-raft-node --example embed`.
 //!
-//! In production, run each member in its own process, and use `quorate_tcp::TcpTransport` instead of `Memory`, as in the example
-//! `tcp`.
+//! In production, run each member in its own process, and use `quorate_tcp::TcpTransport` instead
+//! of `Memory`, as in the example `tcp`.
 
 use std::error::Error;
 use std::path::Path;
@@ -61,8 +61,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
             .propose(Bytes::from("add one"))
             .await
         {
-            // The command did not run, for example because the leader has changed. Retry after a short pause. If the leader is
-            // unknown, ask the next member.
+            // The command did not run, for example because the leader has changed. Retry after a
+            // short pause. If the leader is unknown, ask the next member.
             Err(failed) if failed.is_retryable() => {
                 let next = NodeId((leader.0 + 1) % MEMBERS.len() as u64);
                 leader = failed.leader().unwrap_or(next);

@@ -1,9 +1,10 @@
-//! A map in memory that goes on counting while its snapshot is written, and is there again after a restart.
+//! A map in memory that goes on counting while its snapshot is written, and is there again after a
+//! restart.
 //!
 //! Run it with `cargo run -p quorate-raft-node --example map`.
 //!
-//! In production, run each member in its own process, and use `quorate_tcp::TcpTransport` instead of `Memory`, as in the example
-//! `tcp`.
+//! In production, run each member in its own process, and use `quorate_tcp::TcpTransport` instead
+//! of `Memory`, as in the example `tcp`.
 
 use std::error::Error;
 use std::io::Read;
@@ -15,7 +16,8 @@ use quorate_raft_node::{
     RestoreError, StartError, StateMachine,
 };
 
-/// How often each word was proposed. A clone of the map shares its content, and a change copies only a small part of it.
+/// How often each word was proposed. A clone of the map shares its content, and a change copies
+/// only a small part of it.
 #[derive(Default)]
 struct Counts(OrdMap<String, u64>);
 
@@ -65,7 +67,8 @@ fn start(
 ) -> Result<Node<Counts>, StartError> {
     let directory = directory.join(config.id.to_string());
     let mut options = NodeOptions::new(config);
-    // Small numbers, so that this example needs a snapshot. The defaults are right for most programs.
+    // Small numbers, so that this example needs a snapshot. The defaults are right for most
+    // programs.
     options.snapshot_every = 100;
     options.keep_entries = 0;
     Node::open(&directory, options, transport, Counts::default())
@@ -99,7 +102,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     assert!(node.fresh_status().await?.counters.entries_applied < 250);
     println!("{first} restarted, and counts on");
 
-    // Members that join need the first commands, too. The log lacks them, so the members receive the snapshot.
+    // Members that join need the first commands, too. The log lacks them, so the members receive
+    // the snapshot.
     let mut nodes = vec![node.clone()];
     for (id, transport) in [second, third].into_iter().zip(transports) {
         let joined = start(Config::joining(id), directory, transport)?;

@@ -10,11 +10,12 @@
 //! 5
 //! ```
 //!
-//! Stop a member with Ctrl-C: the others continue, and the same command starts it again. To add a fourth member, start it with the
-//! number 4, and send the leader the lines `learner 4` and `voter 4`.
+//! Stop a member with Ctrl-C: the others continue, and the same command starts it again. To add a
+//! fourth member, start it with the number 4, and send the leader the lines `learner 4` and
+//! `voter 4`.
 //!
-//! The members keep their logs in `quorate-example-n1` and so on, in the directory for temporary files. Delete all of these to start
-//! from zero.
+//! The members keep their logs in `quorate-example-n1` and so on, in the directory for temporary
+//! files. Delete all of these to start from zero.
 
 use std::error::Error;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! The task of a single node. Unlike a [host](crate::host), it has one member, whose core keeps its own timers and heartbeats.
+//! The task of a single node. Unlike a [host](crate::host), it has one member, whose core keeps its
+//! own timers and heartbeats.
 
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
@@ -71,7 +72,8 @@ impl<T: Transport<Message = Message>> Alone<T> {
         self.member.end();
     }
 
-    /// Waits until the member needs a turn. One that stops has no `alarm`, and gets no messages and no time.
+    /// Waits until the member needs a turn. One that stops has no `alarm`, and gets no messages and
+    /// no time.
     async fn collect(&mut self, mut alarm: Option<&mut Alarm>, inputs: &mut Vec<Input>) {
         let (common, transport) = (&self.common, &mut self.contacts.transport);
         let mailbox = common.mailbox();
@@ -82,7 +84,8 @@ impl<T: Transport<Message = Message>> Alone<T> {
                 inputs.extend(report.map(Input::Disk));
             });
             if let Some(alarm) = &mut alarm {
-                // Messages come last. tokio limits how much a task can receive at once, and busy peers must not use up the limit.
+                // Messages come last. tokio limits how much a task can receive at once, and busy
+                // peers must not use up the limit.
                 is_due |= alarm.has_rung(cx);
                 while inputs.len() < MAX_INPUTS
                     && let Poll::Ready(received) = transport.poll_recv(cx)
@@ -104,7 +107,8 @@ impl<T: Transport<Message = Message>> Alone<T> {
     }
 }
 
-/// A timer that may ring early. Each message moves the deadline of a follower, and an idle turn costs less than moving the timer each time.
+/// A timer that may ring early. Each message moves the deadline of a follower, and an idle turn
+/// costs less than moving the timer each time.
 struct Alarm {
     timer: Box<dyn Timer>,
     at: Option<Instant>,

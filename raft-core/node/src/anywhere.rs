@@ -8,15 +8,17 @@ use crate::node::outcome;
 use crate::{Applied, Node, ProposeFailed, Replicated};
 
 impl<S: Replicated> Node<S> {
-    /// Like [`propose`](Self::propose), but works on every member. If this node does not lead, it asks the leader to append the command,
-    /// and returns the result of applying it here.
+    /// Like [`propose`](Self::propose), but works on every member. If this node does not lead, it
+    /// asks the leader to append the command, and returns the result of applying it here.
     ///
-    /// The command runs at most once. If a request or its answer is lost, the call fails with [`ProposeFailed::Unknown`] after an election
-    /// timeout. It also does if this node has applied the command before the leader's answer arrives, which needs a transport that lets
-    /// entries overtake urgent messages. At most 256 requests are on their way to the leader, and further calls wait here.
+    /// The command runs at most once. If a request or its answer is lost, the call fails with
+    /// [`ProposeFailed::Unknown`] after an election timeout. It also does if this node has applied
+    /// the command before the leader's answer arrives, which needs a transport that lets entries
+    /// overtake urgent messages. At most 256 requests are on their way to the leader, and further
+    /// calls wait here.
     ///
-    /// A refusal by the leader, for example because too many proposals wait, is reported as [`ProposeFailed::NotLeader`]. So is every call on
-    /// a witness, which applies nothing.
+    /// A refusal by the leader, for example because too many proposals wait, is reported as
+    /// [`ProposeFailed::NotLeader`]. So is every call on a witness, which applies nothing.
     ///
     /// ```
     /// # use quorate_raft_node::{Bytes, Memory, RestoreError};

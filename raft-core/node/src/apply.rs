@@ -1,4 +1,5 @@
-//! The owner of the application's state. It applies commands, serves reads, and takes and restores snapshots.
+//! The owner of the application's state. It applies commands, serves reads, and takes and restores
+//! snapshots.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

@@ -51,7 +51,8 @@ pub(crate) fn assemble<S: Replicated>(
         max_message_bytes,
     } = origin;
     let (id, env) = (config.id, &pools.env);
-    // The core numbers its requests from the seed. With that of an earlier start, it would take late answers for new ones.
+    // The core numbers its requests from the seed. With that of an earlier start, it would take
+    // late answers for new ones.
     let seed = options.seed ^ env.files().random();
     // A later start need not name the founders.
     config.founders = log.founders(id, &config.founders)?;
@@ -88,7 +89,8 @@ pub(crate) fn assemble<S: Replicated>(
     }
     recovered.applied = applied.index;
     let mut raft = Raft::new(config, recovered, seed, env.now())?;
-    // The owner cannot be changed, so claim the log only after all settings are checked. The core sends nothing before the first sync.
+    // The owner cannot be changed, so claim the log only after all settings are checked. The core
+    // sends nothing before the first sync.
     let record = lock(&log).write_claim(id, &raft.config().founders)?;
     if record.state == DiskState::Removed {
         let directory = lock(&log).location();

@@ -1,5 +1,5 @@
-//! The worker that owns the logs of a task: one for a node, or those of all groups of a host. It makes all waiting writes durable with
-//! one sync, and hands their reports back together.
+//! The worker that owns the logs of a task: one for a node, or those of all groups of a host. It
+//! makes all waiting writes durable with one sync, and hands their reports back together.
 
 use std::io;
 use std::mem;
@@ -27,7 +27,8 @@ impl Slot {
     }
 }
 
-/// Only the disk's worker uses the log. The other workers keep it open, because it locks their files, too.
+/// Only the disk's worker uses the log. The other workers keep it open, because it locks their
+/// files, too.
 pub(crate) type OpenLog = Arc<Mutex<Box<dyn LogStore>>>;
 
 pub(crate) enum DiskJob {
@@ -231,8 +232,8 @@ impl Disk {
         self.reports.push((slot, DiskReport::Closed));
     }
 
-    /// Does a slow job in its order among the writes: a snapshot from the leader that is written later must be the newest. No report waits
-    /// for it.
+    /// Does a slow job in its order among the writes: a snapshot from the leader that is written
+    /// later must be the newest. No report waits for it.
     fn after_sync(
         &mut self,
         slot: Slot,
@@ -341,7 +342,8 @@ impl InUse<'_> {
                 position: snapshot.position,
                 bytes: snapshot.data.len() as u64,
             }),
-            // The log may have room for a long time, so do not stop. The disks of the other members are probably as full.
+            // The log may have room for a long time, so do not stop. The disks of the other members
+            // are probably as full.
             Err(full) if is_full(&full) => {
                 tracing::error!(
                     error = %full,

@@ -10,38 +10,46 @@ use crate::replicated::Running;
 use crate::snapshots::{Folder, SaveWhat, Stored, first_after};
 use crate::{Batch, Fault, Pace, Replicated, StartError, StoreError};
 
-/// State that lives in a storage engine such as redb, SQLite or RocksDB. Pass it to a node as [`Durable`].
+/// State that lives in a storage engine such as redb, SQLite or RocksDB. Pass it to a node as
+/// [`Durable`].
 ///
-/// It is opened in place after a restart, however large it is. The node decides which directory it is in: a snapshot from another member is
-/// opened as a new state, in a new directory.
+/// It is opened in place after a restart, however large it is. The node decides which directory it
+/// is in: a snapshot from another member is opened as a new state, in a new directory.
 ///
 /// # Rules
 ///
-/// 1. **The position is part of the data.** [`apply`](Self::apply) saves the position of the last entry of the batch in the same
-///    transaction as its effects, also if the batch has no commands. Otherwise, a crash skips a command or applies one twice.
-/// 2. **A crash loses only the newest batches**, and none from before the last successful [`sync`](Self::sync). The node applies the
-///    lost ones again.
-/// 3. **An error is a fault of the disk, and stops the node.** A command that cannot succeed, such as an invalid one, has a response
-///    that says so, and the same one on every member.
+/// 1. **The position is part of the data.** [`apply`](Self::apply) saves the position of the last
+///    entry of the batch in the same transaction as its effects, also if the batch has no commands.
+///    Otherwise, a crash skips a command or applies one twice.
+/// 2. **A crash loses only the newest batches**, and none from before the last successful
+///    [`sync`](Self::sync). The node applies the lost ones again.
+/// 3. **An error is a fault of the disk, and stops the node.** A command that cannot succeed, such
+///    as an invalid one, has a response that says so, and the same one on every member.
 ///
-/// The result of a command must depend only on the commands before it, as for every [`StateMachine`](crate::StateMachine).
+/// The result of a command must depend only on the commands before it, as for every
+/// [`StateMachine`](crate::StateMachine).
 pub trait DurableStateMachine: Send + 'static {
     /// The result of a command, for the caller who proposed it.
     type Response: Send + 'static;
 
-    /// The position in the last batch that was saved. [`Position::ZERO`] in a new state. The node asks after it has opened the state.
+    /// The position in the last batch that was saved. [`Position::ZERO`] in a new state. The node
+    /// asks after it has opened the state.
     fn applied(&self) -> Result<Position, StoreError>;
 
-    /// Applies a batch, and returns one response for each command. The batch need not be durable yet.
+    /// Applies a batch, and returns one response for each command. The batch need not be durable
+    /// yet.
     fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<Self::Response>, StoreError>;
 
-    /// Makes everything durable that was applied. [`Durable::sync_every_bytes`] says how often the node calls it.
+    /// Makes everything durable that was applied. [`Durable::sync_every_bytes`] says how often the
+    /// node calls it.
     fn sync(&mut self) -> Result<(), StoreError>;
 
-    /// Copies the state into an empty directory, for a member that is too far behind. [`Durable`] can open the directory.
+    /// Copies the state into an empty directory, for a member that is too far behind. [`Durable`]
+    /// can open the directory.
     ///
-    /// The state machine applies nothing during this call. So fix the content of the copy here, for example with a read transaction,
-    /// and return the slow part, which the node runs on another thread. All files must be in the directory itself, and need no sync.
+    /// The state machine applies nothing during this call. So fix the content of the copy here, for
+    /// example with a read transaction, and return the slow part, which the node runs on another
+    /// thread. All files must be in the directory itself, and need no sync.
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
 
     /// Like [`StateMachine::digest`](crate::StateMachine::digest).
@@ -95,11 +103,11 @@ impl<D: DurableStateMachine> Durable<D> {
         }
     }
 
-    /// [Syncs](DurableStateMachine::sync) the state after this many bytes of commands, and for each snapshot. 0 syncs after each batch.
-    /// The default is 4 MiB.
+    /// [Syncs](DurableStateMachine::sync) the state after this many bytes of commands, and for each
+    /// snapshot. 0 syncs after each batch. The default is 4 MiB.
     ///
-    /// No command is applied during a sync. A B-tree such as redb writes a page for each changed value then, so fewer bytes make the
-    /// pauses shorter, and more frequent.
+    /// No command is applied during a sync. A B-tree such as redb writes a page for each changed
+    /// value then, so fewer bytes make the pauses shorter, and more frequent.
     #[must_use]
     pub const fn sync_every_bytes(mut self, bytes: usize) -> Self {
         self.sync_every_bytes = bytes;
@@ -136,7 +144,8 @@ impl<D: DurableStateMachine> Replicated for Durable<D> {
     }
 }
 
-/// Opens a state, and makes the names of its files durable. Many storage engines sync only the files themselves.
+/// Opens a state, and makes the names of its files durable. Many storage engines sync only the
+/// files themselves.
 fn open_in<D>(open: &Open<D>, folder: &Folder, directory: &Path) -> Result<D, StoreError> {
     let state = open(directory)?;
     folder.files().sync_directory(directory)?;

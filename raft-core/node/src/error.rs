@@ -14,7 +14,8 @@ use quorate_raft_log::{ClaimError, GroupInUse, ReadError, StoreError, WriteError
 
 use crate::RestoreError;
 
-/// An error of [`Node::propose`](crate::Node::propose), [`Node::propose_anywhere`](crate::Node::propose_anywhere) and
+/// An error of [`Node::propose`](crate::Node::propose),
+/// [`Node::propose_anywhere`](crate::Node::propose_anywhere) and
 /// [`Node::propose_many`](crate::Node::propose_many).
 ///
 /// | failure | did the command run? | what to do |
@@ -78,15 +79,17 @@ pub enum ProposeFailed {
     /// A new leader replaced the entry. The command never runs.
     #[error("a new leader replaced the command, which will never run; propose it again")]
     Lost,
-    /// The command was proposed, but this node cannot know its result: the node stopped, was removed from the cluster, or
-    /// received a snapshot from a new leader. Or the leader's answer to [`propose_anywhere`](crate::Node::propose_anywhere) was lost or
-    /// late. The command may have run, or may run later.
+    /// The command was proposed, but this node cannot know its result: the node stopped, was
+    /// removed from the cluster, or received a snapshot from a new leader. Or the leader's answer
+    /// to [`propose_anywhere`](crate::Node::propose_anywhere) was lost or late. The command may
+    /// have run, or may run later.
     #[error("the command was proposed, and this node cannot know whether it ran or will run")]
     Unknown,
     /// The node has stopped or is stopping.
     #[error("this node has stopped, and did not propose the command; use another member")]
     Stopped,
-    /// An earlier command in the same call of [`propose_many`](crate::Node::propose_many) was too large.
+    /// An earlier command in the same call of [`propose_many`](crate::Node::propose_many) was too
+    /// large.
     #[error(
         "the command was not proposed, because an earlier one of its batch is too large; retry without that one"
     )]
@@ -99,8 +102,8 @@ impl ProposeFailed {
         matches!(self, Self::Unknown)
     }
 
-    /// Whether the command did not run, and the same command can succeed if you propose it again: to the
-    /// [`leader`](Self::leader), or to another member if the leader is unknown.
+    /// Whether the command did not run, and the same command can succeed if you propose it again:
+    /// to the [`leader`](Self::leader), or to another member if the leader is unknown.
     pub const fn is_retryable(&self) -> bool {
         matches!(
             self,
@@ -123,8 +126,8 @@ impl ProposeFailed {
     }
 }
 
-/// An error of [`Node::read`](crate::Node::read). Reads have no effect, so you can always retry: after
-/// [`Stopped`](Self::Stopped) on another member.
+/// An error of [`Node::read`](crate::Node::read). Reads have no effect, so you can always retry:
+/// after [`Stopped`](Self::Stopped) on another member.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReadFailed {
@@ -134,8 +137,8 @@ pub enum ReadFailed {
         /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// For [`ReadLevel::Anywhere`](crate::ReadLevel::Anywhere): no leader is known, the leader changed, or it did not answer
-    /// within an election timeout.
+    /// For [`ReadLevel::Anywhere`](crate::ReadLevel::Anywhere): no leader is known, the leader
+    /// changed, or it did not answer within an election timeout.
     #[error("no leader confirmed this read; retry")]
     NoLeader,
     /// Too many reads wait.
@@ -180,7 +183,8 @@ pub enum ChangeFailed {
 }
 
 impl ChangeFailed {
-    /// Whether the change may have happened, or may happen later. If `false`, it did not and never will.
+    /// Whether the change may have happened, or may happen later. If `false`, it did not and never
+    /// will.
     pub const fn may_have_happened(&self) -> bool {
         matches!(self, Self::Unknown)
     }
@@ -210,8 +214,8 @@ pub enum RecoverFailed {
     Stopped,
 }
 
-/// An error of [`Node::transfer_leadership`](crate::Node::transfer_leadership), [`Node::hand_over`](crate::Node::hand_over) or
-/// [`Node::campaign`](crate::Node::campaign).
+/// An error of [`Node::transfer_leadership`](crate::Node::transfer_leadership),
+/// [`Node::hand_over`](crate::Node::hand_over) or [`Node::campaign`](crate::Node::campaign).
 ///
 /// ```
 /// use quorate_raft_node::{NodeId, TransferFailed};
@@ -236,7 +240,8 @@ pub enum TransferFailed {
         /// The other member.
         to: NodeId,
     },
-    /// This node was removed from the cluster during the transfer, so it cannot know the new leader.
+    /// This node was removed from the cluster during the transfer, so it cannot know the new
+    /// leader.
     #[error(
         "this node was removed during the transfer, and cannot know who leads; ask another member"
     )]
@@ -268,8 +273,9 @@ fn hint(leader: &Option<NodeId>) -> String {
 #[error("this node has stopped; use another member")]
 pub struct Stopped;
 
-/// An error of [`Node::open`](crate::Node::open), [`Node::reopen`](crate::Node::reopen) or [`Node::start`](crate::Node::start), and of
-/// [`Host::open`](crate::Host::open) or [`Host::group`](crate::Host::group).
+/// An error of [`Node::open`](crate::Node::open), [`Node::reopen`](crate::Node::reopen) or
+/// [`Node::start`](crate::Node::start), and of [`Host::open`](crate::Host::open) or
+/// [`Host::group`](crate::Host::group).
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
@@ -288,7 +294,8 @@ pub enum StartError {
         /// The field and its bounds.
         what: &'static str,
     },
-    /// Raft can write more bytes in one record than the log accepts, so the node would fail under load.
+    /// Raft can write more bytes in one record than the log accepts, so the node would fail under
+    /// load.
     #[error(
         "Raft can write {needed_bytes} bytes in one record (Config::max_uncommitted_bytes plus one append), but the log accepts \
          {limit_bytes} (LogOptions::max_record_bytes). Lower the one or raise the other"
@@ -299,20 +306,22 @@ pub enum StartError {
         /// The limit of the log.
         limit_bytes: usize,
     },
-    /// Raft can send longer messages than the transport accepts. The entries in such a message would never be committed.
+    /// Raft can send longer messages than the transport accepts. The entries in such a message
+    /// would never be committed.
     #[error(
         "Raft can send {needed_bytes} bytes in one message (the largest of Config::max_command_bytes, max_append_bytes and \
          snapshot_chunk_bytes, plus a header), but the transport accepts {limit_bytes} (with TCP, TcpOptions::max_frame_bytes). \
          Lower the one, or raise the other on every node"
     )]
     MessageLimit {
-        /// The longest message of Raft: [`Config::max_message_bytes`](quorate_raft_core::Config::max_message_bytes).
+        /// The longest message of Raft:
+        /// [`Config::max_message_bytes`](quorate_raft_core::Config::max_message_bytes).
         needed_bytes: usize,
         /// The limit of the transport.
         limit_bytes: usize,
     },
-    /// The newest snapshot could not be restored. Its files are damaged or missing, or another application or version has written
-    /// it.
+    /// The newest snapshot could not be restored. Its files are damaged or missing, or another
+    /// application or version has written it.
     #[error("cannot restore the snapshot at {position}: {}", .source.reason)]
     Restore {
         /// The last entry in the snapshot.
@@ -320,7 +329,8 @@ pub enum StartError {
         /// The cause.
         source: RestoreError,
     },
-    /// A [`DurableStateMachine`](crate::DurableStateMachine) could not be opened, or does not match the log.
+    /// A [`DurableStateMachine`](crate::DurableStateMachine) could not be opened, or does not match
+    /// the log.
     #[error("cannot open the state in {}: {error}", directory.display())]
     State {
         /// The directory.
@@ -331,7 +341,8 @@ pub enum StartError {
     /// A [`LogStore`](quorate_raft_log::LogStore) of your own could not be read.
     #[error("cannot read the log: {0}")]
     Store(StoreError),
-    /// The log does not start at the first entry, and [`Opened`](quorate_raft_log::Opened) has no snapshot with the entries before it.
+    /// The log does not start at the first entry, and [`Opened`](quorate_raft_log::Opened) has no
+    /// snapshot with the entries before it.
     #[error(
         "the log starts after {start}, and no snapshot contains the entries before. Pass the result of Log::open unchanged. A \
          LogStore of your own must return its newest snapshot"
@@ -432,7 +443,8 @@ fn advice(refused: &ClaimError) -> &'static str {
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Fault {
-    /// The log could not be written. After a failed sync, the content of the disk is unknown, so the node does not retry.
+    /// The log could not be written. After a failed sync, the content of the disk is unknown, so
+    /// the node does not retry.
     #[error("the log could not {doing}: {source}")]
     Write {
         /// The operation that failed.
@@ -457,7 +469,8 @@ pub enum Fault {
         error: Arc<StoreError>,
     },
     /// [`StateMachine::apply_batch`](crate::StateMachine::apply_batch) or
-    /// [`DurableStateMachine::apply`](crate::DurableStateMachine::apply) returned the wrong number of responses.
+    /// [`DurableStateMachine::apply`](crate::DurableStateMachine::apply) returned the wrong number
+    /// of responses.
     #[error(
         "the state machine returned {responses} responses for a batch with {commands} commands; it must return one for each"
     )]
@@ -475,7 +488,8 @@ pub enum Fault {
         /// The cause.
         error: Arc<StoreError>,
     },
-    /// The disk lost entries that it had synced, and the settings say to [halt](quorate_raft_core::LogRegression::Halt) then.
+    /// The disk lost entries that it had synced, and the settings say to
+    /// [halt](quorate_raft_core::LogRegression::Halt) then.
     #[error(
         "this disk lost acknowledged entries: the log ends at {last}, but entry {held} was acknowledged. Check the disk before \
          you start this node again"
@@ -486,9 +500,10 @@ pub enum Fault {
         /// The last entry in the log.
         last: Position,
     },
-    /// The leader has another entry in place of one that is committed here. So there are two clusters. This can happen after a
-    /// [forced membership](crate::Node::force_membership), or if a member uses the directory of another one. Decide which log is
-    /// right, and replace the members that have the other.
+    /// The leader has another entry in place of one that is committed here. So there are two
+    /// clusters. This can happen after a [forced membership](crate::Node::force_membership), or if
+    /// a member uses the directory of another one. Decide which log is right, and replace the
+    /// members that have the other.
     #[error(
         "entry {committed} is committed here, but the leader {leader} has {theirs} in its place: there are two clusters. Decide \
          which log is right, and replace the members that have the other"
@@ -501,10 +516,12 @@ pub enum Fault {
         /// The leader's entry.
         theirs: Position,
     },
-    /// The other members do not let this one take part: it was started with other founders, on another disk, or it was removed.
+    /// The other members do not let this one take part: it was started with other founders, on
+    /// another disk, or it was removed.
     #[error(transparent)]
     Rejected(Rejection),
-    /// A snapshot from the leader could not be restored. The leader may run another application or version.
+    /// A snapshot from the leader could not be restored. The leader may run another application or
+    /// version.
     #[error("cannot restore the leader's snapshot at {position}: {}", .source.reason)]
     Restore {
         /// The last entry in the snapshot.
@@ -520,8 +537,8 @@ pub enum Fault {
         /// The message of the panic.
         message: String,
     },
-    /// The tokio runtime was shut down before the node, or the node's task panicked, which is a bug in this crate or in the
-    /// transport.
+    /// The tokio runtime was shut down before the node, or the node's task panicked, which is a bug
+    /// in this crate or in the transport.
     #[error("the tokio runtime ended before the node, or the node's task panicked")]
     Abandoned,
 }

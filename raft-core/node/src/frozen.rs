@@ -3,8 +3,8 @@ use std::io::{self, Write};
 
 use bytes::Bytes;
 
-/// An unchanging view of the state, from [`StateMachine::freeze`](crate::StateMachine::freeze). The node writes it to the disk on another
-/// thread, while the state machine applies further commands.
+/// An unchanging view of the state, from [`StateMachine::freeze`](crate::StateMachine::freeze). The
+/// node writes it to the disk on another thread, while the state machine applies further commands.
 ///
 /// ```
 /// use std::sync::Arc;

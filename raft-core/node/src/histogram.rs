@@ -9,8 +9,8 @@ const UNIT_NANOS: u64 = 128;
 
 /// How long something took, each time since the node started.
 ///
-/// The durations are counted in buckets, and a [quantile](Self::quantile) is the upper bound of one: at most an eighth, or 128 ns, above the
-/// exact duration. It is never more than 36 minutes.
+/// The durations are counted in buckets, and a [quantile](Self::quantile) is the upper bound of
+/// one: at most an eighth, or 128 ns, above the exact duration. It is never more than 36 minutes.
 ///
 /// ```
 /// # use quorate_raft_node::{Node, StateMachine};
@@ -25,7 +25,8 @@ const UNIT_NANOS: u64 = 128;
 /// ```
 #[derive(Clone, Default, Eq, PartialEq)]
 pub struct Histogram {
-    /// The buckets that are not empty, ascending. A host has thousands of histograms with few durations.
+    /// The buckets that are not empty, ascending. A host has thousands of histograms with few
+    /// durations.
     counts: Vec<(u8, u64)>,
     total_nanos: u64,
 }
@@ -58,7 +59,8 @@ impl Histogram {
         Duration::from_nanos(self.total_nanos)
     }
 
-    /// The duration that this share of all durations does not exceed: `0.5` for the median, `1.0` for the longest. Zero if there are none.
+    /// The duration that this share of all durations does not exceed: `0.5` for the median, `1.0`
+    /// for the longest. Zero if there are none.
     pub fn quantile(&self, share: f64) -> Duration {
         let count = self.count();
         let rank = (share * count as f64).ceil() as u64;
@@ -85,7 +87,8 @@ impl Histogram {
         }
     }
 
-    /// The upper bound of each bucket that is not empty, and the number of durations in it. The shortest comes first.
+    /// The upper bound of each bucket that is not empty, and the number of durations in it. The
+    /// shortest comes first.
     pub fn buckets(&self) -> impl Iterator<Item = (Duration, u64)> + '_ {
         let counts = self.counts.iter();
         counts.map(|&(bucket, count)| (end(bucket.into()), count))

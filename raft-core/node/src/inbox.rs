@@ -27,7 +27,8 @@ pub(crate) struct Inbox<S: Replicated> {
     task: OnceLock<(Arc<Mailbox>, Slot)>,
     /// One for each further command that fits. The driver returns those of a turn at once.
     permits: Semaphore,
-    /// The other direction. It is here because each turn needs both, and among many groups, each allocation is a cache miss.
+    /// The other direction. It is here because each turn needs both, and among many groups, each
+    /// allocation is a cache miss.
     pub(crate) published: Published,
 }
 

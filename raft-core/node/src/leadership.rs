@@ -8,8 +8,9 @@ use crate::command::Command;
 use crate::{Node, Replicated, Stopped, TransferFailed};
 
 impl<S: Replicated> Node<S> {
-    /// Transfers the leadership to another voter, and waits until there is a new leader. Returns the new leader, which is nearly always
-    /// `to`. Before you stop a leader, you need not call it: [`shutdown`](Self::shutdown) hands over first.
+    /// Transfers the leadership to another voter, and waits until there is a new leader. Returns
+    /// the new leader, which is nearly always `to`. Before you stop a leader, you need not call it:
+    /// [`shutdown`](Self::shutdown) hands over first.
     ///
     /// Meanwhile, proposals and lease reads are refused, for at most an election timeout.
     ///
@@ -31,10 +32,11 @@ impl<S: Replicated> Node<S> {
         self.transfer(Some(to))
     }
 
-    /// Like [`transfer_leadership`](Self::transfer_leadership), but chooses the voter that can lead soonest.
+    /// Like [`transfer_leadership`](Self::transfer_leadership), but chooses the voter that can lead
+    /// soonest.
     ///
-    /// [`shutdown`](Self::shutdown) does this, too. Call it before that if your program still has to finish other work, such as the requests
-    /// of slow clients: then others can write meanwhile.
+    /// [`shutdown`](Self::shutdown) does this, too. Call it before that if your program still has
+    /// to finish other work, such as the requests of slow clients: then others can write meanwhile.
     pub fn hand_over(
         &self,
     ) -> impl Future<Output = Result<NodeId, TransferFailed>> + Send + use<S> {
@@ -54,8 +56,9 @@ impl<S: Replicated> Node<S> {
         }
     }
 
-    /// Makes this node stand for election now, without waiting for the election timeout. It cannot disturb a working leader, because it
-    /// first asks the others whether they still hear one. Does not wait for the result.
+    /// Makes this node stand for election now, without waiting for the election timeout. It cannot
+    /// disturb a working leader, because it first asks the others whether they still hear one. Does
+    /// not wait for the result.
     pub fn campaign(&self) -> impl Future<Output = Result<(), TransferFailed>> + Send + use<S> {
         let inbox = self.inbox();
         async move {
@@ -66,8 +69,9 @@ impl<S: Replicated> Node<S> {
         }
     }
 
-    /// Tells this node that the leader is certainly gone, for example because its machine was turned off, so that it can vote for another
-    /// one immediately. Returns `false` if [leases](quorate_raft_core::Config::leases) are enabled, because then it must wait.
+    /// Tells this node that the leader is certainly gone, for example because its machine was
+    /// turned off, so that it can vote for another one immediately. Returns `false` if
+    /// [leases](quorate_raft_core::Config::leases) are enabled, because then it must wait.
     pub fn forget_leader(&self) -> impl Future<Output = Result<bool, Stopped>> + Send + use<S> {
         let inbox = self.inbox();
         async move {
@@ -77,7 +81,8 @@ impl<S: Replicated> Node<S> {
         }
     }
 
-    /// Explains why there is no leader, what a commit waits for, or why a member lags. Print the result with `Display`.
+    /// Explains why there is no leader, what a commit waits for, or why a member lags. Print the
+    /// result with `Display`.
     pub fn explain(&self) -> impl Future<Output = Result<Explanation, Stopped>> + Send + use<S> {
         let inbox = self.inbox();
         async move {

@@ -1,8 +1,9 @@
 //! Replicates your state machine on several machines with Raft, on tokio.
 //!
-//! A state that must survive the loss of a machine needs copies on other machines, and all copies must apply the same commands in
-//! the same order. You write a [`StateMachine`], which says how a command changes the state. This crate runs Raft around it: it
-//! syncs the log, applies commands, takes snapshots and answers each caller once.
+//! A state that must survive the loss of a machine needs copies on other machines, and all copies
+//! must apply the same commands in the same order. You write a [`StateMachine`], which says how a
+//! command changes the state. This crate runs Raft around it: it syncs the log, applies commands,
+//! takes snapshots and answers each caller once.
 //!
 //! ```
 //! use quorate_raft_node::{
@@ -42,8 +43,9 @@
 //! }
 //! ```
 //!
-//! `examples/embed.rs` runs three members in one process, and `examples/tcp.rs` one process for each member. `examples/map.rs` has a large state
-//! in memory; the folders `redb` and `sqlite` have a state in a database.
+//! `examples/embed.rs` runs three members in one process, and `examples/tcp.rs` one process for
+//! each member. `examples/map.rs` has a large state in memory; the folders `redb` and `sqlite` have
+//! a state in a database.
 //!
 //! | to | use |
 //! |---|---|
@@ -68,9 +70,11 @@
 //!
 //! # Limits
 //!
-//! * Commands must have the same result on every member: [`StateMachine`] lists what they must not use.
+//! * Commands must have the same result on every member: [`StateMachine`] lists what they must not
+//!   use.
 //! * A command has at most 1 MiB by default: see [`Config::max_command_bytes`].
-//! * On Windows, a crash of the machine can undo the newest changes of file names, so use it for development only.
+//! * On Windows, a crash of the machine can undo the newest changes of file names, so use it for
+//!   development only.
 //!
 //! # State
 //!
@@ -80,95 +84,117 @@
 //! | gigabytes in memory | also [`freeze`](StateMachine::freeze) and [`restore_from`](StateMachine::restore_from) |
 //! | on disk | [`DurableStateMachine`] |
 //!
-//! A state in memory is restored at each start, from the newest snapshot and the commands after it. A state on disk is opened in place.
+//! A state in memory is restored at each start, from the newest snapshot and the commands after it.
+//! A state on disk is opened in place.
 //!
-//! A member that is too far behind receives the state as files, and continues after a broken connection or a restart of either side. This
-//! takes little memory. [`NodeOptions::snapshot_bytes_per_second`] limits the speed, so that the log's syncs stay short.
+//! A member that is too far behind receives the state as files, and continues after a broken
+//! connection or a restart of either side. This takes little memory.
+//! [`NodeOptions::snapshot_bytes_per_second`] limits the speed, so that the log's syncs stay short.
 //!
 //! # Proposals
 //!
-//! [`Node::propose`] returns the response of your state machine, or a [`ProposeFailed`]. Most failures mean that the command did not
-//! run and never will. If [`is_retryable`](ProposeFailed::is_retryable) is true, propose it again: to the
+//! [`Node::propose`] returns the response of your state machine, or a [`ProposeFailed`]. Most
+//! failures mean that the command did not run and never will. If
+//! [`is_retryable`](ProposeFailed::is_retryable) is true, propose it again: to the
 //! [leader](ProposeFailed::leader), or to another member if the leader is unknown.
 //!
-//! After [`Unknown`](ProposeFailed::Unknown), and after a timeout of your own, the command may have run, or may run later. Propose it
-//! again only if the state machine recognises duplicates. `quorate-idempotency` does that with a key for each command.
+//! After [`Unknown`](ProposeFailed::Unknown), and after a timeout of your own, the command may have
+//! run, or may run later. Propose it again only if the state machine recognises duplicates.
+//! `quorate-idempotency` does that with a key for each command.
 //!
-//! A proposal waits until its result is known, which can take until a majority of the members is back. Put a timeout around it.
+//! A proposal waits until its result is known, which can take until a majority of the members is
+//! back. Put a timeout around it.
 //!
 //! # Members
 //!
-//! [`Config::new`] lists the founders of the cluster. Keep that list for every start, even if the members change: use
-//! [`Node::change_membership`] for that, and [`Config::joining`] for a member that was added later.
+//! [`Config::new`] lists the founders of the cluster. Keep that list for every start, even if the
+//! members change: use [`Node::change_membership`] for that, and [`Config::joining`] for a member
+//! that was added later.
 //!
-//! The members recognise each other's cluster and disk before they exchange anything else. They end a node with
-//! [`Fault::Rejected`] if
+//! The members recognise each other's cluster and disk before they exchange anything else. They end
+//! a node with [`Fault::Rejected`] if
 //!
 //! * it is a founder, and another one was started with another list: both would elect a leader;
-//! * its directory is new, but the member has run before: it has forgotten its vote and the commands that it acknowledged;
+//! * its directory is new, but the member has run before: it has forgotten its vote and the
+//!   commands that it acknowledged;
 //! * it was removed, and its leader has confirmed that.
 //!
-//! A cluster gets a random [id](Status::cluster) once all founders have run. From then on, an address that leads to another cluster
-//! harms neither: the nodes ignore each other, and log it. [`admission`](quorate_raft_core::admission) has the rules. They need a transport
-//! that [reports new connections](Transport::report_new_connections), as TCP does. On a [`Host`] or a `Mux`, only the transport's own number of
-//! the cluster keeps strangers apart.
+//! A cluster gets a random [id](Status::cluster) once all founders have run. From then on, an
+//! address that leads to another cluster harms neither: the nodes ignore each other, and log it.
+//! [`admission`](quorate_raft_core::admission) has the rules. They need a transport that [reports
+//! new connections](Transport::report_new_connections), as TCP does. On a [`Host`] or a `Mux`, only
+//! the transport's own number of the cluster keeps strangers apart.
 //!
 //! To replace member 2, whose disk is lost, by member 4:
 //!
-//! 1. Start 4 on an empty directory with [`Config::joining`], and add it: `node.change().learner(NodeId(4)).at(NodeId(4), address)`.
+//! 1. Start 4 on an empty directory with [`Config::joining`], and add it:
+//!    `node.change().learner(NodeId(4)).at(NodeId(4), address)`.
 //! 2. When it has caught up, exchange the two: `node.change().voter(NodeId(4)).remove(NodeId(2))`.
 //!
-//! To use the id 2 again, first remove it, then add it as a learner. If a majority is lost for good, use [`Node::recover`].
+//! To use the id 2 again, first remove it, then add it as a learner. If a majority is lost for
+//! good, use [`Node::recover`].
 //!
 //! # Backups
 //!
-//! Back up the state, not the directory: export it in a [`Node::read`] with [`ReadLevel::Linearizable`]. To restore it, found a new cluster
-//! on empty directories, and propose the data to it. Give the new cluster another id in its transport, so that old members cannot reach it.
+//! Back up the state, not the directory: export it in a [`Node::read`] with
+//! [`ReadLevel::Linearizable`]. To restore it, found a new cluster on empty directories, and
+//! propose the data to it. Give the new cluster another id in its transport, so that old members
+//! cannot reach it.
 //!
-//! **Do not use copies of directories as backups.** A copy lacks the newest votes of its member, and commands that the member has
-//! acknowledged. The others cannot tell it from the real directory, so a member on a copy can make the cluster lose commands.
+//! **Do not use copies of directories as backups.** A copy lacks the newest votes of its member,
+//! and commands that the member has acknowledged. The others cannot tell it from the real
+//! directory, so a member on a copy can make the cluster lose commands.
 //!
-//! If a tool backs up whole machines, exclude the file `disk`. The others then reject a member that is restored by mistake. A [`Host`], a
-//! `SharedLog` and a node on another store, such as redb ([`Node::open_with_store`]), have no such file. Their identity is inside their
-//! data, so exclude all of it.
+//! If a tool backs up whole machines, exclude the file `disk`. The others then reject a member that
+//! is restored by mistake. A [`Host`], a `SharedLog` and a node on another store, such as redb
+//! ([`Node::open_with_store`]), have no such file. Their identity is inside their data, so exclude
+//! all of it.
 //!
 //! # Upgrades
 //!
-//! Restart one member after another with the new version of your program. Before you change what a command does, read [`changing_code`].
+//! Restart one member after another with the new version of your program. Before you change what a
+//! command does, read [`changing_code`].
 //!
-//! Members with different versions of this crate understand each other. A new version opens the directories of all older ones. An old one
-//! refuses the directory of a newer one, so to go back, replace the member.
+//! Members with different versions of this crate understand each other. A new version opens the
+//! directories of all older ones. An old one refuses the directory of a newer one, so to go back,
+//! replace the member.
 //!
 //! # Failures
 //!
-//! [`Node::shutdown`] hands over the leadership, answers all callers and unlocks the directory. Dropping the last handle does the same in
-//! the background, but hands nothing over. A failing
-//! disk or a panic in the state machine is a [`Fault`], which also ends the node. Then open proposals fail with `Unknown`, and you can start
-//! the node again from its log.
+//! [`Node::shutdown`] hands over the leadership, answers all callers and unlocks the directory.
+//! Dropping the last handle does the same in the background, but hands nothing over. A failing disk
+//! or a panic in the state machine is a [`Fault`], which also ends the node. Then open proposals
+//! fail with `Unknown`, and you can start the node again from its log.
 //!
-//! In a partition, the side without a majority cannot commit proposals. Its linearizable and lease reads fail, and local reads still work,
-//! with a bound on their age in [`ReadAt::staleness`].
+//! In a partition, the side without a majority cannot commit proposals. Its linearizable and lease
+//! reads fail, and local reads still work, with a bound on their age in [`ReadAt::staleness`].
 //!
 //! # Threads
 //!
-//! * A tokio task runs the Raft core and the transport. It never waits for the disk or for your code.
+//! * A tokio task runs the Raft core and the transport. It never waits for the disk or for your
+//!   code.
 //! * A disk thread owns the log. It makes all waiting writes durable with one sync.
 //! * One thread writes snapshots, and another one transfers them.
-//! * An apply thread owns your state. It applies commands, runs the closures of reads, and freezes and restores the state. If your code is fast
-//!   and never blocks, [`NodeOptions::apply_on_runtime`] saves this thread.
+//! * An apply thread owns your state. It applies commands, runs the closures of reads, and freezes
+//!   and restores the state. If your code is fast and never blocks,
+//!   [`NodeOptions::apply_on_runtime`] saves this thread.
 //!
 //! The groups of a [`Host`] share one task and their threads.
 //!
-//! All queues between them are bounded. If the state machine is slow, committed entries stay in the log. If too many callers wait, further
-//! proposals fail with [`Overloaded`](ProposeFailed::Overloaded).
+//! All queues between them are bounded. If the state machine is slow, committed entries stay in the
+//! log. If too many callers wait, further proposals fail with
+//! [`Overloaded`](ProposeFailed::Overloaded).
 //!
 //! # Features
 //!
-//! `serde` implements `Serialize` and `Deserialize` for `Index`, `Term`, `Position`, `GroupId` and `NodeId`. It is off by default.
+//! `serde` implements `Serialize` and `Deserialize` for `Index`, `Term`, `Position`, `GroupId` and
+//! `NodeId`. It is off by default.
 //!
-//! `metrics` reports each published [`NodeStatus`] through the facade [`metrics`](https://docs.rs/metrics/0.25), for example to Prometheus.
-//! It is off by default. The exporter must use the same version of the facade, such as `metrics-exporter-prometheus` 0.19. All metrics have
-//! the label `node` with the id of the node, so nodes with equal ids in one process share them.
+//! `metrics` reports each published [`NodeStatus`] through the facade
+//! [`metrics`](https://docs.rs/metrics/0.25), for example to Prometheus. It is off by default. The
+//! exporter must use the same version of the facade, such as `metrics-exporter-prometheus` 0.19.
+//! All metrics have the label `node` with the id of the node, so nodes with equal ids in one
+//! process share them.
 //!
 //! | kind | metrics |
 //! |---|---|
@@ -180,7 +206,8 @@
 //! | counters of Raft | `quorate_elections_started_total`, `quorate_elections_won_total`, `quorate_resends_total`, `quorate_messages_sent_total`, `quorate_messages_refused_total`, `quorate_messages_received_total`, `quorate_raft_dropped_messages_total` |
 //! | histograms, in seconds | `quorate_log_sync_duration_seconds`, `quorate_commit_duration_seconds`, `quorate_apply_duration_seconds`, `quorate_freeze_duration_seconds`, `quorate_snapshot_duration_seconds` |
 //!
-//! The values are those of [`NodeStatus`], [`Counters`] and [`Times`]. As in [`Histogram`], durations are rounded up by at most an eighth.
+//! The values are those of [`NodeStatus`], [`Counters`] and [`Times`]. As in [`Histogram`],
+//! durations are rounded up by at most an eighth.
 #![cfg_attr(
     test,
     allow(

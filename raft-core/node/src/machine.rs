@@ -9,11 +9,13 @@ use crate::{Batch, Frozen, StoreError};
 
 /// Your application's state. Every member applies the same commands in the same order.
 ///
-/// Three methods are required. If the state is large, also implement [`freeze`](Self::freeze) and [`restore_from`](Self::restore_from):
-/// otherwise each snapshot interrupts the commands until all bytes are made, and needs memory for all of them.
+/// Three methods are required. If the state is large, also implement [`freeze`](Self::freeze) and
+/// [`restore_from`](Self::restore_from): otherwise each snapshot interrupts the commands until all
+/// bytes are made, and needs memory for all of them.
 ///
-/// The result must depend only on the commands: use no clock, no randomness, no environment and no hash order. Otherwise the members
-/// diverge. The state machine runs on its own thread. A panic stops the node.
+/// The result must depend only on the commands: use no clock, no randomness, no environment and no
+/// hash order. Otherwise the members diverge. The state machine runs on its own thread. A panic
+/// stops the node.
 ///
 /// ```
 /// use quorate_raft_node::{Bytes, Index, RestoreError, StateMachine};
@@ -57,22 +59,26 @@ pub trait StateMachine: Send + 'static {
 
     /// Applies a committed command. The indexes increase, with gaps.
     ///
-    /// `command` can be a slice of a larger message, of up to [`max_append_bytes`](quorate_raft_core::Config::max_append_bytes). A clone of it
-    /// keeps the whole message in memory. To keep a small part for a long time, copy it.
+    /// `command` can be a slice of a larger message, of up to
+    /// [`max_append_bytes`](quorate_raft_core::Config::max_append_bytes). A clone of it keeps the
+    /// whole message in memory. To keep a small part for a long time, copy it.
     fn apply(&mut self, index: Index, command: &Bytes) -> Self::Response;
 
-    /// Returns the whole state as bytes. Members that are too far behind receive it instead of the commands.
+    /// Returns the whole state as bytes. Members that are too far behind receive it instead of the
+    /// commands.
     fn snapshot(&self) -> Bytes;
 
-    /// Replaces the state with the result of [`snapshot`](Self::snapshot), from this member or another one.
+    /// Replaces the state with the result of [`snapshot`](Self::snapshot), from this member or
+    /// another one.
     ///
     /// An error stops the node.
     fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError>;
 
-    /// Applies several commands, and returns one response for each. Calls [`apply`](Self::apply) for each by default.
+    /// Applies several commands, and returns one response for each. Calls [`apply`](Self::apply)
+    /// for each by default.
     ///
-    /// Implement it if several commands together cost less. The members divide the log into different batches, so the result must not
-    /// depend on them.
+    /// Implement it if several commands together cost less. The members divide the log into
+    /// different batches, so the result must not depend on them.
     fn apply_batch(&mut self, batch: Batch<'_>) -> Vec<Self::Response> {
         let commands = batch.commands();
         commands
@@ -86,26 +92,30 @@ pub trait StateMachine: Send + 'static {
         Ok(self.apply_batch(batch))
     }
 
-    /// Returns an unchanging view of the whole state, which is written on another thread. Calls [`snapshot`](Self::snapshot) by default.
+    /// Returns an unchanging view of the whole state, which is written on another thread. Calls
+    /// [`snapshot`](Self::snapshot) by default.
     ///
-    /// The state machine applies nothing during this call, so it should take less than a few milliseconds. Share the data with the view
-    /// instead of copying it. The crate `imbl` has maps that do this at each node of a tree. With one `Arc` around the whole state, the
-    /// next command would copy all of it.
+    /// The state machine applies nothing during this call, so it should take less than a few
+    /// milliseconds. Share the data with the view instead of copying it. The crate `imbl` has maps
+    /// that do this at each node of a tree. With one `Arc` around the whole state, the next command
+    /// would copy all of it.
     fn freeze(&self) -> Frozen {
         self.snapshot().into()
     }
 
-    /// Like [`restore`](Self::restore), for the bytes of [`freeze`](Self::freeze). Reads all of them into memory and calls `restore` by default.
+    /// Like [`restore`](Self::restore), for the bytes of [`freeze`](Self::freeze). Reads all of
+    /// them into memory and calls `restore` by default.
     fn restore_from(&mut self, source: &mut dyn Read) -> Result<(), RestoreError> {
         let mut data = Vec::new();
         source.read_to_end(&mut data)?;
         self.restore(&data.into())
     }
 
-    /// A number for the current state. Equal states have equal numbers, and different states almost certainly different ones. `None`, the
-    /// default, if there is none.
+    /// A number for the current state. Equal states have equal numbers, and different states almost
+    /// certainly different ones. `None`, the default, if there is none.
     ///
-    /// It must take constant time: update it with each command, for example as the sum of the hashes of all entries of a map.
+    /// It must take constant time: update it with each command, for example as the sum of the
+    /// hashes of all entries of a map.
     fn digest(&self) -> Option<u64> {
         None
     }
@@ -134,7 +144,8 @@ impl RestoreError {
         }
     }
 
-    /// Whether a file operation has failed. Otherwise the snapshot is missing, damaged or refused, and a retry does not help.
+    /// Whether a file operation has failed. Otherwise the snapshot is missing, damaged or refused,
+    /// and a retry does not help.
     #[doc(hidden)]
     pub const fn is_of_disk(&self) -> bool {
         self.is_of_disk

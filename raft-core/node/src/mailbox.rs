@@ -34,7 +34,8 @@ impl Mailbox {
         }
     }
 
-    /// Passes on each member that needs a turn, with a report of the disk if that is the reason. The next arrival wakes `cx`.
+    /// Passes on each member that needs a turn, with a report of the disk if that is the reason.
+    /// The next arrival wakes `cx`.
     pub(crate) fn take(&self, cx: &Context<'_>, mut take: impl FnMut(Slot, Option<DiskReport>)) {
         let mut state = lock(&self.0);
         match &mut state.task {
@@ -55,7 +56,8 @@ impl Reported<&mut Vec<(Slot, DiskReport)>> for Mailbox {
 }
 
 impl Reported<Ended> for Mailbox {
-    /// The worker of the disk reports the panics of each log by itself, and ends only after the task.
+    /// The worker of the disk reports the panics of each log by itself, and ends only after the
+    /// task.
     fn report(&self, _: Ended) {}
 }
 

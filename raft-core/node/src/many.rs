@@ -7,10 +7,11 @@ use crate::command::Command;
 use crate::{Applied, Node, ProposeFailed, Replicated};
 
 impl<S: Replicated> Node<S> {
-    /// Like [`propose`](Self::propose) for each command, but wakes the node's task once. Returns one result for each command, in
-    /// the order of the commands, when all are known.
+    /// Like [`propose`](Self::propose) for each command, but wakes the node's task once. Returns
+    /// one result for each command, in the order of the commands, when all are known.
     ///
-    /// The commands become consecutive entries. They are no transaction, but **the commands that run are always the first ones**:
+    /// The commands become consecutive entries. They are no transaction, but **the commands that
+    /// run are always the first ones**:
     ///
     /// | if | then |
     /// |---|---|
@@ -43,12 +44,14 @@ impl<S: Replicated> Node<S> {
                 ((command, reply), answer)
             });
             let (proposals, answers): (_, Vec<_>) = proposals.unzip();
-            // A reply that is dropped after the node took the commands may belong to one that it proposed.
+            // A reply that is dropped after the node took the commands may belong to one that it
+            // proposed.
             let unanswered = match inbox.send(Command::ProposeMany { proposals }).await {
                 Ok(()) => ProposeFailed::Unknown,
                 Err(_) => ProposeFailed::Stopped,
             };
-            // The commands are applied in order. So the caller wakes up once if it waits for the last one first.
+            // The commands are applied in order. So the caller wakes up once if it waits for the
+            // last one first.
             let mut results = Vec::with_capacity(answers.len());
             for answer in answers.into_iter().rev() {
                 results.push(answer.await.unwrap_or_else(|_| Err(unanswered.clone())));

@@ -9,27 +9,33 @@ use crate::command::{Command, MembersRequest};
 use crate::{ChangeFailed, Node, RecoverFailed, Replicated};
 
 impl<S: Replicated> Node<S> {
-    /// Starts a description of a change, based on the members in the last published [status](Self::status).
+    /// Starts a description of a change, based on the members in the last published
+    /// [status](Self::status).
     ///
-    /// If the members have changed meanwhile, [`change_membership`](Self::change_membership) refuses it. Then start again.
+    /// If the members have changed meanwhile, [`change_membership`](Self::change_membership)
+    /// refuses it. Then start again.
     pub fn change(&self) -> MembershipChange {
         let status = self.status().raft;
         MembershipChange::of(status.membership_index, &status.membership)
     }
 
-    /// Changes the members, and waits until the change is complete. Only works on the leader. Returns the entry that completed it.
+    /// Changes the members, and waits until the change is complete. Only works on the leader.
+    /// Returns the entry that completed it.
     ///
-    /// To add a member, start it with [`Config::joining`](quorate_raft_core::Config::joining) and make it a learner, with its address:
-    /// `node.change().learner(id).at(id, "host:port")`. The membership tells all members the address, and they connect to each other. Make
-    /// it a voter when it has caught up; until then, that is refused.
+    /// To add a member, start it with [`Config::joining`](quorate_raft_core::Config::joining) and
+    /// make it a learner, with its address: `node.change().learner(id).at(id, "host:port")`. The
+    /// membership tells all members the address, and they connect to each other. Make it a voter
+    /// when it has caught up; until then, that is refused.
     ///
-    /// A removed member ends with [`Rejection::Removed`](crate::Rejection::Removed) as soon as it reaches the leader. If it has seen its
-    /// removal, it first goes on for five election timeouts. So wait for [`failed`](Self::failed) before you delete its data. A cluster without an
-    /// [id](crate::Status::cluster) tells a removed member only while the leader's log has the change.
+    /// A removed member ends with [`Rejection::Removed`](crate::Rejection::Removed) as soon as it
+    /// reaches the leader. If it has seen its removal, it first goes on for five election timeouts.
+    /// So wait for [`failed`](Self::failed) before you delete its data. A cluster without an
+    /// [id](crate::Status::cluster) tells a removed member only while the leader's log has the
+    /// change.
     ///
-    /// Put a timeout around it: without a majority, it waits. Dropping the future does not cancel the change. A change with
-    /// [`JointUntilLeft`](quorate_raft_core::Transition::JointUntilLeft) ends in the joint membership; call
-    /// [`leave_joint`](Self::leave_joint) to complete it.
+    /// Put a timeout around it: without a majority, it waits. Dropping the future does not cancel
+    /// the change. A change with [`JointUntilLeft`](quorate_raft_core::Transition::JointUntilLeft)
+    /// ends in the joint membership; call [`leave_joint`](Self::leave_joint) to complete it.
     ///
     /// ```
     /// use quorate_raft_node::{
@@ -95,12 +101,14 @@ impl<S: Replicated> Node<S> {
         self.ask_for_members(MembersRequest::LeaveJoint)
     }
 
-    /// Continues the cluster **without a majority**, after the `lost` members are gone for good. Call it on one survivor, while all
-    /// survivors run. It takes about five election timeouts, and returns when the survivors have committed their new membership.
+    /// Continues the cluster **without a majority**, after the `lost` members are gone for good.
+    /// Call it on one survivor, while all survivors run. It takes about five election timeouts, and
+    /// returns when the survivors have committed their new membership.
     ///
-    /// **Commands that only the lost members had are lost.** The call refuses to lose more: its error names the survivor with newer
-    /// entries, or the members that really do not answer. [`Raft::recover`](quorate_raft_core::Raft::recover) has the rules. Indexes of
-    /// lost commands are used again. Dropping the future does not cancel the recovery.
+    /// **Commands that only the lost members had are lost.** The call refuses to lose more: its
+    /// error names the survivor with newer entries, or the members that really do not answer.
+    /// [`Raft::recover`](quorate_raft_core::Raft::recover) has the rules. Indexes of lost commands
+    /// are used again. Dropping the future does not cancel the recovery.
     pub fn recover(
         &self,
         lost: &[NodeId],
@@ -108,7 +116,8 @@ impl<S: Replicated> Node<S> {
         self.recover_with(Some(lost.to_vec()), None)
     }
 
-    /// Like [`recover`](Self::recover), with the arguments of [`Raft::recover`](quorate_raft_core::Raft::recover).
+    /// Like [`recover`](Self::recover), with the arguments of
+    /// [`Raft::recover`](quorate_raft_core::Raft::recover).
     #[doc(hidden)]
     pub fn recover_with(
         &self,
@@ -134,9 +143,11 @@ impl<S: Replicated> Node<S> {
         }
     }
 
-    /// Replaces the members **without a majority**, and waits until the new members have committed the change.
+    /// Replaces the members **without a majority**, and waits until the new members have committed
+    /// the change.
     ///
-    /// It checks nothing, and can lose committed commands that a survivor has. Prefer [`recover`](Self::recover), or read the docs of
+    /// It checks nothing, and can lose committed commands that a survivor has. Prefer
+    /// [`recover`](Self::recover), or read the docs of
     /// [`Raft::force_membership`](quorate_raft_core::Raft::force_membership) first.
     pub fn force_membership(
         &self,

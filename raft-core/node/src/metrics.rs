@@ -184,14 +184,16 @@ const HISTOGRAMS: [Metric<Histogram>; 5] = [
 
 /// Reports each status until the node has stopped. Call it before the node runs.
 ///
-/// Counters only get the difference to the last status: a program may start a node again, and then they go on.
+/// Counters only get the difference to the last status: a program may start a node again, and then
+/// they go on.
 pub(crate) fn report(mut published: watch::Receiver<NodeStatus>) -> impl Future<Output = ()> {
     let mut reported = published.borrow().clone();
     let labels = labels!("node" => reported.raft.id.0.to_string());
     async move {
         while published.changed().await.is_ok() {
             let status = published.borrow_and_update().clone();
-            // These macros ask for the recorder each time, so a program may install it after it has started the node.
+            // These macros ask for the recorder each time, so a program may install it after it has
+            // started the node.
             for (name, help, value) in GAUGES {
                 gauge!(description: help, name, &labels).set(value(&status) as f64);
             }

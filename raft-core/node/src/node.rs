@@ -19,8 +19,8 @@ use crate::{Fault, NodeStatus, ProposeFailed, ReadAt, ReadFailed, ReadLevel, Rep
 
 /// A running member of a cluster. Clones are handles of the same node.
 ///
-/// The node runs until you call [`shutdown`](Self::shutdown) or drop the last handle, or until a [`Fault`]. Then all futures of its
-/// methods end.
+/// The node runs until you call [`shutdown`](Self::shutdown) or drop the last handle, or until a
+/// [`Fault`]. Then all futures of its methods end.
 ///
 /// The [crate docs](crate) have a complete example.
 pub struct Node<S: Replicated> {
@@ -35,7 +35,8 @@ pub(crate) struct Handle<S: Replicated> {
     pub(crate) reads: Arc<Semaphore>,
 }
 
-/// Takes local reads directly to the state machine. A group of a host has none, because its task publishes no proofs while the group is idle.
+/// Takes local reads directly to the state machine. A group of a host has none, because its task
+/// publishes no proofs while the group is idle.
 pub(crate) struct Shortcut<S: Replicated> {
     pub(crate) apply: Jobs<ApplyJob<S>>,
     pub(crate) proof: Arc<Mutex<Option<Proof>>>,
@@ -80,8 +81,8 @@ impl<S: Replicated> Node<S> {
 
     /// Replicates a command, and returns the result of applying it on this node.
     ///
-    /// The future waits until a majority has the command, or until the command can never run. Put a timeout around it. Dropping the
-    /// future does not cancel the command.
+    /// The future waits until a majority has the command, or until the command can never run. Put a
+    /// timeout around it. Dropping the future does not cancel the command.
     pub fn propose(
         &self,
         command: Bytes,
@@ -90,8 +91,8 @@ impl<S: Replicated> Node<S> {
         outcome(self.inbox(), Command::Propose { command, reply }, answer)
     }
 
-    /// Like [`propose`](Self::propose), for a command that is only valid in one term of this leader. If this node leads another term,
-    /// the command is [`Lost`](ProposeFailed::Lost).
+    /// Like [`propose`](Self::propose), for a command that is only valid in one term of this
+    /// leader. If this node leads another term, the command is [`Lost`](ProposeFailed::Lost).
     #[doc(hidden)]
     pub fn propose_in_term(
         &self,
@@ -112,8 +113,8 @@ impl<S: Replicated> Node<S> {
 
     /// Runs `view` on this node's state when the state is as current as `level` requires.
     ///
-    /// The closure runs on the thread that applies commands, and blocks it. So copy what you need and return. A panic in the closure is
-    /// passed on to the caller who awaits the read.
+    /// The closure runs on the thread that applies commands, and blocks it. So copy what you need
+    /// and return. A panic in the closure is passed on to the caller who awaits the read.
     ///
     /// [`ReadLevel::Local`] fails only if the node has stopped or is overloaded.
     pub fn read<R, F>(
@@ -152,8 +153,8 @@ impl<S: Replicated> Node<S> {
         }
     }
 
-    /// Waits until this node has applied the entry at `index`, so that a client can read its own write here. On a witness, which applies
-    /// nothing, it waits until the node stops.
+    /// Waits until this node has applied the entry at `index`, so that a client can read its own
+    /// write here. On a witness, which applies nothing, it waits until the node stops.
     pub fn wait_applied(
         &self,
         index: Index,
@@ -180,7 +181,8 @@ impl<S: Replicated> Node<S> {
         }
     }
 
-    /// The last published status. Changes of the role are published immediately, all others within 50 ms.
+    /// The last published status. Changes of the role are published immediately, all others within
+    /// 50 ms.
     pub fn status(&self) -> NodeStatus {
         self.handle.inbox.published.status()
     }
@@ -197,7 +199,8 @@ impl<S: Replicated> Node<S> {
         }
     }
 
-    /// The last calls of the Raft core, for [`Recording::decode`](quorate_raft_core::recording::Recording::decode). `None` without a
+    /// The last calls of the Raft core, for
+    /// [`Recording::decode`](quorate_raft_core::recording::Recording::decode). `None` without a
     /// [`flight_recorder`](crate::NodeOptions::flight_recorder).
     pub fn recording(
         &self,
@@ -215,12 +218,14 @@ impl<S: Replicated> Node<S> {
         self.handle.inbox.published.subscribe()
     }
 
-    /// Stops the node: syncs and applies what it can, answers all callers, closes the transport and unlocks the directory. Fails if a fault
-    /// had already ended the node. The end after a removal that the node has seen in its log is no failure.
+    /// Stops the node: syncs and applies what it can, answers all callers, closes the transport and
+    /// unlocks the directory. Fails if a fault had already ended the node. The end after a removal
+    /// that the node has seen in its log is no failure.
     ///
-    /// A leader first hands over to the voter that can lead soonest, so that writes are interrupted only for a few round trips. The node also
-    /// waits for the results of its open proposals. Both together take at most an election timeout. Meanwhile, further proposals
-    /// fail with an error that names the next [leader](ProposeFailed::leader).
+    /// A leader first hands over to the voter that can lead soonest, so that writes are interrupted
+    /// only for a few round trips. The node also waits for the results of its open proposals. Both
+    /// together take at most an election timeout. Meanwhile, further proposals fail with an error
+    /// that names the next [leader](ProposeFailed::leader).
     pub async fn shutdown(&self) -> Result<(), Fault> {
         self.handle.inbox.shut_down();
         let ended = self.ended().await;

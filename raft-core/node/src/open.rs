@@ -11,17 +11,20 @@ use crate::{Node, NodeOptions, Replicated, StartError};
 impl<S: Replicated> Node<S> {
     /// Starts a member with the log in `directory`. Creates the directory if it does not exist.
     ///
-    /// `options` are a [`Config`](quorate_raft_core::Config) or [`NodeOptions`]. `state` is the state before the first command. Call it
-    /// inside a tokio runtime with time enabled. The [crate docs](crate) have an example. For other settings of the log, use
-    /// [`start`](Self::start).
+    /// `options` are a [`Config`](quorate_raft_core::Config) or [`NodeOptions`]. `state` is the
+    /// state before the first command. Call it inside a tokio runtime with time enabled. The [crate
+    /// docs](crate) have an example. For other settings of the log, use [`start`](Self::start).
     ///
-    /// The same call is right for the first start and for every later one. The directory stores the id of the member and the founders of
-    /// its cluster. Later starts must name the same founders, or none with
-    /// [`Config::joining`](quorate_raft_core::Config::joining), even if the members have changed since. To change the members, use
+    /// The same call is right for the first start and for every later one. The directory stores the
+    /// id of the member and the founders of its cluster. Later starts must name the same founders,
+    /// or none with [`Config::joining`](quorate_raft_core::Config::joining), even if the members
+    /// have changed since. To change the members, use
     /// [`change_membership`](Self::change_membership).
     ///
-    /// If the directory is empty although the member has run before, for example because a volume is not mounted, the other members end
-    /// the node with [`Fault::Rejected`](crate::Fault::Rejected). A single member has nobody who knows that: see [`reopen`](Self::reopen).
+    /// If the directory is empty although the member has run before, for example because a volume
+    /// is not mounted, the other members end the node with
+    /// [`Fault::Rejected`](crate::Fault::Rejected). A single member has nobody who knows that: see
+    /// [`reopen`](Self::reopen).
     pub fn open<T>(
         directory: &Path,
         options: impl Into<NodeOptions>,
@@ -42,8 +45,9 @@ impl<S: Replicated> Node<S> {
 
     /// Like [`open`](Self::open), but refuses a directory without a log.
     ///
-    /// Use it for the later starts of a cluster with a single member. If its volume is not mounted, the directory looks empty, and the
-    /// member would start with an empty state. In a larger cluster, the other members notice that.
+    /// Use it for the later starts of a cluster with a single member. If its volume is not mounted,
+    /// the directory looks empty, and the member would start with an empty state. In a larger
+    /// cluster, the other members notice that.
     ///
     /// ```
     /// # use quorate_raft_node::{Bytes, Memory};

@@ -6,7 +6,8 @@ use crate::{FlightRecorder, StartError};
 /// Upper bound for a record without its entries.
 const RECORD_OVERHEAD: usize = 4 << 10;
 
-/// The settings of a node. Functions that take them also accept a [`Config`], and use the defaults for the rest.
+/// The settings of a node. Functions that take them also accept a [`Config`], and use the defaults
+/// for the rest.
 ///
 /// ```
 /// use quorate_raft_node::{Config, NodeId, NodeOptions};
@@ -21,48 +22,60 @@ const RECORD_OVERHEAD: usize = 4 << 10;
 pub struct NodeOptions {
     /// The settings of the Raft core.
     pub raft: Config,
-    /// A part of the seed for election timeouts and for the numbers of requests. Each start adds random bits, so any value is right.
-    /// The default combines the id and the time.
+    /// A part of the seed for election timeouts and for the numbers of requests. Each start adds
+    /// random bits, so any value is right. The default combines the id and the time.
     pub seed: u64,
-    /// The number of applied entries after which a snapshot is taken. The node takes it up to a quarter earlier, so that members do
-    /// not take theirs at the same time. If the state has over 64 MiB, the log must also have grown by a quarter of its size, so that the
-    /// disk does not write snapshots all the time. 0 disables this trigger. The default is 65,536.
+    /// The number of applied entries after which a snapshot is taken. The node takes it up to a
+    /// quarter earlier, so that members do not take theirs at the same time. If the state has over
+    /// 64 MiB, the log must also have grown by a quarter of its size, so that the disk does not
+    /// write snapshots all the time. 0 disables this trigger. The default is 65,536.
     pub snapshot_every: u64,
-    /// The bytes of applied entries after which a snapshot is taken. 0 disables this trigger; if both triggers are disabled, the log grows
-    /// without limit. The default is 256 MiB.
+    /// The bytes of applied entries after which a snapshot is taken. 0 disables this trigger; if
+    /// both triggers are disabled, the log grows without limit. The default is 256 MiB.
     pub snapshot_every_bytes: u64,
-    /// The number of entries before a snapshot that stay in the log, for members that were away for a short time. The default is 16,384.
+    /// The number of entries before a snapshot that stay in the log, for members that were away for
+    /// a short time. The default is 16,384.
     pub keep_entries: u64,
-    /// The maximum bytes of the entries before a snapshot that stay in the log. The default is 64 MiB.
+    /// The maximum bytes of the entries before a snapshot that stay in the log. The default is 64
+    /// MiB.
     pub keep_bytes: u64,
-    /// While a follower receives a snapshot, the log keeps the entries after it, up to this many bytes. If more is written meanwhile, the
-    /// follower needs another snapshot, and under steady writes it may never catch up. 0 keeps none. The default is 1 GiB.
+    /// While a follower receives a snapshot, the log keeps the entries after it, up to this many
+    /// bytes. If more is written meanwhile, the follower needs another snapshot, and under steady
+    /// writes it may never catch up. 0 keeps none. The default is 1 GiB.
     pub keep_bytes_for_followers: u64,
-    /// How fast a node writes snapshots, its own and those from a leader, in bytes per second. Syncs of the log on the same disk wait for these
-    /// writes. 0 is no limit. The default is 100 MB.
+    /// How fast a node writes snapshots, its own and those from a leader, in bytes per second.
+    /// Syncs of the log on the same disk wait for these writes. 0 is no limit. The default is 100
+    /// MB.
     pub snapshot_bytes_per_second: u64,
-    /// The number of entries after which the members compare the [digests](crate::StateMachine::digest) of their states. Must be equal on all
-    /// members. 0 disables the comparison. The default is 4,096.
+    /// The number of entries after which the members compare the
+    /// [digests](crate::StateMachine::digest) of their states. Must be equal on all members. 0
+    /// disables the comparison. The default is 4,096.
     pub digest_every: u64,
-    /// The version of the state machine's code. Raise it with each change after which the same commands have other results. The members
-    /// compare only states of equal versions, so a rolling upgrade is no false alarm. The default is 0.
+    /// The version of the state machine's code. Raise it with each change after which the same
+    /// commands have other results. The members compare only states of equal versions, so a rolling
+    /// upgrade is no false alarm. The default is 0.
     pub state_version: u32,
-    /// The maximum number of open proposals. Further ones fail with [`Overloaded`](crate::ProposeFailed::Overloaded). The default is
-    /// 65,536.
+    /// The maximum number of open proposals. Further ones fail with
+    /// [`Overloaded`](crate::ProposeFailed::Overloaded). The default is 65,536.
     pub max_open_proposals: usize,
-    /// The maximum number of open reads. Further ones fail with [`Overloaded`](crate::ReadFailed::Overloaded). The default is 65,536.
+    /// The maximum number of open reads. Further ones fail with
+    /// [`Overloaded`](crate::ReadFailed::Overloaded). The default is 65,536.
     pub max_open_reads: usize,
-    /// Whether to run the state machine as a task of the tokio runtime instead of in its own thread. This saves two thread switches for
-    /// each command. Use it only if the state machine needs microseconds for each call, also for snapshots, and never blocks. The default
-    /// is `false`.
+    /// Whether to run the state machine as a task of the tokio runtime instead of in its own
+    /// thread. This saves two thread switches for each command. Use it only if the state machine
+    /// needs microseconds for each call, also for snapshots, and never blocks. The default is
+    /// `false`.
     pub apply_on_runtime: bool,
-    /// The address at which the other members reach this one, such as `host:port`. The members tell it each other, and it is saved
-    /// with the membership. At most 255 bytes. The default is empty: then every other transport must know the address from elsewhere.
+    /// The address at which the other members reach this one, such as `host:port`. The members tell
+    /// it each other, and it is saved with the membership. At most 255 bytes. The default is empty:
+    /// then every other transport must know the address from elsewhere.
     pub address: String,
-    /// The address at which clients reach this member. It is saved with the membership, for your own use, such as redirects. The
-    /// membership of a new cluster gets the addresses once all founders have reached a leader. At most 255 bytes. The default is empty.
+    /// The address at which clients reach this member. It is saved with the membership, for your
+    /// own use, such as redirects. The membership of a new cluster gets the addresses once all
+    /// founders have reached a leader. At most 255 bytes. The default is empty.
     pub client_address: String,
-    /// Records the last calls of the Raft core, to replay them after a failure. The default is `None`.
+    /// Records the last calls of the Raft core, to replay them after a failure. The default is
+    /// `None`.
     pub flight_recorder: Option<FlightRecorder>,
 }
 
@@ -91,7 +104,8 @@ impl NodeOptions {
         }
     }
 
-    /// `limit_bytes` is the longest record that the log accepts, and `carried_bytes` the longest message of the transport.
+    /// `limit_bytes` is the longest record that the log accepts, and `carried_bytes` the longest
+    /// message of the transport.
     pub(crate) fn check(&self, limit_bytes: usize, carried_bytes: usize) -> Result<(), StartError> {
         // tokio's semaphores and channels have fewer permits than usize::MAX.
         const MAX_OPEN_READS: usize = 1 << 24;

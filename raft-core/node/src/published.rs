@@ -1,7 +1,8 @@
-//! What the handles of a member can learn without its task: the status, the last applied entry, and the end.
+//! What the handles of a member can learn without its task: the status, the last applied entry, and
+//! the end.
 //!
-//! The driver and the state machine's worker update one status in place. A copy is made only for a caller, and a channel exists only while
-//! somebody subscribes.
+//! The driver and the state machine's worker update one status in place. A copy is made only for a
+//! caller, and a channel exists only while somebody subscribes.
 
 use std::mem;
 use std::time::Duration;
@@ -21,15 +22,18 @@ pub(crate) struct Published {
 
 struct State {
     status: NodeStatus,
-    /// Use it only without the lock: a subscriber may borrow the channel's status, and call the node meanwhile.
+    /// Use it only without the lock: a subscriber may borrow the channel's status, and call the
+    /// node meanwhile.
     subscribers: Option<watch::Sender<NodeStatus>>,
-    /// The last entry that the state contains. Unlike the status, it does not count the empty snapshots of a witness.
+    /// The last entry that the state contains. Unlike the status, it does not count the empty
+    /// snapshots of a witness.
     in_state: Index,
     /// The first entry that a caller waits for.
     wanted: Option<Index>,
     /// Applied batches of which the driver does not know yet.
     batches: usize,
-    /// Whether the next batch must get the driver a turn. Usually it can wait for the next turn, whenever that is.
+    /// Whether the next batch must get the driver a turn. Usually it can wait for the next turn,
+    /// whenever that is.
     is_awaited: bool,
     end: Option<Result<(), Box<Fault>>>,
 }
@@ -67,7 +71,8 @@ impl Published {
 
 // For handles.
 impl Published {
-    /// With subscribers, this is the status that they have. So no caller sees a status after a newer one.
+    /// With subscribers, this is the status that they have. So no caller sees a status after a
+    /// newer one.
     pub(crate) fn status(&self) -> NodeStatus {
         let state = lock(&self.state);
         let Some(subscribers) = state.subscribers.clone() else {
@@ -156,8 +161,8 @@ impl Published {
         (mem::take(&mut state.batches), state.status.applied)
     }
 
-    /// Says whether the next batch must get the driver a turn. For subscribers it must, unless the driver `will_send` anyway. Returns
-    /// whether that batch is already there.
+    /// Says whether the next batch must get the driver a turn. For subscribers it must, unless the
+    /// driver `will_send` anyway. Returns whether that batch is already there.
     pub(crate) fn await_batches(&self, is_needed: bool, will_send: bool) -> bool {
         let mut state = lock(&self.state);
         state.is_awaited = is_needed || state.subscribers.is_some() && !will_send;
@@ -168,7 +173,8 @@ impl Published {
         record(&mut lock(&self.state).status.times);
     }
 
-    /// Changes the status, and returns whether somebody subscribes. Subscribers get it with [`send`](Self::send).
+    /// Changes the status, and returns whether somebody subscribes. Subscribers get it with
+    /// [`send`](Self::send).
     pub(crate) fn update(&self, update: impl FnOnce(&mut NodeStatus)) -> bool {
         let mut state = lock(&self.state);
         update(&mut state.status);

@@ -44,22 +44,25 @@ use crate::ReadFailed;
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum ReadLevel {
-    /// Sees every command that was acknowledged before the read began. Only works on the leader, which asks a majority. All waiting
-    /// reads share one round trip.
+    /// Sees every command that was acknowledged before the read began. Only works on the leader,
+    /// which asks a majority. All waiting reads share one round trip.
     Linearizable,
-    /// Like [`Linearizable`](Self::Linearizable), but without a round trip while the leader holds a lease. Correct only if the rates of
-    /// the members' clocks differ by at most [`Config::clock_drift_ppm`](quorate_raft_core::Config::clock_drift_ppm), and the clock of
+    /// Like [`Linearizable`](Self::Linearizable), but without a round trip while the leader holds a
+    /// lease. Correct only if the rates of the members' clocks differ by at most
+    /// [`Config::clock_drift_ppm`](quorate_raft_core::Config::clock_drift_ppm), and the clock of
     /// the leader does not stand still while its host pauses or migrates the virtual machine.
     Lease,
-    /// Like [`Linearizable`](Self::Linearizable), but works on every member that has a state, including learners. The member asks the
-    /// leader for the index that it must have applied, and then reads its own state. A witness refuses it with
-    /// [`ReadFailed::NotLeader`].
+    /// Like [`Linearizable`](Self::Linearizable), but works on every member that has a state,
+    /// including learners. The member asks the leader for the index that it must have applied, and
+    /// then reads its own state. A witness refuses it with [`ReadFailed::NotLeader`].
     Anywhere,
-    /// The state as this node has applied it. Works on every member, even without a leader. [`ReadAt::staleness`] bounds its age.
+    /// The state as this node has applied it. Works on every member, even without a leader.
+    /// [`ReadAt::staleness`] bounds its age.
     ///
-    /// **After a start, the state can be older than before**, even after a shutdown: it is that of the newest snapshot, or the durable one,
-    /// until a leader says what is committed. On a witness it is always the first state. In both cases `staleness` is `None`, so check
-    /// that, or [`ReadAt::applied`].
+    /// **After a start, the state can be older than before**, even after a shutdown: it is that of
+    /// the newest snapshot, or the durable one, until a leader says what is committed. On a witness
+    /// it is always the first state. In both cases `staleness` is `None`, so check that, or
+    /// [`ReadAt::applied`].
     Local,
 }
 
@@ -68,15 +71,18 @@ pub enum ReadLevel {
 pub struct ReadAt {
     /// The last applied entry.
     pub applied: Index,
-    /// The level that was served. Without a lease, a `Lease` read is served as `Linearizable`. If the lease expires while the closure
-    /// runs, the closure sees `Lease`, and a majority confirms the read before it returns.
+    /// The level that was served. Without a lease, a `Lease` read is served as `Linearizable`. If
+    /// the lease expires while the closure runs, the closure sees `Lease`, and a majority confirms
+    /// the read before it returns.
     pub level_served: ReadLevel,
-    /// An upper bound for the age of the state: it contains every command that was acknowledged longer ago than this. `None` if there is
-    /// no bound yet, because the node has just started or has not heard from a leader.
+    /// An upper bound for the age of the state: it contains every command that was acknowledged
+    /// longer ago than this. `None` if there is no bound yet, because the node has just started or
+    /// has not heard from a leader.
     ///
-    /// The bound holds at every level and on every member. It only assumes that this machine's clock runs at the right rate (see
-    /// [`Raft::current_as_of`](quorate_raft_core::Raft::current_as_of)). On a healthy follower it is two to three heartbeat intervals
-    /// and a round trip.
+    /// The bound holds at every level and on every member. It only assumes that this machine's
+    /// clock runs at the right rate (see
+    /// [`Raft::current_as_of`](quorate_raft_core::Raft::current_as_of)). On a healthy follower it
+    /// is two to three heartbeat intervals and a round trip.
     pub staleness: Option<Duration>,
 }
 

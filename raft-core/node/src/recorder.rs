@@ -9,10 +9,12 @@ use quorate_raft_core::Raft;
 use quorate_raft_core::recording::RecordedRaft;
 use quorate_raft_log::files::{FileSystem, Mode};
 
-/// Records the last calls of the Raft core, so that a failure can be [replayed](quorate_raft_core::recording).
+/// Records the last calls of the Raft core, so that a failure can be
+/// [replayed](quorate_raft_core::recording).
 ///
-/// The node writes the file after a fault or a panic, and replaces an older one. [`Node::recording`](crate::Node::recording) returns the
-/// same bytes at any time. They contain commands and snapshots, so protect them like your data. `quorate replay FILE` prints them.
+/// The node writes the file after a fault or a panic, and replaces an older one.
+/// [`Node::recording`](crate::Node::recording) returns the same bytes at any time. They contain
+/// commands and snapshots, so protect them like your data. `quorate replay FILE` prints them.
 ///
 /// ```
 /// use quorate_raft_node::{Config, FlightRecorder, NodeId, NodeOptions};
@@ -24,8 +26,9 @@ use quorate_raft_log::files::{FileSystem, Mode};
 pub struct FlightRecorder {
     /// The file to write.
     pub path: PathBuf,
-    /// The approximate maximum size of the recorded calls. [`RecordedRaft::new`](quorate_raft_core::recording::RecordedRaft::new) describes
-    /// the other costs.
+    /// The approximate maximum size of the recorded calls.
+    /// [`RecordedRaft::new`](quorate_raft_core::recording::RecordedRaft::new) describes the other
+    /// costs.
     pub max_bytes: usize,
 }
 

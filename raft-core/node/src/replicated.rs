@@ -10,7 +10,8 @@ use crate::env::Env;
 use crate::snapshots::{Folder, SaveWhat, first_after};
 use crate::{Batch, Fault, StartError, StateMachine, StoreError};
 
-/// The state of a [`Node`](crate::Node): every [`StateMachine`], and every [`Durable`](crate::Durable) one. You never implement it.
+/// The state of a [`Node`](crate::Node): every [`StateMachine`], and every
+/// [`Durable`](crate::Durable) one. You never implement it.
 pub trait Replicated: Send + Sized + 'static {
     /// The result of a command, for the caller who proposed it.
     type Response: Send + 'static;
@@ -35,7 +36,8 @@ pub trait Replicated: Send + Sized + 'static {
 pub trait Running: Send + 'static {
     type Response;
     type View;
-    /// Whether the state is on disk. Then it is not restored at each start, and snapshots are taken only for other members.
+    /// Whether the state is on disk. Then it is not restored at each start, and snapshots are taken
+    /// only for other members.
     const IS_DURABLE: bool;
 
     /// The last entry that the state contains.

@@ -1,4 +1,5 @@
-//! What the workers of a member tell its driver. The disk, which the members of a host share, has [its own way](crate::mailbox).
+//! What the workers of a member tell its driver. The disk, which the members of a host share, has
+//! [its own way](crate::mailbox).
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ pub(crate) enum Report<V> {
     Ended(Ended),
 }
 
-/// An applied batch has no report: see [`Published::note_batch`](crate::published::Published::note_batch).
+/// An applied batch has no report: see
+/// [`Published::note_batch`](crate::published::Published::note_batch).
 pub(crate) enum ApplyReport<V> {
     Restored {
         position: Position,

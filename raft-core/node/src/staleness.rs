@@ -6,7 +6,8 @@ use std::time::Duration;
 use quorate_clocks::Instant;
 use quorate_raft_core::{Index, Raft};
 
-/// Maximum number of proofs that wait for entries to be applied. Further ones are dropped, because older proofs become valid first.
+/// Maximum number of proofs that wait for entries to be applied. Further ones are dropped, because
+/// older proofs become valid first.
 const MAX_WAITING: usize = 8;
 
 /// Proves that a state with all entries up to `commit` was current at `at`.

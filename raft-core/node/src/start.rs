@@ -20,10 +20,12 @@ use crate::work::{Pools, Threads};
 use crate::{Node, NodeOptions, Replicated, StartError};
 
 impl<S: Replicated> Node<S> {
-    /// Starts a member with the result of [`Log::open`]. Call it inside a tokio runtime with time enabled.
+    /// Starts a member with the result of [`Log::open`]. Call it inside a tokio runtime with time
+    /// enabled.
     ///
-    /// `state` is the state before the first command. The node restores the snapshot of the log into it, and applies the committed
-    /// commands after the snapshot again. A torn end of the log and damaged snapshots are logged as warnings.
+    /// `state` is the state before the first command. The node restores the snapshot of the log
+    /// into it, and applies the committed commands after the snapshot again. A torn end of the log
+    /// and damaged snapshots are logged as warnings.
     pub fn start<T>(
         options: NodeOptions,
         log: Log,
@@ -55,8 +57,9 @@ impl<S: Replicated> Node<S> {
         begin(options, Box::new(log), opened, folder, transport, state)
     }
 
-    /// Like [`open`](Self::open), with a log in a storage engine of your own. `directory` is for large snapshots and durable states. It
-    /// must belong to the log: move and delete both together.
+    /// Like [`open`](Self::open), with a log in a storage engine of your own. `directory` is for
+    /// large snapshots and durable states. It must belong to the log: move and delete both
+    /// together.
     pub fn open_with_store<T>(
         directory: &Path,
         options: impl Into<NodeOptions>,
@@ -122,8 +125,8 @@ where
 
 fn warn_of_losses(id: NodeId, log: &Log, opened: &Opened) {
     if opened.torn_bytes > 0 {
-        // A crash usually leaves an unfinished write. But damage at the very end of the log looks the same, and only the operator
-        // can tell.
+        // A crash usually leaves an unfinished write. But damage at the very end of the log looks
+        // the same, and only the operator can tell.
         tracing::warn!(
             id = id.0,
             file = %log.last_file().display(),

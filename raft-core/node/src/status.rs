@@ -24,7 +24,8 @@ use crate::Histogram;
 pub struct NodeStatus {
     /// The status of the Raft core.
     pub raft: Status,
-    /// The last entry that the state machine has applied. It can be less than `raft.applied`, the last entry that was passed to it.
+    /// The last entry that the state machine has applied. It can be less than `raft.applied`, the
+    /// last entry that was passed to it.
     pub applied: Index,
     /// The last entry in the newest durable snapshot, or 0.
     pub snapshot: Index,
@@ -32,12 +33,14 @@ pub struct NodeStatus {
     pub open_proposals: usize,
     /// Reads that wait for a majority.
     pub open_reads: usize,
-    /// On the leader, the members whose state differs from its own, with the first [digest](crate::StateMachine::digest) that differed:
-    /// a command at this index or shortly before had another result there. If most members are listed, the leader's state is wrong. Replace
-    /// the members with the wrong state.
+    /// On the leader, the members whose state differs from its own, with the first
+    /// [digest](crate::StateMachine::digest) that differed: a command at this index or shortly
+    /// before had another result there. If most members are listed, the leader's state is wrong.
+    /// Replace the members with the wrong state.
     pub diverged: Vec<(NodeId, Index)>,
-    /// On the leader, the [state version](crate::NodeOptions::state_version) of each other member that has told it since the leader was
-    /// elected. A member that is not listed may have version 0, or does not answer.
+    /// On the leader, the [state version](crate::NodeOptions::state_version) of each other member
+    /// that has told it since the leader was elected. A member that is not listed may have version
+    /// 0, or does not answer.
     pub state_versions: Vec<(NodeId, u32)>,
     /// Counters since the start.
     pub counters: Counters,
@@ -76,8 +79,8 @@ pub struct Counters {
     pub snapshots_restored: u64,
     /// Digests of other members that were compared with this leader's.
     pub digests_compared: u64,
-    /// Digests of other members that could not be compared, because they came too late or from another
-    /// [version](crate::NodeOptions::state_version).
+    /// Digests of other members that could not be compared, because they came too late or from
+    /// another [version](crate::NodeOptions::state_version).
     pub digests_skipped: u64,
     /// Messages received.
     pub messages_received: u64,
@@ -89,7 +92,8 @@ pub struct Counters {
     pub elections_started: u64,
     /// Elections that this node won.
     pub elections_won: u64,
-    /// Messages with entries, or with pieces of a small snapshot, that were sent again because no answer came.
+    /// Messages with entries, or with pieces of a small snapshot, that were sent again because no
+    /// answer came.
     pub resends: u64,
 }
 
@@ -101,7 +105,9 @@ pub struct Times {
     pub log_sync: Histogram,
     /// For each entry that this node has appended as the leader: the time until it was committed.
     pub commit: Histogram,
-    /// Applying committed entries, up to [`max_committed_bytes`](quorate_raft_core::Config::max_committed_bytes) at once. Reads wait meanwhile.
+    /// Applying committed entries, up to
+    /// [`max_committed_bytes`](quorate_raft_core::Config::max_committed_bytes) at once. Reads wait
+    /// meanwhile.
     pub apply: Histogram,
     /// Freezing or copying the state for a snapshot. Nothing is applied meanwhile.
     pub freeze: Histogram,

@@ -1,4 +1,5 @@
-//! Locks and threads for the places where the driver's threads meet: those of `std`, or those of loom when it explores the interleavings.
+//! Locks and threads for the places where the driver's threads meet: those of `std`, or those of
+//! loom when it explores the interleavings.
 #![allow(clippy::disallowed_types, reason = "names the builder of threads")]
 
 #[cfg(not(all(test, loom)))]

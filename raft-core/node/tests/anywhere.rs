@@ -57,7 +57,8 @@ async fn a_request_without_an_answer_ends_as_unknown() {
             cluster.mend(leader);
             match ended {
                 Err(ProposeFailed::Unknown) => return,
-                // There was an election before the call, so the request did not go to the lost leader.
+                // There was an election before the call, so the request did not go to the lost
+                // leader.
                 Ok(applied) => assert!(applied.position.term > term),
                 Err(ProposeFailed::NotLeader { leader: named }) => {
                     let always_followed = [before.leader, named, after.leader] == [lost; 3]

@@ -39,7 +39,8 @@ async fn one_snapshot_is_enough_to_catch_up_under_steady_writes() {
     cluster.start_node(away);
     let has_begun = || cluster.tricks.chunks[away].load(Ordering::Relaxed) == 0;
     until("the first chunk", has_begun).await;
-    // The transfer waits for three newer snapshots. Their entries are fewer than the log keeps for followers.
+    // The transfer waits for three newer snapshots. Their entries are fewer than the log keeps for
+    // followers.
     for _ in 0..3 {
         let before = cluster.propose("meanwhile").await.position.index;
         for command in commands(25) {
@@ -65,7 +66,8 @@ async fn one_snapshot_is_enough_to_catch_up_under_steady_writes() {
         .await;
 }
 
-/// The state machine still has the state, so the node can write a new snapshot. After a restart, it could not.
+/// The state machine still has the state, so the node can write a new snapshot. After a restart, it
+/// could not.
 #[tokio::test]
 async fn a_damaged_snapshot_is_replaced_when_a_follower_needs_it() {
     let mut cluster = Cluster::start_with(3, |options| {

@@ -193,8 +193,8 @@ async fn entries_that_are_not_in_memory_are_read_from_the_log() {
     }
 }
 
-/// A blocked state machine delays only its own node's answers and reads. The node still acknowledges entries, and its queue is
-/// bounded.
+/// A blocked state machine delays only its own node's answers and reads. The node still
+/// acknowledges entries, and its queue is bounded.
 #[tokio::test]
 async fn a_blocked_state_machine_does_not_stop_the_cluster() {
     let cluster = Cluster::calm(3, |options| options.raft.max_committed_bytes = 1).await;

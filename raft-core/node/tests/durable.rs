@@ -13,7 +13,8 @@ use quorate_test_kit::until;
 
 use crate::common::{Cluster, Lines, alone, no_elections};
 
-/// Starts three members. Also returns the number of commands that the follower with the number 1 has applied.
+/// Starts three members. Also returns the number of commands that the follower with the number 1
+/// has applied.
 async fn start() -> (Cluster<Durable<Lines>>, Arc<AtomicUsize>) {
     let adjust = |options: &mut NodeOptions| {
         no_elections(options);
@@ -56,7 +57,8 @@ async fn a_state_on_disk_is_opened_in_place() {
     cluster.start_node(1);
     let after = add(&cluster, "another".into()).await;
     assert_eq!(after[..50], before);
-    // Nothing was applied twice. If the leader has already removed the last command from its log, it has sent a copy.
+    // Nothing was applied twice. If the leader has already removed the last command from its log,
+    // it has sent a copy.
     assert!(applied.load(Ordering::Relaxed) <= 51);
 }
 
@@ -84,7 +86,8 @@ async fn a_member_that_is_far_behind_opens_a_copy() {
     assert_eq!(again[..lines.len()], lines);
 }
 
-/// Proposes lines until the leader has removed the first of them from its log. Returns the index of the last.
+/// Proposes lines until the leader has removed the first of them from its log. Returns the index of
+/// the last.
 async fn outrun(cluster: &Cluster<Durable<Lines>>) -> Index {
     let leader = cluster.node(cluster.leader().await);
     let first = cluster.propose("first").await.position.index;

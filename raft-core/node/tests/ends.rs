@@ -107,8 +107,8 @@ async fn a_failing_disk_ends_the_node_and_answers_all_callers() {
     let cluster = Cluster::start_with(1, |options| options.snapshot_every = 1);
     cluster.propose("x").await;
     let node = cluster.node(0).clone();
-    // Open files can still be written, but no snapshot can be saved. Repeat the removal, because a snapshot that is being saved can
-    // create a file meanwhile.
+    // Open files can still be written, but no snapshot can be saved. Repeat the removal, because a
+    // snapshot that is being saved can create a file meanwhile.
     while cluster.log_dir(0).exists() {
         let _ = std::fs::remove_dir_all(cluster.log_dir(0));
         tokio::task::yield_now().await;
@@ -371,7 +371,8 @@ async fn local_reads_during_a_shutdown_are_answered() {
     }
 }
 
-/// The commands are committed and wait for a blocked state machine. Then a snapshot from a new leader replaces them.
+/// The commands are committed and wait for a blocked state machine. Then a snapshot from a new
+/// leader replaces them.
 #[tokio::test]
 async fn committed_proposals_that_a_snapshot_replaces_end_as_unknown() {
     let cluster = Cluster::start_with(3, |options| {
@@ -388,7 +389,8 @@ async fn committed_proposals_that_a_snapshot_replaces_end_as_unknown() {
         tokio::spawn(busy);
         let mut proposals = JoinSet::new();
         let before = cluster.node(old).fresh_status().await.unwrap().raft.commit;
-        // Commit each command separately, to get more batches than the queue of the state machine holds.
+        // Commit each command separately, to get more batches than the queue of the state machine
+        // holds.
         for count in 0..40 {
             let propose = cluster.node(old).propose(format!("{count}").into());
             proposals.spawn(async move { propose.await.map(|applied| applied.response) });

@@ -13,8 +13,8 @@ use tokio::sync::mpsc;
 
 use crate::common::{AnyTransport, Ledger};
 
-/// A transport that always has another message. It receives through a tokio channel, so that tokio's limit for each turn
-/// applies, as with sockets.
+/// A transport that always has another message. It receives through a tokio channel, so that
+/// tokio's limit for each turn applies, as with sockets.
 struct Flood {
     full: mpsc::Sender<()>,
     queue: mpsc::Receiver<()>,

@@ -1,4 +1,5 @@
-//! Members that were started by mistake: with another list of founders, on a new disk, or after their removal.
+//! Members that were started by mistake: with another list of founders, on a new disk, or after
+//! their removal.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;

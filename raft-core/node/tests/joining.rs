@@ -31,7 +31,8 @@ impl StateMachine for SnapshotCount {
     }
 }
 
-/// A snapshot contains the membership. A new member knows it only after it has received the entry that added it.
+/// A snapshot contains the membership. A new member knows it only after it has received the entry
+/// that added it.
 #[tokio::test]
 async fn no_snapshot_is_taken_before_the_membership_is_known() {
     let directory = tempfile::tempdir().unwrap();

@@ -1,11 +1,13 @@
-//! A known bug of another implementation that concerns the driver. `raft-core/tests/known_bugs` has the others.
+//! A known bug of another implementation that concerns the driver. `raft-core/tests/known_bugs` has
+//! the others.
 
 use quorate_test_kit::soon;
 use tokio::task::JoinSet;
 
 use crate::common::{Cluster, commands};
 
-/// B-60: if a snapshot becomes due while another is being saved, the node takes it afterwards, without another proposal.
+/// B-60: if a snapshot becomes due while another is being saved, the node takes it afterwards,
+/// without another proposal.
 ///
 /// Source: openraft d0e245a2 (#1829).
 #[tokio::test]

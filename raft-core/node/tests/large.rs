@@ -30,7 +30,8 @@ fn options(options: &mut NodeOptions) {
     options.raft.election_timeout = Duration::from_secs(2);
 }
 
-/// Starts a cluster whose leader has a large snapshot that another member lacks. Returns both. The other one is stopped.
+/// Starts a cluster whose leader has a large snapshot that another member lacks. Returns both. The
+/// other one is stopped.
 async fn with_one_behind() -> (Cluster, usize, usize) {
     let mut cluster = Cluster::start_with(3, options);
     cluster.propose("before").await;

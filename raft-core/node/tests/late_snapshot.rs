@@ -1,4 +1,5 @@
-//! A member that writes a snapshot for so long that it receives a newer one from the leader meanwhile.
+//! A member that writes a snapshot for so long that it receives a newer one from the leader
+//! meanwhile.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

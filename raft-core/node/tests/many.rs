@@ -73,7 +73,8 @@ async fn no_command_runs_after_a_refused_one() {
     assert!(ProposeFailed::Skipped.is_retryable());
 }
 
-/// Node 0 proposes four commands, and only the first two reach the others. Returns when all nodes have applied these.
+/// Node 0 proposes four commands, and only the first two reach the others. Returns when all nodes
+/// have applied these.
 async fn half_replicated() -> (Cluster, JoinHandle<Results>) {
     let cluster = Cluster::calm(3, |options| {
         options.raft.max_append_bytes = 1;

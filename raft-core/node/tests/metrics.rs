@@ -7,8 +7,8 @@ use quorate_test_kit::until;
 
 use crate::common::Cluster;
 
-/// Adds what was reported since the last call: sums of counters, the highest values of gauges, and the numbers of durations in
-/// histograms.
+/// Adds what was reported since the last call: sums of counters, the highest values of gauges, and
+/// the numbers of durations in histograms.
 fn read(snapshotter: &Snapshotter, values: &mut BTreeMap<String, f64>) {
     for (key, _, help, value) in snapshotter.snapshot().into_vec() {
         let key = key.key();

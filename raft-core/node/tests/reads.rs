@@ -34,7 +34,8 @@ async fn a_lease_read_uses_a_valid_lease() {
     let cluster = Cluster::calm(3, |_| {}).await;
     cluster.propose("x").await;
     let asked_at = Instant::now();
-    // A majority confirms this read, which starts a lease. The lease lasts for most of the long election timeout.
+    // A majority confirms this read, which starts a lease. The lease lasts for most of the long
+    // election timeout.
     read(cluster.node(0), ReadLevel::Linearizable)
         .await
         .unwrap();
@@ -151,7 +152,8 @@ async fn reads_over_the_limit_are_refused() {
     assert!(read(node, ReadLevel::Local).await.is_ok());
 }
 
-/// The leader has confirmed the read, but the member is cut off before it receives the entries that the read must see.
+/// The leader has confirmed the read, but the member is cut off before it receives the entries that
+/// the read must see.
 #[tokio::test]
 async fn a_read_that_waits_for_entries_ends_when_the_leader_is_lost() {
     let cluster = Cluster::start(3);

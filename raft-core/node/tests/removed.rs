@@ -9,7 +9,8 @@ use quorate_test_kit::soon;
 
 use crate::common::{Cluster, Ledger};
 
-/// Removes the leader of three members, and calls `ask` on it immediately afterwards. Returns both results.
+/// Removes the leader of three members, and calls `ask` on it immediately afterwards. Returns both
+/// results.
 async fn remove_leader<R>(
     prepare: impl AsyncFn(&Cluster, usize),
     ask: impl AsyncFn(&Node<Ledger>) -> R,

@@ -1,4 +1,5 @@
-//! A leader hands over before it stops. Most of these clusters have an election timeout that no test waits for.
+//! A leader hands over before it stops. Most of these clusters have an election timeout that no
+//! test waits for.
 
 use std::sync::atomic::Ordering;
 

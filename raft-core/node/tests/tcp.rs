@@ -75,7 +75,8 @@ async fn a_fourth_member_joins_over_tcp_and_a_founder_leaves() {
 
     let listener = listen();
     addresses.insert(FOURTH, address(&listener));
-    // The fourth member knows nobody. The leader tells the others where it is, and they introduce themselves.
+    // The fourth member knows nobody. The leader tells the others where it is, and they introduce
+    // themselves.
     let joining = Config::joining(FOURTH);
     let fourth = start(dir.path(), joining, listener, &BTreeMap::new()).await;
     members.push(fourth.clone());
@@ -95,7 +96,8 @@ async fn a_fourth_member_joins_over_tcp_and_a_founder_leaves() {
     let read = fourth.read(ReadLevel::Local, |ledger, _| ledger.0.clone());
     assert_eq!(soon("a read", read).await.unwrap(), ["before", "with four"]);
 
-    // The fourth member votes: one founder is removed and another is stopped, so a majority needs its vote.
+    // The fourth member votes: one founder is removed and another is stopped, so a majority needs
+    // its vote.
     let gone = FOUNDERS[0];
     change(&members, |change| change.remove(gone)).await;
     for member in members.drain(..2) {

@@ -1,4 +1,5 @@
-//! Runs `examples/tcp.rs` in one process for each member. Members are killed and restarted, and another one joins.
+//! Runs `examples/tcp.rs` in one process for each member. Members are killed and restarted, and
+//! another one joins.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
@@ -30,8 +31,8 @@ fn member() {
     panic!("{ended:?}");
 }
 
-/// Returns a loopback address on which the fixed ports of the example are free. The search begins at the id of this process, so that two
-/// runs at the same time take different addresses.
+/// Returns a loopback address on which the fixed ports of the example are free. The search begins
+/// at the id of this process, so that two runs at the same time take different addresses.
 fn free_host() -> String {
     let [_, a, b, c] = std::process::id().to_be_bytes();
     let is_free = |host: &String| {
@@ -74,7 +75,8 @@ impl Members {
         Ok(answer.trim_end().to_owned())
     }
 
-    /// Asks the members in turn until `parse` accepts an answer. Returns the member and the parsed answer.
+    /// Asks the members in turn until `parse` accepts an answer. Returns the member and the parsed
+    /// answer.
     fn ask_any<T>(
         &self,
         members: &[u64],
@@ -107,7 +109,8 @@ fn members_restart_after_a_kill_and_a_fourth_one_joins() {
     for id in 1..=3 {
         cluster.start(id);
     }
-    // Every member takes commands. A change of the members is for the leader, and the others name it.
+    // Every member takes commands. A change of the members is for the leader, and the others name
+    // it.
     let (_, first) = cluster.ask_any(&[1], "add 5", sum);
     cluster.ask_any(&[2], "add 1", sum);
     let names_nobody = |answer: &str| (!answer.starts_with("ask ")).then_some(());

@@ -65,8 +65,8 @@ async fn a_torn_end_and_a_damaged_snapshot_cause_warnings() {
     let snapshot = directory.path().join(snapshot);
     fs::write(&snapshot, "half").unwrap();
 
-    // While only one subscriber exists, the first thread that reaches a warning decides whether it is enabled. That can be the thread of
-    // another test, which has no subscriber.
+    // While only one subscriber exists, the first thread that reaches a warning decides whether it
+    // is enabled. That can be the thread of another test, which has no subscriber.
     let _second = Dispatch::new(NoSubscriber::new());
     let subscriber = tracing_subscriber::fmt()
         .with_writer(|| Output)

@@ -18,7 +18,8 @@ pub(crate) struct Slot {
     pub(crate) change: Change,
     /// The write after which all this is durable.
     pub(crate) written: Receipt,
-    /// Whether a quorum has promised `promised` to this node and holds `change`. Then the next change takes one round.
+    /// Whether a quorum has promised `promised` to this node and holds `change`. Then the next
+    /// change takes one round.
     pub(crate) is_prepared: bool,
     /// Whether another node's ballot was refused since this node's last change.
     pub(crate) is_contended: bool,
@@ -58,7 +59,8 @@ impl Slot {
 /// The maximum number of keys in [`Listed`].
 pub(crate) const LISTED: usize = 64;
 
-/// Nobody gets this far ahead of the others. A ballot beyond it is damaged, and nobody could go above it.
+/// Nobody gets this far ahead of the others. A ballot beyond it is damaged, and nobody could go
+/// above it.
 const MAX_ROUNDS_AHEAD: u64 = 1 << 48;
 
 impl Paxos {
@@ -87,7 +89,8 @@ impl Paxos {
             },
         };
         match answer {
-            // Nothing of an epoch leaves before the epoch is durable. Otherwise this node could vote in the old one again.
+            // Nothing of an epoch leaves before the epoch is durable. Otherwise this node could
+            // vote in the old one again.
             Some((body, after)) => {
                 let message = Message { key, ballot, body };
                 self.gate
@@ -189,7 +192,8 @@ impl Paxos {
         )
     }
 
-    /// Removes a key if it was deleted in this ballot. The proposer knows that all members hold the deletion.
+    /// Removes a key if it was deleted in this ballot. The proposer knows that all members hold the
+    /// deletion.
     pub(crate) fn forget(&mut self, key: &Bytes, deleted: Ballot) -> Option<(Body, Receipt)> {
         if self.members.next.is_some() {
             return None;
@@ -197,8 +201,8 @@ impl Paxos {
         if let Some(slot) = self.slots.get(key)
             && slot.change.accepted == deleted
         {
-            // Older messages about the key may still arrive, and so may those of a proposer with a promise.
-            // The change may come from a higher round of an earlier epoch.
+            // Older messages about the key may still arrive, and so may those of a proposer with a
+            // promise. The change may come from a higher round of an earlier epoch.
             let floor = slot.promised.round.max(slot.change.origin.round);
             self.raise_floor(floor);
             self.remove(key);

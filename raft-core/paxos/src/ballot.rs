@@ -6,8 +6,9 @@ use quorate_clocks::{Incarnation, NodeId};
 
 /// The number of a proposal. No two proposals for a key have the same one.
 ///
-/// Ballots are compared by the epoch of the members first. If the round came first, a member that has missed a change of
-/// the members could accept an old ballot with a high round, which would then hide a newer value.
+/// Ballots are compared by the epoch of the members first. If the round came first, a member that
+/// has missed a change of the members could accept an old ballot with a high round, which would
+/// then hide a newer value.
 ///
 /// ```
 /// use quorate_clocks::{Incarnation, NodeId};
@@ -60,9 +61,11 @@ impl fmt::Display for Ballot {
     }
 }
 
-/// The version of a key. It grows with every change of the key, also when the key is deleted and created again.
+/// The version of a key. It grows with every change of the key, also when the key is deleted and
+/// created again.
 ///
-/// So a version is a fencing token: a resource that remembers the highest version can refuse all older ones.
+/// So a version is a fencing token: a resource that remembers the highest version can refuse all
+/// older ones.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Version(pub u64);
 

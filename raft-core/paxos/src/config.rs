@@ -25,18 +25,19 @@ pub struct Config {
     pub max_key_bytes: usize,
     /// Maximum size of a value, in bytes. Default: 64 KiB.
     pub max_value_bytes: usize,
-    /// Maximum number of keys that this node holds. Default: 1,048,576. Use the same on all voters: one that is full does not
-    /// answer for new keys.
+    /// Maximum number of keys that this node holds. Default: 1,048,576. Use the same on all voters:
+    /// one that is full does not answer for new keys.
     pub max_keys: usize,
     /// Maximum number of operations on this node that have not ended. Default: 65,536.
     pub max_operations: usize,
-    /// Maximum number of messages that wait to be sent. Default: 65,536. Beyond it the oldest are dropped, which Paxos
-    /// tolerates like any lost message.
+    /// Maximum number of messages that wait to be sent. Default: 65,536. Beyond it the oldest are
+    /// dropped, which Paxos tolerates like any lost message.
     pub max_outbox: usize,
 }
 
 impl Config {
-    /// Settings for one of the founders, a majority of which decides. The defaults suit a local network.
+    /// Settings for one of the founders, a majority of which decides. The defaults suit a local
+    /// network.
     ///
     /// For weights or zones, set [`founders`](Self::founders).
     pub fn new(id: NodeId, founders: impl IntoIterator<Item = NodeId>) -> Self {
@@ -47,7 +48,8 @@ impl Config {
         }
     }
 
-    /// Settings for a node that joins later, by [`Paxos::change_members`](crate::Paxos::change_members) on another node.
+    /// Settings for a node that joins later, by
+    /// [`Paxos::change_members`](crate::Paxos::change_members) on another node.
     pub fn joining(id: NodeId) -> Self {
         Self {
             id,

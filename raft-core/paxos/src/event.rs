@@ -56,12 +56,14 @@ impl Expected {
 /// How to read a key.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum Read {
-    /// Returns the newest value. It takes one round without a write, unless the members hold different values.
+    /// Returns the newest value. It takes one round without a write, unless the members hold
+    /// different values.
     #[default]
     Newest,
     /// Also ends all unfinished changes: each has happened before this read, or never will.
     ///
-    /// Use it after [`Outcome::Unknown`], to find out whether the change has happened. It always writes.
+    /// Use it after [`Outcome::Unknown`], to find out whether the change has happened. It always
+    /// writes.
     Settled,
 }
 
@@ -74,7 +76,8 @@ pub enum Outcome {
     Applied(Version),
     /// The key was not changed, because it did not have the expected version.
     Differs(Option<Cell>),
-    /// The key may have been changed. Somebody else has changed it since, or the change is still under way.
+    /// The key may have been changed. Somebody else has changed it since, or the change is still
+    /// under way.
     ///
     /// To find out, read the key with [`Read::Settled`].
     Unknown,

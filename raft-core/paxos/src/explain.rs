@@ -8,7 +8,8 @@ use quorate_clocks::NodeId;
 use crate::task::{Asker, Phase};
 use crate::{Ballot, Paxos, Version};
 
-/// What a node knows of a key, and what its operation on the key waits for. Print it with `Display`.
+/// What a node knows of a key, and what its operation on the key waits for. Print it with
+/// `Display`.
 ///
 /// ```
 /// use quorate_clocks::{Incarnation, Instant, NodeId};
@@ -41,7 +42,8 @@ pub struct Explanation {
     pub version: Option<Version>,
     /// This node accepts nothing below this ballot.
     pub promised: Ballot,
-    /// For the empty key, while this node changes the members: how many keys it has copied to the new voters.
+    /// For the empty key, while this node changes the members: how many keys it has copied to the
+    /// new voters.
     pub copied_keys: Option<u64>,
 }
 
@@ -63,7 +65,8 @@ pub enum Step {
 }
 
 impl Paxos {
-    /// Says what this node does for a key, and what it waits for. A change of the members has the empty key.
+    /// Says what this node does for a key, and what it waits for. A change of the members has the
+    /// empty key.
     pub fn explain(&self, key: &[u8]) -> Explanation {
         let slot = self.slots.get(key);
         let task = self.tasks.get(key);

@@ -9,7 +9,8 @@ use crate::{Message, Record};
 
 /// Writes on their way to the disk, and messages on their way to the nodes.
 ///
-/// A node votes for itself by a message to itself. So its own vote waits for the disk like that of any other.
+/// A node votes for itself by a message to itself. So its own vote waits for the disk like that of
+/// any other.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Gate {
     id: NodeId,
@@ -43,7 +44,8 @@ impl Gate {
         }
     }
 
-    /// Whether the limit of writes that wait for the disk is reached. Then the node promises nothing more.
+    /// Whether the limit of writes that wait for the disk is reached. Then the node promises
+    /// nothing more.
     pub(crate) const fn is_full(&self) -> bool {
         self.newest.0 - self.durable.0 >= self.limit as u64
     }
@@ -110,8 +112,8 @@ impl Gate {
         }
     }
 
-    /// Counts from the last durable write, which this returns, and drops messages that are sent twice. So gates with the
-    /// same future are equal.
+    /// Counts from the last durable write, which this returns, and drops messages that are sent
+    /// twice. So gates with the same future are equal.
     #[cfg(test)]
     pub(crate) fn renumber(&mut self) -> Receipt {
         let durable = self.durable;

@@ -26,7 +26,8 @@ pub struct Introduction {
 pub struct KnownDisk {
     /// The voter.
     pub node: NodeId,
-    /// The epoch in which the voter joined. A node that is removed and added again may have another disk.
+    /// The epoch in which the voter joined. A node that is removed and added again may have another
+    /// disk.
     pub joined: u64,
     /// The random id of the disk.
     pub disk: u64,

@@ -6,8 +6,8 @@ use core::fmt;
 use quorate_clocks::NodeId;
 use quorate_raft_core::QuorumSet;
 
-/// The members of an epoch. Each change of the members begins two new epochs: in the first one, which is *joint*, a
-/// decision needs a quorum of the old and one of the new voters.
+/// The members of an epoch. Each change of the members begins two new epochs: in the first one,
+/// which is *joint*, a decision needs a quorum of the old and one of the new voters.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Members {
     pub(crate) epoch: u64,
@@ -17,8 +17,8 @@ pub struct Members {
     pub(crate) floor: u64,
     /// All voters, by id. A [`Few`] has a bit for each.
     all: Vec<NodeId>,
-    /// For each of them, the epoch in which it joined. What it has accepted before does not count any more: the key may
-    /// have been deleted while it was away.
+    /// For each of them, the epoch in which it joined. What it has accepted before does not count
+    /// any more: the key may have been deleted while it was away.
     joined: Vec<u64>,
 }
 
@@ -28,7 +28,8 @@ impl Members {
 
     /// Decodes members. `joined` belongs to [`all`](Self::all).
     ///
-    /// Returns `None` if there are more than [`Members::MAX`] voters, or `joined` has another length.
+    /// Returns `None` if there are more than [`Members::MAX`] voters, or `joined` has another
+    /// length.
     pub fn from_parts(
         epoch: u64,
         voters: QuorumSet,
@@ -60,7 +61,8 @@ impl Members {
         }
     }
 
-    /// The joint epoch between these members and the next ones. The error is the number of all voters, which is too high.
+    /// The joint epoch between these members and the next ones. The error is the number of all
+    /// voters, which is too high.
     pub(crate) fn joint(&self, next: QuorumSet) -> Result<Self, usize> {
         let all = union(&self.voters, Some(&next));
         if all.len() > Self::MAX {
@@ -97,7 +99,8 @@ impl Members {
         }
     }
 
-    /// The number of the epoch. The founders have epoch 1, and a node that has not joined yet has epoch 0.
+    /// The number of the epoch. The founders have epoch 1, and a node that has not joined yet has
+    /// epoch 0.
     pub const fn epoch(&self) -> u64 {
         self.epoch
     }

@@ -28,7 +28,8 @@ pub enum Body {
     Accept {
         /// The receiver takes `change.accepted` from the ballot.
         change: Change,
-        /// Whether to promise the proposer's next ballot at the same time, so that its next change takes one round.
+        /// Whether to promise the proposer's next ballot at the same time, so that its next change
+        /// takes one round.
         and_next: bool,
     },
     /// Answers [`Body::Accept`].
@@ -51,7 +52,8 @@ pub enum Body {
     List(Bytes),
     /// Answers [`Body::List`].
     Listed(Box<Listed>),
-    /// Tells the receiver's driver about disks. The machine sends none, and answers one like a question of the ballot's epoch.
+    /// Tells the receiver's driver about disks. The machine sends none, and answers one like a
+    /// question of the ballot's epoch.
     Introduction(Box<Introduction>),
 }
 
@@ -67,7 +69,8 @@ pub struct Listed {
 }
 
 impl Listed {
-    /// Adds the keys of another member. Keys after the last one of a member with more are left for the next question.
+    /// Adds the keys of another member. Keys after the last one of a member with more are left for
+    /// the next question.
     pub(crate) fn merge(&mut self, other: Self) {
         let end = |listed: &Self| listed.keys.last().filter(|_| listed.has_more).cloned();
         let end = match (end(self), end(&other)) {
@@ -88,10 +91,11 @@ impl Listed {
 /// A change of a key, as a member has accepted it.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Change {
-    /// The ballot in which the member has accepted the change. [`Ballot::ZERO`] if it has accepted none.
+    /// The ballot in which the member has accepted the change. [`Ballot::ZERO`] if it has accepted
+    /// none.
     pub accepted: Ballot,
-    /// The ballot in which the change was first proposed. Others may propose it again to finish it. Without a change, the
-    /// key may have been written and deleted up to this round.
+    /// The ballot in which the change was first proposed. Others may propose it again to finish it.
+    /// Without a change, the key may have been written and deleted up to this round.
     pub origin: Ballot,
     /// `None` if the change deletes the key.
     pub value: Option<Bytes>,

@@ -34,7 +34,8 @@ pub struct Paxos {
     /// See `removal`.
     pub(crate) floor: u64,
     pub(crate) slots: Slots,
-    /// The keys for which this node has promised something, but accepted nothing, by the promised ballot.
+    /// The keys for which this node has promised something, but accepted nothing, by the promised
+    /// ballot.
     pub(crate) promises: BTreeSet<(Ballot, Bytes)>,
     /// The last write that removed a key.
     pub(crate) removed: Receipt,
@@ -43,7 +44,8 @@ pub struct Paxos {
     pub(crate) tasks: BTreeMap<Bytes, Task>,
     /// When the attempts of `tasks` are due.
     pub(crate) timers: BTreeSet<(Instant, Bytes)>,
-    /// The last round trip, but at most `retry_interval`. So a node that was paused does not take the pause for one.
+    /// The last round trip, but at most `retry_interval`. So a node that was paused does not take
+    /// the pause for one.
     pub(crate) round_trip: Duration,
     pub(crate) random: SplitMix64,
     /// Deleted keys that this node must still remove, from `remove_at` on.
@@ -133,8 +135,8 @@ impl Paxos {
         self.operate(key, Command::Load(read), now)
     }
 
-    /// Writes a value if the key has the expected version. It ends with [`Outcome::Applied`], [`Outcome::Differs`] or
-    /// [`Outcome::Unknown`].
+    /// Writes a value if the key has the expected version. It ends with [`Outcome::Applied`],
+    /// [`Outcome::Differs`] or [`Outcome::Unknown`].
     ///
     /// # Errors
     ///
@@ -204,9 +206,11 @@ impl Paxos {
         Ok(self.last_ticket)
     }
 
-    /// Ends an operation early, for example at the caller's deadline. Its [`Event::Done`] does not come any more.
+    /// Ends an operation early, for example at the caller's deadline. Its [`Event::Done`] does not
+    /// come any more.
     ///
-    /// A change of the members has the empty key. It ends only if no quorum of the new voters has answered yet.
+    /// A change of the members has the empty key. It ends only if no quorum of the new voters has
+    /// answered yet.
     ///
     /// Returns `None` if the operation has ended, or if a change of the members goes on.
     pub fn abandon(&mut self, key: &[u8], ticket: Ticket) -> Option<Abandoned> {
@@ -246,7 +250,8 @@ impl Paxos {
         &self.members
     }
 
-    /// The number of messages that this node has dropped: damaged ones, and those for which it had no room.
+    /// The number of messages that this node has dropped: damaged ones, and those for which it had
+    /// no room.
     pub const fn dropped(&self) -> u64 {
         self.ignored + self.gate.dropped()
     }

@@ -6,8 +6,8 @@
 //! | preparing | for a promise | of promises: it takes the newest change, and may put its own one in its place |
 //! | proposing | to accept that change | that has accepted it: the operation has ended |
 //!
-//! If a member refuses, the proposer leaves the others a moment, and starts again in a higher round. That moment grows while no
-//! proposer wins.
+//! If a member refuses, the proposer leaves the others a moment, and starts again in a higher
+//! round. That moment grows while no proposer wins.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -68,8 +68,8 @@ impl Paxos {
         self.set_due(key, wait);
     }
 
-    /// A random time of at most one round trip, or as long as the `duel` has lasted. Without a duel, longer times would make
-    /// everybody slower, also the winners.
+    /// A random time of at most one round trip, or as long as the `duel` has lasted. Without a
+    /// duel, longer times would make everybody slower, also the winners.
     fn backoff(&mut self, duel: Duration) -> Duration {
         let nanos = u64::try_from(self.round_trip.max(duel).as_nanos()).unwrap_or(u64::MAX);
         Duration::from_nanos(self.random.below(nanos) + 1)
@@ -106,7 +106,8 @@ impl Paxos {
                 let (after, listed) = (after.clone(), Listed::default());
                 (None, Phase::Listing { after, listed })
             }
-            // Another node may copy the key, too. A query does not interrupt that node, and lasts until the promises to it are durable.
+            // Another node may copy the key, too. A query does not interrupt that node, and lasts
+            // until the promises to it are durable.
             (Command::Copy, slot) if slot.is_some() || task.attempt.is_refused => {
                 (None, Phase::Querying(Answers::default()))
             }
@@ -131,7 +132,8 @@ impl Paxos {
                 operation.proposed = Some(ballot);
                 (Some(ballot), Phase::Proposing { change, and_next })
             }
-            // The others may have accepted the deletion as well. Then all members hold it after one round.
+            // The others may have accepted the deletion as well. Then all members hold it after one
+            // round.
             (Command::Load(Read::Settled), Some(slot))
                 if operation.asker == Asker::Removal
                     && !task.attempt.is_refused
@@ -287,7 +289,8 @@ impl Paxos {
                 }
             }
             None if self.members.is_all(heard) && !is_copy => self.begin_preparing(key),
-            // Some are behind, or a change is under way. The missing answers may settle it, and another node may finish its copy.
+            // Some are behind, or a change is under way. The missing answers may settle it, and
+            // another node may finish its copy.
             None => {
                 let wait = self.round_trip.max(Duration::from_nanos(1));
                 self.set_due(key, wait);
@@ -308,8 +311,9 @@ impl Paxos {
         let is_own = operation.is_own(newest);
         operation.duel.note_accepted(newest.accepted);
         let may_have_happened = |first: Ballot| {
-            // Versions grow, so a newer change may follow the one of this operation. The key may also have been removed since:
-            // without an epoch, the origin is the floor of the members.
+            // Versions grow, so a newer change may follow the one of this operation. The key may
+            // also have been removed since: without an epoch, the origin is the floor of the
+            // members.
             let is_floor = newest.origin.epoch == 0;
             newest.origin.round > first.round || is_floor && newest.origin.round == first.round
         };
@@ -340,13 +344,15 @@ impl Paxos {
                 let outcome = operation.outcome(newest);
                 return self.end(key, outcome);
             }
-            // Finish the newest change, which may be that of this operation. Nothing older can happen after it.
+            // Finish the newest change, which may be that of this operation. Nothing older can
+            // happen after it.
             _ => Change {
                 accepted: ballot,
                 ..newest.clone()
             },
         };
-        // Whoever has made the last change is likely to make the next one. With others, it would only disturb them.
+        // Whoever has made the last change is likely to make the next one. With others, it would
+        // only disturb them.
         let is_alone = |slot: &Slot| !slot.is_contended;
         let and_next = change.origin == ballot
             && change.value.is_some()
@@ -373,7 +379,8 @@ impl Paxos {
         }
         let outcome = task.operation.outcome(change);
         if change.value.is_none() && task.waiting.is_empty() && removes {
-            // All members must hold the deletion before any of them forgets the key. Wait for the others.
+            // All members must hold the deletion before any of them forgets the key. Wait for the
+            // others.
             let operation = core::mem::replace(&mut task.operation, Operation::REMOVAL);
             self.tell(operation.asker, outcome);
             if self.members.is_all(heard) {
@@ -420,7 +427,8 @@ impl Paxos {
         let attempt = &task.attempt;
         let is_deleted = || self.slots.get(key).is_some_and(Slot::is_deleted);
         match attempt.phase {
-            // A member is down, and another attempt follows later. Or another node has removed the key.
+            // A member is down, and another attempt follows later. Or another node has removed the
+            // key.
             _ if task.operation.asker == Asker::Removal
                 && !(attempt.is_refused && is_deleted()) =>
             {

@@ -1,17 +1,22 @@
 //! Changes of the members, through a joint epoch.
 //!
-//! A register with the empty key, which callers cannot use, holds the newest members. So if two nodes change the members at
-//! the same time, one wins. The steps are:
+//! A register with the empty key, which callers cannot use, holds the newest members. So if two
+//! nodes change the members at the same time, one wins. The steps are:
 //!
-//! 1. Ask the new voters whether they are there. Without a quorum of them, the next step would stop the cluster.
-//! 2. Write the *joint* epoch to the register: decisions need a quorum of the old and one of the new voters.
-//! 3. Adopt it. From now on, this node refuses the old epoch, and tells everybody who the members are.
-//! 4. List the keys, and settle each one. Then a quorum of the new voters holds it. The members adopt the joint epoch before
-//!    they list their keys, so no key is written in the old epoch after that.
+//! 1. Ask the new voters whether they are there. Without a quorum of them, the next step would stop
+//!    the cluster.
+//! 2. Write the *joint* epoch to the register: decisions need a quorum of the old and one of the
+//!    new voters.
+//! 3. Adopt it. From now on, this node refuses the old epoch, and tells everybody who the members
+//!    are.
+//! 4. List the keys, and settle each one. Then a quorum of the new voters holds it. The members
+//!    adopt the joint epoch before they list their keys, so no key is written in the old epoch
+//!    after that.
 //! 5. Write the final epoch to the register, and adopt it. The new voters decide alone.
 //!
-//! Another node can finish what this one has begun: it reads from the register which steps are done. Several nodes can do step 4 at
-//! the same time. Each skips the keys that a quorum has accepted in the joint epoch, so they do not undo each other's work.
+//! Another node can finish what this one has begun: it reads from the register which steps are
+//! done. Several nodes can do step 4 at the same time. Each skips the keys that a quorum has
+//! accepted in the joint epoch, so they do not undo each other's work.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -30,7 +35,8 @@ use crate::{
 /// The register that holds the newest members.
 pub(crate) const MEMBERS: Bytes = Bytes::new();
 
-/// An epoch that never begins. All nodes answer its questions with [`Body::Behind`], also those that have not joined.
+/// An epoch that never begins. All nodes answer its questions with [`Body::Behind`], also those
+/// that have not joined.
 pub(crate) const NO_EPOCH: u64 = u64::MAX;
 
 /// A change of the members that this node carries out.
@@ -38,7 +44,8 @@ pub(crate) const NO_EPOCH: u64 = u64::MAX;
 pub(crate) struct Reconfiguration {
     ticket: Ticket,
     target: QuorumSet,
-    /// The joint epoch that the change begins. If others have changed the members before, it does not begin any more.
+    /// The joint epoch that the change begins. If others have changed the members before, it does
+    /// not begin any more.
     pub(crate) joint: Members,
     /// The version of the register.
     expected: Expected,
@@ -54,17 +61,21 @@ pub(crate) struct Reconfiguration {
 }
 
 impl Paxos {
-    /// Replaces the voters. It ends with [`Event::Done`]: [`Outcome::Applied`] once the new voters decide alone, or
-    /// [`Outcome::Differs`] if another node has changed the members at the same time.
+    /// Replaces the voters. It ends with [`Event::Done`]: [`Outcome::Applied`] once the new voters
+    /// decide alone, or [`Outcome::Differs`] if another node has changed the members at the same
+    /// time.
     ///
-    /// Start the new nodes with [`Config::joining`](crate::Config::joining) before. Nothing changes until a quorum of the new
-    /// voters has answered, and until then, [`abandon`](Self::abandon) ends the change. Afterwards, the nodes that are no voters
-    /// any more can be stopped. If this node stops before the end, call this again with the same voters on any node. A second call
-    /// on this node takes over the change that is under way, and the first one ends with [`Outcome::Unknown`].
+    /// Start the new nodes with [`Config::joining`](crate::Config::joining) before. Nothing changes
+    /// until a quorum of the new voters has answered, and until then, [`abandon`](Self::abandon)
+    /// ends the change. Afterwards, the nodes that are no voters any more can be stopped. If this
+    /// node stops before the end, call this again with the same voters on any node. A second call
+    /// on this node takes over the change that is under way, and the first one ends with
+    /// [`Outcome::Unknown`].
     ///
     /// # Errors
     ///
-    /// If there are no voters or too many, this node has not joined, or another change is under way.
+    /// If there are no voters or too many, this node has not joined, or another change is under
+    /// way.
     pub fn change_members(
         &mut self,
         next: QuorumSet,
@@ -298,14 +309,15 @@ impl Paxos {
         true
     }
 
-    /// Makes the members durable before anything else leaves. So a restart with other founders cannot change the quorum.
+    /// Makes the members durable before anything else leaves. So a restart with other founders
+    /// cannot change the quorum.
     pub(crate) fn persist_members(&mut self) {
         let members = Record::Members(Box::new(self.members.clone()));
         self.members_written = self.gate.write(members);
     }
 
-    /// Removes what this node holds from before it joined, or everything if it is no voter any more. The others may have
-    /// deleted these keys since.
+    /// Removes what this node holds from before it joined, or everything if it is no voter any
+    /// more. The others may have deleted these keys since.
     pub(crate) fn remove_outdated(&mut self) {
         let position = self.members.position(self.config.id);
         let joined = position.and_then(|at| self.members.joined().get(at));

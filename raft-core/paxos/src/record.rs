@@ -9,7 +9,8 @@ use crate::{Ballot, Change, Members};
 
 /// Something to make durable.
 ///
-/// A store with keys keeps the newest record for each [`RecordKey`], and removes the one of a [`Record::Removed`].
+/// A store with keys keeps the newest record for each [`RecordKey`], and removes the one of a
+/// [`Record::Removed`].
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub enum Record {
     /// What this node has promised and accepted for a key.
@@ -51,7 +52,8 @@ impl Record {
 
 /// The state of a node, from the records on its disk.
 ///
-/// Apply all records in the order in which they were written, or the newest one for each [`RecordKey`] in any order.
+/// Apply all records in the order in which they were written, or the newest one for each
+/// [`RecordKey`] in any order.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Recovered {
     pub(crate) held: BTreeMap<Bytes, (Ballot, Change)>,

@@ -1,11 +1,13 @@
 //! Deleted keys leave no trace.
 //!
-//! A member that has missed the deletion would bring the old value back. So the node that has deleted a key waits until
-//! *all* members hold the deletion. Then it asks the others to remove the key, and removes it itself at the end. If this node
-//! fails before, any other member that holds the deletion does the same: its own record reminds it, also after a restart.
+//! A member that has missed the deletion would bring the old value back. So the node that has
+//! deleted a key waits until *all* members hold the deletion. Then it asks the others to remove the
+//! key, and removes it itself at the end. If this node fails before, any other member that holds
+//! the deletion does the same: its own record reminds it, also after a restart.
 //!
-//! Each member keeps one number for all removed keys, the *floor*. It refuses rounds up to the floor for keys that it does
-//! not hold, so that late messages do not revive them and versions go on growing.
+//! Each member keeps one number for all removed keys, the *floor*. It refuses rounds up to the
+//! floor for keys that it does not hold, so that late messages do not revive them and versions go
+//! on growing.
 
 use alloc::vec::Vec;
 
@@ -33,7 +35,8 @@ impl Paxos {
         }
     }
 
-    /// Removes the keys for which this node has promised something, but accepted nothing. Their proposers have given up.
+    /// Removes the keys for which this node has promised something, but accepted nothing. Their
+    /// proposers have given up.
     pub(crate) fn remove_promises(&mut self) {
         let promises = core::mem::take(&mut self.promises);
         let floor = promises.iter().map(|(promised, _)| promised.round).max();
@@ -43,8 +46,9 @@ impl Paxos {
         }
     }
 
-    /// Removes the oldest of these keys if there is no room for a new one. Most likely, its proposer has given up. Otherwise the
-    /// proposer is refused, and starts again in a higher round.
+    /// Removes the oldest of these keys if there is no room for a new one. Most likely, its
+    /// proposer has given up. Otherwise the proposer is refused, and starts again in a higher
+    /// round.
     pub(crate) fn make_room(&mut self, key: &Bytes, ballot: Ballot) {
         let needs_room = self.slots.len() >= self.config.max_keys
             && ballot.round > self.floor

@@ -10,7 +10,8 @@ use hashbrown::HashTable;
 
 use crate::acceptor::Slot;
 
-/// Clients choose the keys. The operating system chooses how to hash them, so nobody can find keys that collide.
+/// Clients choose the keys. The operating system chooses how to hash them, so nobody can find keys
+/// that collide.
 #[cfg(feature = "std")]
 #[allow(clippy::disallowed_types, reason = "the order of hashes has no effect")]
 type Secret = std::hash::RandomState;

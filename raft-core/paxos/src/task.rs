@@ -27,7 +27,8 @@ pub(crate) struct Operation {
     pub(crate) duel: Duel,
 }
 
-/// Notices nodes that refuse each other's ballots so quickly that none of them gets a change accepted.
+/// Notices nodes that refuse each other's ballots so quickly that none of them gets a change
+/// accepted.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Duel {
     /// The highest ballot that the operation has seen accepted.
@@ -75,7 +76,8 @@ pub(crate) enum Command {
     },
     /// Asks for all keys after this one.
     List(Bytes),
-    /// Makes sure that a quorum has accepted the key in this epoch. In a joint epoch, that copies the key to the new voters.
+    /// Makes sure that a quorum has accepted the key in this epoch. In a joint epoch, that copies
+    /// the key to the new voters.
     Copy,
     /// Asks the voters of the coming joint epoch whether they are there.
     Greet,
@@ -144,7 +146,8 @@ impl Phase {
 }
 
 impl Operation {
-    /// Removes a deleted key from all members. It begins like a read, in case that somebody has written since.
+    /// Removes a deleted key from all members. It begins like a read, in case that somebody has
+    /// written since.
     pub(crate) const REMOVAL: Self = Self {
         asker: Asker::Removal,
         command: Command::Load(Read::Settled),
@@ -152,8 +155,8 @@ impl Operation {
         duel: Duel::NONE,
     };
 
-    /// Whether a change is the one of this operation. A node works on one operation for a key at a time, so all its
-    /// proposals since the first one belong to it.
+    /// Whether a change is the one of this operation. A node works on one operation for a key at a
+    /// time, so all its proposals since the first one belong to it.
     pub(crate) fn is_own(&self, change: &Change) -> bool {
         let is_since = |first: Ballot| {
             let origin = change.origin;
@@ -176,8 +179,8 @@ impl Operation {
 
 /// What the members hold, according to their answers.
 ///
-/// It keeps the two highest ballots only. This suffices to see that two of three members agree. With more members, a read
-/// sometimes writes although a quorum agrees.
+/// It keeps the two highest ballots only. This suffices to see that two of three members agree.
+/// With more members, a read sometimes writes although a quorum agrees.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Answers {
     highest: (Change, Few),

@@ -6,11 +6,11 @@ use quorate_sim::{Failure, explore};
 use crate::simulation::{Simulation, leader};
 use crate::{Outcome, Plan, run};
 
-/// Runs a plan, then `more` runs that continue from earlier moments in other ways. It prefers moments at which the
-/// cluster was in a rare state.
+/// Runs a plan, then `more` runs that continue from earlier moments in other ways. It prefers
+/// moments at which the cluster was in a rare state.
 ///
-/// This finds bugs that need several rare events in a row. The outcome adds up all runs. Parts that runs share count
-/// once.
+/// This finds bugs that need several rare events in a row. The outcome adds up all runs. Parts that
+/// runs share count once.
 ///
 /// ```
 /// use quorate_raft_sim::{Plan, run, run_branches};
@@ -22,8 +22,8 @@ use crate::{Outcome, Plan, run};
 /// # Ok::<(), quorate_sim::Failure>(())
 /// ```
 ///
-/// A failure names [the branches](Failure::branches) of its run. Pass them to [`run_along`](crate::run_along) to
-/// reproduce it.
+/// A failure names [the branches](Failure::branches) of its run. Pass them to
+/// [`run_along`](crate::run_along) to reproduce it.
 ///
 /// # Errors
 ///

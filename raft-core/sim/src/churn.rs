@@ -1,7 +1,8 @@
-//! Replaces nodes: a new node joins as a learner and becomes a voter, then an old one is removed with its disk.
+//! Replaces nodes: a new node joins as a learner and becomes a voter, then an old one is removed
+//! with its disk.
 //!
-//! In some runs the old node has lost its disk. Then it may also come back under its old id: an operator removes it, and
-//! adds it again with an empty disk.
+//! In some runs the old node has lost its disk. Then it may also come back under its old id: an
+//! operator removes it, and adds it again with an empty disk.
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Membership, Raft};
@@ -39,7 +40,8 @@ pub(crate) fn replace(world: &mut World<Cluster>, turn: u64) {
     }
 }
 
-/// Takes the next step of the replacement, or begins a new one. Each step is proposed again until it is committed.
+/// Takes the next step of the replacement, or begins a new one. Each step is proposed again until
+/// it is committed.
 pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
     let draws = world.draws();
     let Some(leader) = leader(world) else { return };
@@ -70,7 +72,8 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
             let has_lost_disk = draws.chance(CHURN, 2, 2, turn, world.process().lost_disks_ppm)
                 && may_lose_disk(world, raft, old);
             if has_lost_disk {
-                // A node that founded the cluster alone would found another one. Nobody else can tell it on its new disk.
+                // A node that founded the cluster alone would found another one. Nobody else can
+                // tell it on its new disk.
                 let is_alone = world.process().config.founders.members() == [old];
                 lose_disk(world, old, is_alone);
                 world.note(|| format!("{old} loses its disk"));
@@ -125,7 +128,8 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
     }
 }
 
-/// Adds the next node to a cluster that one node has founded. It first becomes a learner, then a voter.
+/// Adds the next node to a cluster that one node has founded. It first becomes a learner, then a
+/// voter.
 fn grow(world: &mut World<Cluster>, leader: NodeId) {
     let Some(members) = world.machine(leader).map(Raft::membership) else {
         return;
@@ -185,7 +189,8 @@ fn bring_back(world: &mut World<Cluster>, leader: NodeId, replacement: Replaceme
     }
 }
 
-/// Whether founders that have not taken part yet can still do so without this node. Enough founders must know their disks.
+/// Whether founders that have not taken part yet can still do so without this node. Enough founders
+/// must know their disks.
 fn can_found_without(world: &World<Cluster>, members: &Membership, gone: NodeId) -> bool {
     let Cluster {
         identities, config, ..
@@ -207,8 +212,8 @@ fn can_found_without(world: &World<Cluster>, members: &Membership, gone: NodeId)
     staying.len() > needed || staying.iter().all(|id| identities.is_admitted(*id))
 }
 
-/// Whether the cluster survives the loss of this disk: the other members can decide without it, and no change of the
-/// members is under way that the leader does not know.
+/// Whether the cluster survives the loss of this disk: the other members can decide without it, and
+/// no change of the members is under way that the leader does not know.
 fn may_lose_disk(world: &World<Cluster>, leader: &Raft, id: NodeId) -> bool {
     let Cluster {
         identities, config, ..
@@ -218,7 +223,8 @@ fn may_lose_disk(world: &World<Cluster>, leader: &Raft, id: NodeId) -> bool {
     };
     let committed = leader.position_at(leader.commit());
     let knows_all = committed.is_some_and(|committed| committed.term == leader.term());
-    // A leader that does not know of its successor does not know the successor's memberships either.
+    // A leader that does not know of its successor does not know the successor's memberships
+    // either.
     let mut disks = world.ids().filter_map(|id| world.disk(id));
     let is_newest = disks.all(|disk| disk.hard_state.term <= leader.term());
     let is_there = |other| other != id && identities.is_admitted(other);

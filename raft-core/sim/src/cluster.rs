@@ -31,9 +31,11 @@ struct Application {
     open: BTreeMap<Position, Bytes>,
     /// Commands that the leader was asked to append.
     requested: BTreeMap<ProposeTicket, Bytes>,
-    /// Reads that the core has not answered, each with the last index that was acknowledged before it.
+    /// Reads that the core has not answered, each with the last index that was acknowledged before
+    /// it.
     asked: BTreeMap<ReadTicket, Index>,
-    /// Reads whose index is not applied yet, each with the last index that was acknowledged before it.
+    /// Reads whose index is not applied yet, each with the last index that was acknowledged before
+    /// it.
     ready: Vec<(Index, Index)>,
     /// An earlier state of the machine, for [`Plant::GoesBack`].
     kept: Option<Raft>,
@@ -431,7 +433,8 @@ impl Process for Cluster {
             }
             Event::Rejected(cause) => self.rejected(id, &cause),
             Event::Conflict(conflict) => self.noticed(id, &conflict),
-            // Nothing to do: the network needs no list of members, and a leader reports its own changes.
+            // Nothing to do: the network needs no list of members, and a leader reports its own
+            // changes.
             Event::MembershipChanged { .. }
             | Event::PeerAddress { .. }
             | Event::TransferFailed { .. }

@@ -52,8 +52,9 @@ impl Disk {
         previous
     }
 
-    /// Stores a snapshot and removes the entries that it contains, except the last `keep`. Returns the index of the
-    /// last removed entry, for [`Raft::compact`](quorate_raft_core::Raft::compact).
+    /// Stores a snapshot and removes the entries that it contains, except the last `keep`. Returns
+    /// the index of the last removed entry, for
+    /// [`Raft::compact`](quorate_raft_core::Raft::compact).
     pub fn compact(&mut self, snapshot: Snapshot, keep: u64) -> Index {
         let through = Index(snapshot.position.index.0.saturating_sub(keep));
         self.snapshot = Some(snapshot);
@@ -69,8 +70,8 @@ impl Disk {
         self.snapshot.as_ref()
     }
 
-    /// Loads entries for an [`Event::Load`](quorate_raft_core::Event::Load). Returns at least the first entry if it
-    /// exists, and further ones up to `max_bytes` in total.
+    /// Loads entries for an [`Event::Load`](quorate_raft_core::Event::Load). Returns at least the
+    /// first entry if it exists, and further ones up to `max_bytes` in total.
     pub fn load(&self, from: Index, to: Index, max_bytes: usize) -> Entries {
         let mut bytes = 0;
         let there = (from.0..=to.0).map_while(|index| self.entry(Index(index)));
@@ -106,7 +107,8 @@ impl Disk {
                 .is_some_and(|entry| entry.position == position)
     }
 
-    /// Whether the node remembers after a restart that it voted for `candidate` in `term`, or that it is in a later term.
+    /// Whether the node remembers after a restart that it voted for `candidate` in `term`, or that
+    /// it is in a later term.
     pub(crate) fn has_voted(&self, term: Term, candidate: NodeId) -> bool {
         let HardState { term: known, vote } = self.hard_state;
         known > term || known == term && vote == Some(candidate)
@@ -131,8 +133,8 @@ impl Disk {
         known
     }
 
-    /// The state from which a member [starts](quorate_raft_core::Raft::new). Only the last `keep` entries are in
-    /// memory; the core loads the others when it needs them.
+    /// The state from which a member [starts](quorate_raft_core::Raft::new). Only the last `keep`
+    /// entries are in memory; the core loads the others when it needs them.
     pub fn recover(&self, keep: usize) -> Recovered {
         let mut runs: Vec<Position> = Vec::new();
         for entry in &self.entries {

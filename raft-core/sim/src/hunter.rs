@@ -1,8 +1,9 @@
 //! Faults that target the leader. The faults of the schedule hit any node.
 //!
-//! Most Raft bugs need a leader that loses its majority while entries are in flight, and again soon after (Raft figure
-//! 8), or an old leader that still answers reads. That is rare by chance. The hunter only uses kinds of faults that the
-//! run has anyway, and its frequency follows from the seed.
+//! Most Raft bugs need a leader that loses its majority while entries are in flight, and again soon
+//! after (Raft figure 8), or an old leader that still answers reads. That is rare by chance. The
+//! hunter only uses kinds of faults that the run has anyway, and its frequency follows from the
+//! seed.
 
 use core::time::Duration;
 
@@ -23,7 +24,8 @@ enum Then {
     Mend(NodeId, NodeId),
     Restart(NodeId),
     Resume(NodeId),
-    /// Reads from the node as soon as it knows a leader, and once more. The number limits the attempts.
+    /// Reads from the node as soon as it knows a leader, and once more. The number limits the
+    /// attempts.
     Ask(NodeId, u32),
 }
 
@@ -82,7 +84,8 @@ impl Hunter {
         match number(5, 8) {
             0..=3 if cuts => self.cut_off(world, draws, turn, victim, lasts),
             4 if cuts && crashes && self.operated && anyone != victim => {
-                // Restart all others, so that they forget the leader, and start an election at once.
+                // Restart all others, so that they forget the leader, and start an election at
+                // once.
                 self.cut(world, &[victim], (false, false), lasts);
                 let others = self.ids.iter().copied().filter(|id| *id != victim);
                 for id in others.collect::<Vec<_>>() {
@@ -148,8 +151,8 @@ impl Hunter {
         }
     }
 
-    /// Reads from old leaders while a newer term exists. Some old leaders are also cut off, so that they do not hear of
-    /// it.
+    /// Reads from old leaders while a newer term exists. Some old leaders are also cut off, so that
+    /// they do not hear of it.
     fn linger(&mut self, world: &mut World<Cluster>, is_deaf: impl Fn(NodeId) -> bool) {
         let newest = world.machines().map(|(_, raft)| raft.term()).max();
         let is_old = |raft: &Raft| raft.role() == Role::Leader && Some(raft.term()) < newest;

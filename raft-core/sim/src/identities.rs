@@ -87,8 +87,8 @@ impl Identities {
 
 /// Stops a node and replaces its disk by an empty one.
 ///
-/// `is_readded` says that an operator does this to add the node again. It then starts without the list of founders, and no
-/// connection of the old process is left.
+/// `is_readded` says that an operator does this to add the node again. It then starts without the
+/// list of founders, and no connection of the old process is left.
 pub(crate) fn lose_disk(world: &mut World<Cluster>, id: NodeId, is_readded: bool) {
     world.crash(id);
     let disk = world.disk(id).cloned().unwrap_or_default();
@@ -107,8 +107,8 @@ pub(crate) fn lose_disk(world: &mut World<Cluster>, id: NodeId, is_readded: bool
     }
 }
 
-/// Saves the records that are due, stops the nodes that were rejected, and sometimes restarts the one that has lost its
-/// disk, as a supervisor does.
+/// Saves the records that are due, stops the nodes that were rejected, and sometimes restarts the
+/// one that has lost its disk, as a supervisor does.
 pub(crate) fn supervise(world: &mut World<Cluster>, turn: u64) {
     if world.process().identities.is_none() {
         return;
@@ -129,7 +129,8 @@ pub(crate) fn supervise(world: &mut World<Cluster>, turn: u64) {
         if has_reason {
             continue;
         }
-        // It was added again, and a leader that does not know its successor has named the disk that it had before.
+        // It was added again, and a leader that does not know its successor has named the disk that
+        // it had before.
         world.restart(id);
     }
     let replacement = world.process().replacement;

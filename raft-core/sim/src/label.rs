@@ -6,8 +6,8 @@ use quorate_raft_core::{
     VoteReply, VoteRequest,
 };
 
-/// Describes a Raft message in a few words. Use it for [`Process::label`](quorate_sim::Process::label) of a process of
-/// your own around Raft.
+/// Describes a Raft message in a few words. Use it for
+/// [`Process::label`](quorate_sim::Process::label) of a process of your own around Raft.
 ///
 /// ```
 /// use quorate_raft_core::{Commit, Index, Message, Term};

@@ -1,16 +1,20 @@
-//! Tests your replicated state machine, and Raft itself, in simulated clusters where everything fails.
+//! Tests your replicated state machine, and Raft itself, in simulated clusters where everything
+//! fails.
 //!
 //! # The problem
 //!
-//! Ordinary tests only contain the orders of events that their author thought of. The bugs hide in the others: a member restores a
-//! snapshot that lacks a field, or answers a read from a cache that the snapshot did not replace. This crate runs your state
-//! machine in the [`Node`](quorate_raft_node::Node) that runs in production, with its log and its snapshot files, in hundreds of random
-//! clusters. Members lose power, messages are lost, and disks fail. Every failure names the seed that reproduces it.
+//! Ordinary tests only contain the orders of events that their author thought of. The bugs hide in
+//! the others: a member restores a snapshot that lacks a field, or answers a read from a cache that
+//! the snapshot did not replace. This crate runs your state machine in the
+//! [`Node`](quorate_raft_node::Node) that runs in production, with its log and its snapshot files,
+//! in hundreds of random clusters. Members lose power, messages are lost, and disks fail. Every
+//! failure names the seed that reproduces it.
 //!
 //! # Test your app
 //!
-//! You have an [`App`](quorate_raft::App) for [`quorate-raft`](quorate_raft), in memory or on disk. Say what callers request, and what they
-//! may see, with one of the [models](model) or a [`Model`] of your own. [`Trial::app`] finds out whether that is true.
+//! You have an [`App`](quorate_raft::App) for [`quorate-raft`](quorate_raft), in memory or on disk.
+//! Say what callers request, and what they may see, with one of the [models](model) or a [`Model`]
+//! of your own. [`Trial::app`] finds out whether that is true.
 //!
 //! ```
 //! use quorate_raft::{App, StoreError};
@@ -41,8 +45,9 @@
 //!
 //! # Test your state machine
 //!
-//! You have a [`StateMachine`](quorate_raft_node::StateMachine) for [`quorate-raft-node`](quorate_raft_node). Say what clients request, and
-//! what they may see, with a [`Model`] of one key. A [`Trial`] finds out whether that is true.
+//! You have a [`StateMachine`](quorate_raft_node::StateMachine) for
+//! [`quorate-raft-node`](quorate_raft_node). Say what clients request, and what they may see, with
+//! a [`Model`] of one key. A [`Trial`] finds out whether that is true.
 //!
 //! ```
 //! use std::collections::BTreeMap;
@@ -129,8 +134,9 @@
 //! # Ok::<(), quorate_sim::Failure>(())
 //! ```
 //!
-//! 1. For 15 simulated seconds clients propose and read, operators change the members, and faults hit random nodes and
-//!    the leader. After each step all [`INVARIANTS`] must hold. Each comes from the Raft paper or thesis.
+//! 1. For 15 simulated seconds clients propose and read, operators change the members, and faults
+//!    hit random nodes and the leader. After each step all [`INVARIANTS`] must hold. Each comes
+//!    from the Raft paper or thesis.
 //! 2. Then all faults end. Within 30 seconds a new command must be applied on every member.
 //!
 //! This command runs more seeds:
@@ -157,8 +163,10 @@
 //!
 //! # Limits
 //!
-//! * Runs are random samples, not a proof. A bug that needs a rare order of events may take many seeds.
-//! * [`run()`] drives only [`quorate-raft-core`](quorate_raft_core), with a log in memory. A [`Trial`] runs whole nodes.
+//! * Runs are random samples, not a proof. A bug that needs a rare order of events may take many
+//!   seeds.
+//! * [`run()`] drives only [`quorate-raft-core`](quorate_raft_core), with a log in memory. A
+//!   [`Trial`] runs whole nodes.
 //! * A trial does not simulate TCP, or the file operations of your own storage engine.
 
 mod branches;

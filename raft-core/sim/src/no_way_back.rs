@@ -6,11 +6,13 @@ use crate::cluster::Cluster;
 use crate::simulation::{NO_PROGRESS, Simulation};
 use crate::{Plan, run};
 
-/// Finds the step that made a recovery impossible, for a run that fails with `no progress`. If all faults had ended
-/// before this step, the cluster would have recovered. Returns the failure at this step and the last `rows` events
-/// before it. `None` if the run does not fail, or fails in another way.
+/// Finds the step that made a recovery impossible, for a run that fails with `no progress`. If all
+/// faults had ended before this step, the cluster would have recovered. Returns the failure at this
+/// step and the last `rows` events before it. `None` if the run does not fail, or fails in another
+/// way.
 ///
-/// Such a run fails long after the bug has occurred. To find that moment, copies of the run end the faults earlier.
+/// Such a run fails long after the bug has occurred. To find that moment, copies of the run end the
+/// faults earlier.
 ///
 /// ```
 /// use quorate_raft_sim::{Plan, Plant, no_way_back, run};
@@ -66,7 +68,8 @@ fn find(simulation: &mut Simulation) -> Option<Failure> {
         return Some(simulation.world.failure(lost));
     }
     let steps = simulation.world.run_and_bisect(until, u64::MAX, check);
-    // If the cluster recovers after each step, a client or operator caused it at the end of the turn.
+    // If the cluster recovers after each step, a client or operator caused it at the end of the
+    // turn.
     steps.err().or_else(|| {
         let _ = simulation.end_turn();
         Some(simulation.world.failure(LOST))

@@ -1,5 +1,5 @@
-//! Simulated operators: they change the members, transfer the leadership and start elections. The seed decides which of
-//! these a run has.
+//! Simulated operators: they change the members, transfer the leadership and start elections. The
+//! seed decides which of these a run has.
 
 use std::collections::BTreeSet;
 
@@ -80,8 +80,8 @@ fn deliver_snapshot(world: &mut World<Cluster>, from: NodeId, to: NodeId) {
     }
 }
 
-/// Whether a leader must refuse a change of the members: it has committed no entry of its term, or the last change is
-/// not committed.
+/// Whether a leader must refuse a change of the members: it has committed no entry of its term, or
+/// the last change is not committed.
 fn must_wait(world: &World<Cluster>, leader: NodeId) -> bool {
     world.machine(leader).is_some_and(|raft| {
         let committed = raft.position_at(raft.commit());
@@ -90,9 +90,9 @@ fn must_wait(world: &World<Cluster>, leader: NodeId) -> bool {
     })
 }
 
-/// Turns these voters into learners and these learners into voters, or leaves a joint membership. At least two voters
-/// remain, so that a committed entry is never on one disk alone. Does nothing if disks may lose data, or until a lost disk
-/// is replaced.
+/// Turns these voters into learners and these learners into voters, or leaves a joint membership.
+/// At least two voters remain, so that a committed entry is never on one disk alone. Does nothing
+/// if disks may lose data, or until a lost disk is replaced.
 fn change(world: &mut World<Cluster>, leader: NodeId, nodes: [NodeId; 2], transition: Transition) {
     let replacement = world.process().replacement;
     if may_lose_disks(world.faults()) || replacement.is_some_and(|it| it.has_lost_disk) {

@@ -1,5 +1,5 @@
-//! Measures the Raft core in units that do not depend on the machine: round trips, messages, bytes and election
-//! timeouts.
+//! Measures the Raft core in units that do not depend on the machine: round trips, messages, bytes
+//! and election timeouts.
 //!
 //! Only the network takes time here, so a change of these numbers is a change of the protocol.
 
@@ -87,8 +87,8 @@ impl Load {
     ///
     /// # Panics
     ///
-    /// Panics if it takes more than five million steps, because the network lets too little through or the core has a
-    /// bug.
+    /// Panics if it takes more than five million steps, because the network lets too little through
+    /// or the core has a bug.
     pub fn commits(&self, seed: u64) -> Commits {
         let mut world = self.world(seed);
         let mut leader = elected(&mut world, None);

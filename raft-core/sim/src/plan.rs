@@ -38,15 +38,17 @@ pub struct Plan {
     pub nodes: u64,
     /// The faults of the first phase.
     ///
-    /// Raft does not tolerate [`Fault::Amnesia`] alone. With [`Fault::Churn`], members recognise lost disks, and operators
-    /// replace the members that lose them. Then some founders also start late, and clients propose on any member.
+    /// Raft does not tolerate [`Fault::Amnesia`] alone. With [`Fault::Churn`], members recognise
+    /// lost disks, and operators replace the members that lose them. Then some founders also start
+    /// late, and clients propose on any member.
     pub faults: Faults,
     /// A bug to plant, to see that an invariant catches it.
     pub plant: Plant,
-    /// Whether operators change the members and transfer the leadership, and clients also read from followers.
+    /// Whether operators change the members and transfer the leadership, and clients also read from
+    /// followers.
     pub operated: bool,
-    /// The first and the last turn in which clients and operators act. Turns count from 1. In the second phase a
-    /// command is always proposed.
+    /// The first and the last turn in which clients and operators act. Turns count from 1. In the
+    /// second phase a command is always proposed.
     pub operations: (u64, u64),
     /// Checks only this invariant. `None` checks all [`INVARIANTS`](crate::INVARIANTS).
     pub only: Option<&'static str>,
@@ -57,12 +59,13 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// A random mix of faults for 15 seconds, then 30 seconds to recover. Every fourth seed has all usual faults
-    /// together.
+    /// A random mix of faults for 15 seconds, then 30 seconds to recover. Every fourth seed has all
+    /// usual faults together.
     ///
-    /// Some mixes contain faults that break the assumptions of other protocols. The simulation adapts: without steady
-    /// clocks there are no reads on leases, and while disks may lose data, no voter is removed. In some mixes nodes are
-    /// replaced one after the other, and in most of these some nodes lose their disks.
+    /// Some mixes contain faults that break the assumptions of other protocols. The simulation
+    /// adapts: without steady clocks there are no reads on leases, and while disks may lose data,
+    /// no voter is removed. In some mixes nodes are replaced one after the other, and in most of
+    /// these some nodes lose their disks.
     pub fn swarm(seed: u64, nodes: u64) -> Self {
         let faults = Faults::swarm(seed);
         let faults = match seed % 8 {
@@ -170,8 +173,8 @@ macro_rules! outcome {
 const NOT_DRAWN: [&str; 2] = ["lying_syncs", "ring_partitions"];
 
 impl Outcome {
-    /// The counts that are 0 although the random faults can cause them. After some hundred seeds the list should be
-    /// empty. If not, the runs prove less than they seem to.
+    /// The counts that are 0 although the random faults can cause them. After some hundred seeds
+    /// the list should be empty. If not, the runs prove less than they seem to.
     ///
     /// ```
     /// use quorate_raft_sim::Outcome;

@@ -5,8 +5,8 @@ use core::str::FromStr;
 
 macro_rules! plants {
     ($($(#[doc = $doc:expr])* $plant:ident $name:literal,)*) => {
-        /// A bug in the driver, the application or the network of the simulation. The Raft core itself is never
-        /// changed.
+        /// A bug in the driver, the application or the network of the simulation. The Raft core
+        /// itself is never changed.
         ///
         /// Each bug shows that an invariant can fail, and what its failure looks like.
         ///

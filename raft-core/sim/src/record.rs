@@ -75,8 +75,8 @@ pub(crate) enum Seen {
     Refuted {
         command: Bytes,
     },
-    /// A client read the state of a node at index `shown`. When the read began, everything up to `acknowledged` had
-    /// been acknowledged.
+    /// A client read the state of a node at index `shown`. When the read began, everything up to
+    /// `acknowledged` had been acknowledged.
     Read {
         node: NodeId,
         level: &'static str,
@@ -164,7 +164,8 @@ impl Record {
         }
     }
 
-    /// The index of this command, if a client was told that it is committed and that observation is not freed yet.
+    /// The index of this command, if a client was told that it is committed and that observation is
+    /// not freed yet.
     pub(crate) fn acknowledged_at(&self, command: &Bytes) -> Option<Index> {
         self.seen.iter().find_map(|seen| match seen {
             Seen::Acknowledged {

@@ -22,8 +22,8 @@ pub fn run(seed: u64, plan: &Plan) -> Result<Outcome, Failure> {
     Simulation::new(seed, plan).run()
 }
 
-/// Like [`run`], for a run with [branches](crate::run_branches). `branches` are the [`Failure::branches`] of a failure.
-/// With another plan, the run branches at about the same place.
+/// Like [`run`], for a run with [branches](crate::run_branches). `branches` are the
+/// [`Failure::branches`] of a failure. With another plan, the run branches at about the same place.
 ///
 /// # Errors
 ///
@@ -53,8 +53,8 @@ pub fn run_traced(
     (outcome, simulation.world.trace().to_vec())
 }
 
-/// Like [`run_along`], and also returns the last `rows` events as a diagram. They are those before the failure if the
-/// run fails.
+/// Like [`run_along`], and also returns the last `rows` events as a diagram. They are those before
+/// the failure if the run fails.
 ///
 /// ```
 /// use quorate_raft_sim::{Plan, Plant, draw};

@@ -129,8 +129,8 @@ impl<'a, R: FnMut(&Plan) -> Result<Outcome, Failure>> Search<'a, R> {
     }
 }
 
-/// Searches for the smallest plan that fails in the same way: fewer kinds of faults, fewer nodes, no operators, less
-/// time, and fewer operations of clients.
+/// Searches for the smallest plan that fails in the same way: fewer kinds of faults, fewer nodes,
+/// no operators, less time, and fewer operations of clients.
 ///
 /// `failure` is the failure of this seed and plan. The search takes some tens of runs.
 pub fn shrink(seed: u64, plan: &Plan, failure: &Failure) -> Shrunk {
@@ -160,8 +160,8 @@ pub(crate) fn shrink_run(
     search.found
 }
 
-/// Removes the kinds of faults that the failure does not need, and leaves the rest of the plan as it is. So the run
-/// stays similar.
+/// Removes the kinds of faults that the failure does not need, and leaves the rest of the plan as
+/// it is. So the run stays similar.
 ///
 /// `failure` is the failure of this seed and plan.
 pub fn shrink_faults(seed: u64, plan: &Plan, failure: &Failure) -> Shrunk {

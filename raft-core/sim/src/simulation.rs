@@ -24,8 +24,8 @@ const MAX_STEPS: u64 = 500_000;
 /// The approximate number of recorded moments in a row of a ladder.
 const MOMENTS_PER_ROW: usize = 4;
 
-/// The number of turns between two moments from which [`run_branches`](crate::run_branches) continues: about a tenth of
-/// a second.
+/// The number of turns between two moments from which [`run_branches`](crate::run_branches)
+/// continues: about a tenth of a second.
 const TURNS_BETWEEN_BRANCHES: u32 = 5;
 
 /// A copy is independent. It includes everything that acts on the cluster or checks it.
@@ -137,8 +137,8 @@ impl Simulation {
             })
     }
 
-    /// Runs one turn of the first phase: targeted faults, some time, then clients and operators. Returns `false` once
-    /// the phase is over.
+    /// Runs one turn of the first phase: targeted faults, some time, then clients and operators.
+    /// Returns `false` once the phase is over.
     pub(crate) fn turn(&mut self) -> Result<bool, Failure> {
         if self.world.now() >= self.calm_at {
             return Ok(false);
@@ -193,8 +193,8 @@ impl Simulation {
             .run_until(until, |world| check(invariants, world))
     }
 
-    /// Runs the second phase: all faults end, then a new command must be applied everywhere, and every request must get
-    /// an answer.
+    /// Runs the second phase: all faults end, then a new command must be applied everywhere, and
+    /// every request must get an answer.
     pub(crate) fn heal(&mut self) -> Result<(), Failure> {
         self.calm();
         let end = self.world.now() + self.plan.liveness;
@@ -265,7 +265,8 @@ impl Simulation {
         }
     }
 
-    /// Runs until the next moment from which another run can continue. Returns `false` if the run is over.
+    /// Runs until the next moment from which another run can continue. Returns `false` if the run
+    /// is over.
     pub(crate) fn advance(&mut self) -> Result<bool, Failure> {
         let mut turns = 0;
         loop {
@@ -320,8 +321,8 @@ impl Simulation {
     }
 }
 
-/// The number of moments to record for a ladder with so many rows. Messages are recorded when they are sent, long before
-/// the row in which they arrive.
+/// The number of moments to record for a ladder with so many rows. Messages are recorded when they
+/// are sent, long before the row in which they arrive.
 pub(crate) const fn moments(rows: usize) -> usize {
     rows.saturating_mul(MOMENTS_PER_ROW).saturating_add(1_000)
 }
@@ -360,7 +361,8 @@ struct Probe {
 
 impl Probe {
     fn is_applied_everywhere(&self, world: &World<Cluster>) -> bool {
-        // Nodes that are down refuse to start from a damaged disk, and removed nodes receive nothing. Ignore both.
+        // Nodes that are down refuse to start from a damaged disk, and removed nodes receive
+        // nothing. Ignore both.
         let members = leader(world).and_then(|id| world.machine(id));
         let is_member = |id: &NodeId| {
             members.is_none_or(|raft| raft.membership().members().contains(id))
@@ -380,8 +382,8 @@ pub(crate) fn leader(world: &World<Cluster>) -> Option<NodeId> {
         .map(|(id, _)| id)
 }
 
-/// When all current requests must have an answer. Members give up by their own clocks. A clock that was set back first
-/// has to reach its old time again.
+/// When all current requests must have an answer. Members give up by their own clocks. A clock that
+/// was set back first has to reach its old time again.
 fn end_of_waits(world: &World<Cluster>) -> Instant {
     let due = |(id, raft): (NodeId, &Raft)| Some(world.clock(id)?.when(raft.poll_timeout()?));
     let due = world.machines().filter_map(due);
@@ -405,7 +407,8 @@ fn is_settled(world: &World<Cluster>, leader: NodeId) -> bool {
     leader.is_some_and(|raft| !raft.membership().is_joint() || !raft.membership().leaves_alone())
 }
 
-/// Random settings: usual limits or very low ones, sometimes short election timeouts, and sometimes no leases.
+/// Random settings: usual limits or very low ones, sometimes short election timeouts, and sometimes
+/// no leases.
 fn config(seed: u64, ids: &[NodeId]) -> Config {
     let draws = Draws::new(seed);
     let mut config = Config::new(ids[0], ids.iter().copied());

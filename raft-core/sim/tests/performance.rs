@@ -1,5 +1,6 @@
-//! The performance of the Raft core as a table. `performance.txt` only changes if the protocol does, and is equal on
-//! all machines. `UPDATE_EXPECT=1 cargo test -p quorate-raft-sim --test raft_sim performance::` updates it.
+//! The performance of the Raft core as a table. `performance.txt` only changes if the protocol
+//! does, and is equal on all machines.
+//! `UPDATE_EXPECT=1 cargo test -p quorate-raft-sim --test raft_sim performance::` updates it.
 
 use core::fmt::Write;
 

@@ -1,7 +1,7 @@
 //! Runs the Raft core with many seeds: all faults, all invariants, then recovery.
 //!
-//! `QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test raft_sim simulation::` runs more seeds.
-//! `QUORATE_SIM_FROM=17` begins with another seed.
+//! `QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test raft_sim simulation::`
+//! runs more seeds. `QUORATE_SIM_FROM=17` begins with another seed.
 // Reads the number of seeds from the environment.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -120,7 +120,8 @@ fn every_invariant_catches_a_planted_bug() {
         clock_drift_ppm: 600_000,
         ..STORM
     };
-    // A node votes twice only if the first request arrives late and the node forgets its vote in between.
+    // A node votes twice only if the first request arrives late and the node forgets its vote in
+    // between.
     let late = Faults {
         link: Link {
             slow_ppm: 300_000,

@@ -1,4 +1,5 @@
-//! The id of the cluster: drawing it, adopting it, and recognising strangers (rules 6 to 8, and 11).
+//! The id of the cluster: drawing it, adopting it, and recognising strangers (rules 6 to 8, and
+//! 11).
 
 use quorate_clocks::NodeId;
 
@@ -7,8 +8,8 @@ use crate::membership::Lineage;
 use crate::message::Credentials;
 use crate::{Cause, ClusterId, Conflict, DiskId, DiskState, Index, Introduction, Raft, Role};
 
-/// How long a member does not vote after it has met the successor of its cluster, in election timeouts. It greets the successor several
-/// times meanwhile.
+/// How long a member does not vote after it has met the successor of its cluster, in election
+/// timeouts. It greets the successor several times meanwhile.
 const SUPERSEDED_FOR: u32 = 4;
 
 /// Orders the ids that one cluster has in its life.
@@ -22,7 +23,8 @@ impl Raft {
         self.acquaintance.as_ref()?.record.lineage
     }
 
-    /// The cluster to which this member belongs. A recovery counts as soon as it is in the log, so that no lost member can undo it.
+    /// The cluster to which this member belongs. A recovery counts as soon as it is in the log, so
+    /// that no lost member can undo it.
     pub(super) fn claim(&self) -> Option<Lineage> {
         let (adopted, logged) = (self.adopted(), self.membership().records().lineage);
         if rank(logged) > rank(adopted).max(1) {
@@ -32,7 +34,8 @@ impl Raft {
         }
     }
 
-    /// The disk of a member in the newest membership. A new member that still receives those of before a recovery vouches for nobody.
+    /// The disk of a member in the newest membership. A new member that still receives those of
+    /// before a recovery vouches for nobody.
     pub(super) fn recorded_disk(&self, id: NodeId) -> Option<DiskId> {
         let members = self.membership();
         let is_current = members.records().lineage == self.claim();
@@ -43,7 +46,8 @@ impl Raft {
     pub(super) fn first_id(&self) -> Option<Lineage> {
         let own = self.acquaintance.as_ref()?;
         let is_ready = |id: &NodeId| own.peers.get(*id).is_some_and(Peer::is_ready_for_id);
-        // The same leader draws the same id again. So a member that it has admitted with an id that was lost can still join.
+        // The same leader draws the same id again. So a member that it has admitted with an id that
+        // was lost can still join.
         (self.lacks_id() && self.others.iter().all(is_ready)).then(|| Lineage {
             id: ClusterId::drawn(own.record.disk, 0),
             recoveries: 0,
@@ -65,7 +69,8 @@ impl Raft {
         }
     }
 
-    /// Adopts the id of the newest committed membership (rule 7). A member that has joined also commits the ids of before.
+    /// Adopts the id of the newest committed membership (rule 7). A member that has joined also
+    /// commits the ids of before.
     pub(super) fn adopt_committed(&mut self) {
         let state = self.acquaintance.as_ref().map(|own| own.record.state);
         let committed = self.log.members().at(self.commit);
@@ -76,10 +81,12 @@ impl Raft {
         }
     }
 
-    /// Adopts the first id of the cluster from a disk that this member trusts, if the id was drawn without this member (rule 7).
+    /// Adopts the first id of the cluster from a disk that this member trusts, if the id was drawn
+    /// without this member (rule 7).
     ///
-    /// That happens when the entry that admitted this member is lost. This member then has no id, or one that was lost too. No
-    /// membership with the real id records this disk, so the others would take it for a stranger, also after it is added again.
+    /// That happens when the entry that admitted this member is lost. This member then has no id,
+    /// or one that was lost too. No membership with the real id records this disk, so the others
+    /// would take it for a stranger, also after it is added again.
     pub(super) fn adopt_missed(&mut self, peer: NodeId, disk: DiskId, theirs: &Credentials) {
         let certain = self.log.members().at(self.commit);
         let may_have_missed = self.admitted_since() > Index::ZERO
@@ -90,8 +97,9 @@ impl Raft {
         if !may_have_missed || first_id.is_none() || first_id == self.adopted() {
             return;
         }
-        // A disk that this member has only heard of may belong to another cluster, which had no id then. The leader that admitted
-        // this member has its vote, and is the only node whose disk is remembered before the log names any member.
+        // A disk that this member has only heard of may belong to another cluster, which had no id
+        // then. The leader that admitted this member has its vote, and is the only node whose disk
+        // is remembered before the log names any member.
         let has_admitted =
             self.hard_state.vote == Some(peer) || self.membership().members().is_empty();
         let trusted = if has_admitted {
@@ -117,7 +125,8 @@ impl Raft {
         }
     }
 
-    /// Lets the nodes introduce themselves again that were trusted under another id, unless the membership records their disks.
+    /// Lets the nodes introduce themselves again that were trusted under another id, unless the
+    /// membership records their disks.
     fn doubt_unrecorded(&mut self, except: Option<NodeId>) {
         let members = self.log.members().current();
         let stays = |peer: &Peer| {
@@ -144,7 +153,8 @@ impl Raft {
         let id = |lineage: Option<Lineage>| lineage.map(|lineage| lineage.id);
         let is_new = ours.is_none() && own.record.state == DiskState::New
             || theirs.is_none() && said.admitted_since.is_none();
-        // A member may have missed the newest id. Then the membership with that id records its disk.
+        // A member may have missed the newest id. Then the membership with that id records its
+        // disk.
         let we_vouch = rank(ours) < rank(theirs) || self.recorded_disk(peer) == Some(said.disk);
         let they_vouch = rank(theirs) < rank(ours) || credentials.recorded == Some(own.record.disk);
         // One of the two may have the first id in its log, and not know yet that it is committed.
@@ -175,7 +185,8 @@ impl Raft {
         (!self.lacks_id()).then_some(Conflict::OldVersion { peer })
     }
 
-    /// Stops voting for a while, because `peer` has recovered the cluster without this member (rule 11).
+    /// Stops voting for a while, because `peer` has recovered the cluster without this member (rule
+    /// 11).
     pub(super) fn give_way_to(&mut self, peer: NodeId) {
         if let Some(own) = self.acquaintance.as_mut() {
             let until = self.now + self.config.election_timeout * SUPERSEDED_FOR;

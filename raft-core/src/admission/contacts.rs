@@ -18,7 +18,8 @@ const SPARED_FOR: u32 = 5;
 type Addresses = BTreeMap<NodeId, (String, String)>;
 
 impl Raft {
-    /// Adds to a new membership what is known of its members, with these addresses in place of known ones.
+    /// Adds to a new membership what is known of its members, with these addresses in place of
+    /// known ones.
     #[inline(never)]
     pub(crate) fn with_records(
         &self,
@@ -33,7 +34,8 @@ impl Raft {
         }
     }
 
-    /// Like [`with_records`](Self::with_records), for members that are forced: those of before need not understand it.
+    /// Like [`with_records`](Self::with_records), for members that are forced: those of before need
+    /// not understand it.
     pub(crate) fn with_forced_records(&self, membership: &Membership) -> Membership {
         if self.acquaintance.is_some() {
             self.recorded(membership, &Addresses::new())
@@ -110,8 +112,8 @@ impl Raft {
         members.find(is_unmet)
     }
 
-    /// The member that must introduce itself before a removed founder is added again. Without a record of its return, the
-    /// leader would wait for the other founders to admit it.
+    /// The member that must introduce itself before a removed founder is added again. Without a
+    /// record of its return, the leader would wait for the other founders to admit it.
     pub(crate) fn needed_to_add_again(&self, founder: NodeId) -> Option<NodeId> {
         let own = self.acquaintance.as_ref()?;
         let current = self.membership();
@@ -168,14 +170,16 @@ impl Raft {
     fn disk_to_record(&self, peer: &Peer) -> Option<DiskId> {
         let own = self.acquaintance.as_ref()?;
         let first = own.record.others.get(&peer.id).copied();
-        // While the founders can admit it, the first disk of a founder counts only once it is admitted.
+        // While the founders can admit it, the first disk of a founder counts only once it is
+        // admitted.
         let counts =
             peer.admitted_since.is_some() || !self.is_founder(peer.id) || self.is_left_behind(peer);
         first.filter(|_| counts && self.membership().contains(peer.id))
     }
 
-    /// On the leader, records new disks and addresses of members. A membership without records, such as that of the founders,
-    /// gets some only with the id of the cluster, or for a founder that was left behind.
+    /// On the leader, records new disks and addresses of members. A membership without records,
+    /// such as that of the founders, gets some only with the id of the cluster, or for a founder
+    /// that was left behind.
     #[inline(never)]
     pub(crate) fn record_news(&mut self) {
         let has_news = self.acquaintance.as_ref().is_some_and(|own| own.has_news);
@@ -208,8 +212,8 @@ impl Raft {
         }
     }
 
-    /// Handles the memberships that were committed after `before`: forgets the first disks of removed members, so that they
-    /// can be added with new ones, and adopts the id of the cluster.
+    /// Handles the memberships that were committed after `before`: forgets the first disks of
+    /// removed members, so that they can be added with new ones, and adopts the id of the cluster.
     #[inline(never)]
     pub(crate) fn notice_committed(&mut self, before: Index) {
         self.adopt_committed();
@@ -252,8 +256,8 @@ impl Raft {
         self.meet_again();
     }
 
-    /// Lets members introduce themselves again if they did so before they were members. Their disks were not remembered
-    /// then (rule 2).
+    /// Lets members introduce themselves again if they did so before they were members. Their disks
+    /// were not remembered then (rule 2).
     fn meet_again(&mut self) {
         let Some(own) = self.acquaintance.as_ref() else {
             return;
@@ -287,8 +291,8 @@ impl Raft {
         self.forget_unrecorded_disks();
     }
 
-    /// Forgets, as a new leader, the disks on which later members ran before they were removed and added again. The
-    /// membership may not record the new disks yet.
+    /// Forgets, as a new leader, the disks on which later members ran before they were removed and
+    /// added again. The membership may not record the new disks yet.
     fn forget_unrecorded_disks(&mut self) {
         let Some(own) = self.acquaintance.as_ref() else {
             return;

@@ -76,7 +76,8 @@ impl Raft {
         matches!(message, Message::Greeting(_)) || is_reached && message.needs_no_trust()
     }
 
-    /// Whether this member sends messages to `peer` at the moment. A driver asks before it sends one of its own.
+    /// Whether this member sends messages to `peer` at the moment. A driver asks before it sends
+    /// one of its own.
     #[doc(hidden)]
     pub fn reaches(&self, peer: NodeId) -> bool {
         let own = self.acquaintance.as_ref();
@@ -84,7 +85,8 @@ impl Raft {
             || own.is_none_or(|own| own.is_admitted() && own.peers.reaches(peer))
     }
 
-    /// Whether this member handles messages from `peer` at the moment. A driver asks before it handles a [`Message::Transfer`].
+    /// Whether this member handles messages from `peer` at the moment. A driver asks before it
+    /// handles a [`Message::Transfer`].
     pub fn trusts(&self, peer: NodeId) -> bool {
         let own = self.acquaintance.as_ref();
         let is_trusted = own.is_none_or(|own| own.is_admitted() && own.peers.trusts(peer));
@@ -99,7 +101,8 @@ impl Raft {
             return true;
         };
         if own.peers.trusts(from) {
-            // An answer could be sent after the admission. By then, this id may have voted on another disk.
+            // An answer could be sent after the admission. By then, this id may have voted on
+            // another disk.
             return own.is_admitted();
         }
         if let Some(own) = self.acquaintance.as_mut() {
@@ -178,7 +181,8 @@ impl Raft {
         let Some(own) = self.acquaintance.as_ref() else {
             return;
         };
-        // A new leader may not know yet that the receiver was removed, and comes back on a new disk.
+        // A new leader may not know yet that the receiver was removed, and comes back on a new
+        // disk.
         let is_new = self.role == Role::Leader && self.commit < self.term_start;
         let leader = self.leader.filter(|_| !is_new).map(|leader| {
             let address = if leader == self.config.id {
@@ -224,7 +228,8 @@ impl Raft {
         });
     }
 
-    /// The part of [`decide`](Self::decide) that a node may hear. A node of version 2 ends at the word of any cluster.
+    /// The part of [`decide`](Self::decide) that a node may hear. A node of version 2 ends at the
+    /// word of any cluster.
     pub(super) fn decision_for(&self, id: NodeId) -> (Admission, Option<DiskId>, Index) {
         let nothing = (Admission::Undecided, None, Index::ZERO);
         let peer = self.acquaintance.as_ref().and_then(|own| own.peers.get(id));
@@ -251,13 +256,14 @@ impl Raft {
     fn decide(&self, id: NodeId) -> (Admission, Option<DiskId>, Index) {
         let (known, at) = self.known_disk(id);
         let newest = self.membership();
-        // One of two voters cannot lead without the other. It knows its disk if the other has ever taken part.
+        // One of two voters cannot lead without the other. It knows its disk if the other has ever
+        // taken part.
         let is_pair = self.leader.is_none() && newest.is_pair(self.config.id, id);
         let leads = self.role == Role::Leader && self.commit >= self.term_start || is_pair;
         let own = self.acquaintance.as_ref();
         let said = own.and_then(|own| own.peers.get(id)?.disk);
-        // Founders confirm each other's disks. A later member does not know the disks of before, and the disk of a later
-        // member is confirmed by the leader only (rule 4).
+        // Founders confirm each other's disks. A later member does not know the disks of before,
+        // and the disk of a later member is confirmed by the leader only (rule 4).
         let is_founder = own.is_some_and(|own| own.is_on_first_disk()) && self.is_founder(id);
         let told = known.filter(|known| is_founder || said != Some(*known));
         if !leads {
@@ -286,7 +292,8 @@ impl Raft {
         let first = known.filter(|_| !self.is_founder(id));
         // A founder may have voted on another disk, so its record must be committed without it.
         let may_vote = !self.is_founder(id) || at > Index::ZERO && known == said;
-        // Another leader may undo the change that added a learner, and then call the learner removed.
+        // Another leader may undo the change that added a learner, and then call the learner
+        // removed.
         let is_certain = index <= self.commit || newest.is_voter(id) && may_vote;
         let said = said.filter(|_| is_certain);
         if said.is_some() && recorded.or(first) == said {
@@ -296,7 +303,8 @@ impl Raft {
         }
     }
 
-    /// The disk of another member, and the committed entry that records it; zero if it was only heard.
+    /// The disk of another member, and the committed entry that records it; zero if it was only
+    /// heard.
     pub(super) fn known_disk(&self, id: NodeId) -> (Option<DiskId>, Index) {
         let members = self.log.members();
         let committed = members
@@ -312,8 +320,9 @@ impl Raft {
         (heard, Index::ZERO)
     }
 
-    /// Whether this log says that a member took part on another disk than the one that it has now. The old disk may have
-    /// acknowledged entries that this log lacks, so the vote of the new one does not count.
+    /// Whether this log says that a member took part on another disk than the one that it has now.
+    /// The old disk may have acknowledged entries that this log lacks, so the vote of the new one
+    /// does not count.
     pub(crate) fn knows_other_disk(&self, id: NodeId) -> bool {
         let Some(own) = self.acquaintance.as_ref() else {
             return false;

@@ -39,7 +39,8 @@ impl Raft {
             return;
         };
         let answers = credentials.is_some_and(|theirs| theirs.answer == peer.question);
-        // A stranger can have the id of a member, and must not take its place. But its answer shows that it has the member's address.
+        // A stranger can have the id of a member, and must not take its place. But its answer shows
+        // that it has the member's address.
         if let Standing::InConflict(conflict) = &standing
             && is_stranger
             && peer.is_trusted()
@@ -136,7 +137,8 @@ impl Raft {
         }
     }
 
-    /// Whether a node may have been added again on a new disk after the entry `at`, which names its old one.
+    /// Whether a node may have been added again on a new disk after the entry `at`, which names its
+    /// old one.
     ///
     /// A higher index does not prove that, because the entry that admitted the node may be lost.
     fn may_have_missed_admission(&self, said: &Introduction, at: Index) -> bool {
@@ -182,7 +184,8 @@ impl Raft {
         }
     }
 
-    /// Repeats the address of a node that is no member, because a driver disconnects those after a while.
+    /// Repeats the address of a node that is no member, because a driver disconnects those after a
+    /// while.
     pub(super) fn learn_address(&mut self, peer: NodeId, address: &str) {
         let is_member = self.membership().contains(peer);
         let own = self.acquaintance.as_mut();
@@ -199,8 +202,8 @@ impl Raft {
         }
     }
 
-    /// Another process with the id of a member may have told its own address before it was refused. Once nobody answers
-    /// there, this goes back to the address in the membership.
+    /// Another process with the id of a member may have told its own address before it was refused.
+    /// Once nobody answers there, this goes back to the address in the membership.
     #[inline(never)]
     pub(crate) fn notice_unreachable(&mut self, id: NodeId) {
         let recorded = self.membership().contact(id);
@@ -250,7 +253,8 @@ impl Raft {
                     self.adopt(Some(lineage), Some(peer));
                 }
                 if credentials.and_then(Credentials::claim).is_none() {
-                    // No id is committed yet. If this leader's entries are lost, only its disk identifies the cluster.
+                    // No id is committed yet. If this leader's entries are lost, only its disk
+                    // identifies the cluster.
                     self.note(|record| {
                         record.others.entry(peer).or_insert(said.disk);
                     });
@@ -273,7 +277,8 @@ impl Raft {
                 }
             }
             DiskState::New => self.learn_leader(said.leader.as_ref()),
-            // The entry that admitted this disk was lost, and a leader has added it again at a lower index.
+            // The entry that admitted this disk was lost, and a leader has added it again at a
+            // lower index.
             DiskState::Admitted { since } if is_confirmed && said.decided_at < since => {
                 self.admit(said.decided_at);
             }

@@ -1,48 +1,63 @@
-//! Who may take part: the members recognise each other's clusters and disks before they exchange anything else.
+//! Who may take part: the members recognise each other's clusters and disks before they exchange
+//! anything else.
 //!
-//! Two mistakes of operators would otherwise go unnoticed. Founders that are started with different lists elect two
-//! leaders. A member whose disk was lost comes back under its old id, has forgotten its vote and the entries that it
-//! acknowledged, and helps to elect a leader that lacks them. The rules:
+//! Two mistakes of operators would otherwise go unnoticed. Founders that are started with different
+//! lists elect two leaders. A member whose disk was lost comes back under its old id, has forgotten
+//! its vote and the entries that it acknowledged, and helps to elect a leader that lacks them. The
+//! rules:
 //!
-//! 1. Each disk has a random [`DiskId`]. Members send an [`Introduction`](crate::Introduction) before any other message,
-//!    and send nothing else to a node whose founders differ, or that they know on another disk.
-//! 2. A member remembers durably the first disk that it hears of for each id, before it says so. One that is added again
-//!    must introduce itself again.
-//! 3. A founder on a new disk neither votes nor acknowledges entries until as many founders know its disk as an election
-//!    needs, or with [`Config::strict_founding`](crate::Config::strict_founding) a majority of the others. One that knows
-//!    another disk is enough to stop it. Founders that came back on a new disk do not count: they know none from before.
-//!    Once a founder has left the cluster, the others can also commit a membership with that disk, and rule 4 applies.
-//!    That needs a quorum without this founder, and every member must have introduced itself once.
-//! 4. A later member on a new disk does the same until a leader says that the membership has this disk. It does not
-//!    stand for election before its log has reached that membership: an older one may contain this id alone. Its vote in
-//!    the leader's term is for that leader. One of only two voters may say it without a leader, as neither can lead alone.
-//! 5. A membership records the disk of each member. It gives a known id another disk only in two steps: the member is
-//!    removed, and that is committed; then it is added again. A candidate whose log still names the old disk does not count
-//!    the vote of the new one, which may lack entries that the old one had.
+//! 1. Each disk has a random [`DiskId`]. Members send an [`Introduction`](crate::Introduction)
+//!    before any other message, and send nothing else to a node whose founders differ, or that they
+//!    know on another disk.
+//! 2. A member remembers durably the first disk that it hears of for each id, before it says so.
+//!    One that is added again must introduce itself again.
+//! 3. A founder on a new disk neither votes nor acknowledges entries until as many founders know
+//!    its disk as an election needs, or with
+//!    [`Config::strict_founding`](crate::Config::strict_founding) a majority of the others. One
+//!    that knows another disk is enough to stop it. Founders that came back on a new disk do not
+//!    count: they know none from before. Once a founder has left the cluster, the others can also
+//!    commit a membership with that disk, and rule 4 applies. That needs a quorum without this
+//!    founder, and every member must have introduced itself once.
+//! 4. A later member on a new disk does the same until a leader says that the membership has this
+//!    disk. It does not stand for election before its log has reached that membership: an older one
+//!    may contain this id alone. Its vote in the leader's term is for that leader. One of only two
+//!    voters may say it without a leader, as neither can lead alone.
+//! 5. A membership records the disk of each member. It gives a known id another disk only in two
+//!    steps: the member is removed, and that is committed; then it is added again. A candidate
+//!    whose log still names the old disk does not count the vote of the new one, which may lack
+//!    entries that the old one had.
 //!
-//! Without rule 2 or 3, a founder can vote on its first disk, lose it, and vote again in the same term.
+//! Without rule 2 or 3, a founder can vote on its first disk, lose it, and vote again in the same
+//! term.
 //!
 //! # Clusters
 //!
-//! Two clusters can have the same founders, and an address can lead to a node of the other one. So a cluster has a [`ClusterId`]:
+//! Two clusters can have the same founders, and an address can lead to a node of the other one. So
+//! a cluster has a [`ClusterId`]:
 //!
-//! 6. A leader appends a membership with a new id, and with all disks and addresses, once all members are admitted and can read it. A
-//!    later leader keeps the id that its log contains.
-//! 7. A member adopts the id when it is committed. A new member gets it with its admission. One that was admitted before an id was
-//!    committed, by an entry that was lost, takes it from the leader that admitted it, or from a disk that its membership records.
-//! 8. Nodes with different ids are strangers: they report a [`Conflict`], and save nothing about each other. A member may have missed the
-//!    newest id, so it is no stranger if the membership with that id records its disk. A new disk is no stranger either. Nodes that cannot
-//!    read the id are refused.
-//! 9. After a broken connection, a member sends a node nothing but greetings, until the node has answered one. So entries and votes never
-//!    reach a stranger that has taken over the address. This relies on [`Raft::handle_unreachable`].
-//! 10. Only a leader of its own cluster ends an admitted member, and only after a quorum has confirmed the leader since the member asked.
-//!     Without an id, a member believes only that it was removed, and only a committed voter on the disk that it knows.
-//! 11. A [recovery](Raft::recover) draws a new id. A lost member that returns with the id before that one does not vote while it reaches a
-//!     member of the successor.
+//! 6. A leader appends a membership with a new id, and with all disks and addresses, once all
+//!    members are admitted and can read it. A later leader keeps the id that its log contains.
+//! 7. A member adopts the id when it is committed. A new member gets it with its admission. One
+//!    that was admitted before an id was committed, by an entry that was lost, takes it from the
+//!    leader that admitted it, or from a disk that its membership records.
+//! 8. Nodes with different ids are strangers: they report a [`Conflict`], and save nothing about
+//!    each other. A member may have missed the newest id, so it is no stranger if the membership
+//!    with that id records its disk. A new disk is no stranger either. Nodes that cannot read the
+//!    id are refused.
+//! 9. After a broken connection, a member sends a node nothing but greetings, until the node has
+//!    answered one. So entries and votes never reach a stranger that has taken over the address.
+//!    This relies on [`Raft::handle_unreachable`].
+//! 10. Only a leader of its own cluster ends an admitted member, and only after a quorum has
+//!     confirmed the leader since the member asked. Without an id, a member believes only that it
+//!     was removed, and only a committed voter on the disk that it knows.
+//! 11. A [recovery](Raft::recover) draws a new id. A lost member that returns with the id before
+//!     that one does not vote while it reaches a member of the successor.
 //!
-//! Two clusters that both lack an id can still mix, and one without an id may not tell a member that it was removed. A member that has
-//! missed the id stays a stranger if all those disks are gone: it needs an empty disk. A copy of a whole disk looks like the
-//! original. Rule 9 does not hold for the groups of a [`MultiRaft`](crate::MultiRaft), which share their connections and heartbeats.
+//! Two clusters that both lack an id can still mix, and one without an id may not tell a member
+//! that it was removed. A member that has missed the id stays a stranger if all those disks are
+//! gone: it needs an empty disk. A copy of a whole disk looks like the original. Rule 9 does not
+//! hold for the groups of a [`MultiRaft`](crate::MultiRaft), which share their connections and
+//! heartbeats.
 
 mod cluster;
 mod contacts;
@@ -135,11 +150,13 @@ struct Acquaintance {
     has_news: bool,
     /// Whether to stand for election as soon as this member is admitted.
     stands: bool,
-    /// This member has seen its removal committed, and goes on until then. Meanwhile it can be added again.
+    /// This member has seen its removal committed, and goes on until then. Meanwhile it can be
+    /// added again.
     spared_until: Instant,
     /// The nodes that wait for a verdict of this leader.
     hearings: Vec<Hearing>,
-    /// The node that has recovered the cluster without this member, and until when this member does not vote.
+    /// The node that has recovered the cluster without this member, and until when this member does
+    /// not vote.
     superseded: Option<(NodeId, Instant)>,
     recovery: Option<Box<Attempt>>,
 }
@@ -148,13 +165,14 @@ crate::saved::saved!(struct Acquaintance {
     record, address, client_address, newest, durable, owed, peers, confirmed, started, rejected, has_news, stands, spared_until, hearings, superseded, recovery
 });
 
-/// How long a new founder waits for a founder that can be reached and does not answer, in election timeouts. For one that
-/// cannot be reached it waits a single one, so that connections have time to open.
+/// How long a new founder waits for a founder that can be reached and does not answer, in election
+/// timeouts. For one that cannot be reached it waits a single one, so that connections have time to
+/// open.
 const PATIENCE: u32 = 10;
 
 impl Raft {
-    /// The entry with which this disk was admitted, or zero. Earlier memberships can name an earlier member with this id, which may have
-    /// had another role.
+    /// The entry with which this disk was admitted, or zero. Earlier memberships can name an
+    /// earlier member with this id, which may have had another role.
     pub(crate) fn admitted_since(&self) -> Index {
         match self.acquaintance.as_ref().map(|own| own.record.state) {
             Some(DiskState::Admitted { since }) => since,
@@ -166,12 +184,14 @@ impl Raft {
         self.log.last().index >= self.admitted_since()
     }
 
-    /// Lets the members recognise this member's disk and cluster. Call it directly after [`new`](Self::new).
+    /// Lets the members recognise this member's disk and cluster. Call it directly after
+    /// [`new`](Self::new).
     ///
-    /// Save each record of [`Event::Remember`] and confirm it with [`remembered`](Self::remembered). If
-    /// [`Event::Rejected`] comes, stop this member.
+    /// Save each record of [`Event::Remember`] and confirm it with
+    /// [`remembered`](Self::remembered). If [`Event::Rejected`] comes, stop this member.
     ///
-    /// Without this call, nobody notices that two clusters have the same members, or that a member has lost its disk.
+    /// Without this call, nobody notices that two clusters have the same members, or that a member
+    /// has lost its disk.
     pub fn identify(&mut self, identity: Identity, now: Instant) {
         self.advance(now);
         let Identity {
@@ -238,8 +258,8 @@ impl Raft {
         self.acquaintance.as_ref().map(|own| &own.record)
     }
 
-    /// The founders that do not know this disk yet. If this disk is lost before they do, and most of them are down, the
-    /// rest could found a second cluster.
+    /// The founders that do not know this disk yet. If this disk is lost before they do, and most
+    /// of them are down, the rest could found a second cluster.
     pub fn unaware_founders(&self) -> Vec<NodeId> {
         let Some(own) = self.acquaintance.as_ref() else {
             return Vec::new();
@@ -262,8 +282,9 @@ impl Raft {
         own.map_or_else(Vec::new, |own| own.peers.conflicts())
     }
 
-    /// Whether this member has nothing to save, answer or record. It may still want to meet a node that is down, but that one introduces
-    /// itself when it returns. Only a new learner cannot, because it may know no address yet.
+    /// Whether this member has nothing to save, answer or record. It may still want to meet a node
+    /// that is down, but that one introduces itself when it returns. Only a new learner cannot,
+    /// because it may know no address yet.
     pub(crate) fn is_acquainted(&self) -> bool {
         let Some(own) = self.acquaintance.as_ref() else {
             return true;
@@ -331,7 +352,8 @@ impl Raft {
         }
     }
 
-    /// Lets this member take part on a disk that the others do not know, because an operator has given them up.
+    /// Lets this member take part on a disk that the others do not know, because an operator has
+    /// given them up.
     pub(crate) fn admit_by_force(&mut self, since: Index) {
         if !self.is_admitted() || self.admitted_since() > since {
             self.admit(since);
@@ -363,7 +385,8 @@ impl Raft {
 
     /// Admits a founder on a new disk once enough other founders know the disk (rule 3).
     ///
-    /// Also waits for the others that can be reached, because they may have been started with another list.
+    /// Also waits for the others that can be reached, because they may have been started with
+    /// another list.
     fn found_if_known(&mut self) {
         let Some(own) = self.acquaintance.as_ref() else {
             return;
@@ -390,8 +413,8 @@ impl Raft {
             founders.is_quorum(|id| id == me || own.confirmed.contains(&id))
         };
         let waited = self.now.since(own.started);
-        // A founder without others may have had members before, and lost its disk. Within this time they connect to its
-        // address, and reject it.
+        // A founder without others may have had members before, and lost its disk. Within this time
+        // they connect to its address, and reject it.
         let alone_for = self.config.election_timeout * 5 / 2;
         if others.is_empty() && !own.address.is_empty() && !own.stands && waited < alone_for {
             return;

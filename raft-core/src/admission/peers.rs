@@ -41,15 +41,16 @@ pub(super) struct Peer {
     pub(super) admitted_since: Option<Index>,
     pub(super) address: String,
     pub(super) client_address: String,
-    /// The last message could not be sent. When the node can be reached again, it may have another disk, and may not know
-    /// this member's address.
+    /// The last message could not be sent. When the node can be reached again, it may have another
+    /// disk, and may not know this member's address.
     is_unreachable: bool,
     /// The number of introductions that it was sent since it last sent one.
     asked: u32,
     pub(super) link: Link,
     /// The number that its greetings must repeat.
     pub(super) question: u64,
-    /// The question of its last greeting. `None` if it has sent none, or runs a version without greetings.
+    /// The question of its last greeting. `None` if it has sent none, or runs a version without
+    /// greetings.
     pub(super) answer: Option<u64>,
     /// The disk of the last stranger that was reported under this id.
     pub(super) impostor: Option<DiskId>,
@@ -59,7 +60,8 @@ crate::saved::saved!(struct Peer {
     id, standing, disk, admitted_since, address, client_address, is_unreachable, asked, link, question, answer, impostor
 });
 
-/// What is known of the process that gets the messages for a node. After a broken connection, it may be another one.
+/// What is known of the process that gets the messages for a node. After a broken connection, it
+/// may be another one.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(super) enum Link {
     Unknown,
@@ -201,7 +203,8 @@ impl Peers {
         true
     }
 
-    /// Forgets the nodes that are no members if the list is full. Those that still run introduce themselves again.
+    /// Forgets the nodes that are no members if the list is full. Those that still run introduce
+    /// themselves again.
     pub(super) fn make_room(&mut self, members: &Membership) {
         if self.list.len() >= MAX_PEERS {
             self.list.retain(|peer| members.contains(peer.id));
@@ -227,7 +230,8 @@ impl Peers {
         }
     }
 
-    /// Takes over what a node says of itself, except its address. Returns whether it was met before, and as what it is now.
+    /// Takes over what a node says of itself, except its address. Returns whether it was met
+    /// before, and as what it is now.
     pub(super) fn meet(
         &mut self,
         id: NodeId,

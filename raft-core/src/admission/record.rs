@@ -10,7 +10,8 @@ use crate::membership::Lineage;
 use crate::wire::{decode_membership, encode_membership, invalid, put_lineage, take_lineage};
 use crate::{ClusterId, DiskId, Index, Membership};
 
-/// What a member's disk remembers besides the log. [`Event::Remember`](crate::Event::Remember) asks to save it.
+/// What a member's disk remembers besides the log. [`Event::Remember`](crate::Event::Remember) asks
+/// to save it.
 ///
 /// ```
 /// use bytes::BytesMut;
@@ -78,7 +79,8 @@ impl DiskRecord {
         }
     }
 
-    /// The record of a disk on which the member has taken part before it had a record. `disk` must be random.
+    /// The record of a disk on which the member has taken part before it had a record. `disk` must
+    /// be random.
     pub fn of_member(disk: DiskId) -> Self {
         Self {
             state: DiskState::Admitted { since: Index::ZERO },
@@ -91,9 +93,10 @@ impl DiskRecord {
         self.lineage.map(|lineage| lineage.id)
     }
 
-    /// Appends the record to `out`: the disk 16, the state 1 and 8, the founders as on the wire, the number of other disks 4,
-    /// then the id 8 and the disk 16 of each. With a [`cluster`](Self::cluster), 128 is added to the state, and the cluster follows as in
-    /// a membership.
+    /// Appends the record to `out`: the disk 16, the state 1 and 8, the founders as on the wire,
+    /// the number of other disks 4, then the id 8 and the disk 16 of each. With a
+    /// [`cluster`](Self::cluster), 128 is added to the state, and the cluster follows as in a
+    /// membership.
     pub fn encode(&self, out: &mut BytesMut) {
         out.put_u128_le(self.disk.0);
         let (state, since) = match self.state {

@@ -15,11 +15,12 @@ use crate::{
     RecoverError, Survey, SurveyReply, Term,
 };
 
-/// How long the members have to answer, and then to vote, in election timeouts. Within this time, a leader without a quorum steps down
-/// and its followers forget it.
+/// How long the members have to answer, and then to vote, in election timeouts. Within this time, a
+/// leader without a quorum steps down and its followers forget it.
 const PATIENCE: u32 = 4;
 
-/// How far the term of a recovery is above those of the survivors. Lost members that still run must not have a leader in the same term.
+/// How far the term of a recovery is above those of the survivors. Lost members that still run must
+/// not have a leader in the same term.
 const TERM_GAP: u64 = 1 << 16;
 
 /// The result of [`Raft::recover`].
@@ -30,8 +31,8 @@ pub struct Recovery {
     pub position: Position,
     /// The members that were given up.
     pub lost: Vec<NodeId>,
-    /// The survivors whose logs have entries that the cluster drops, each with its last entry. No survivor knew these entries as
-    /// committed, but a lost leader may have acknowledged them.
+    /// The survivors whose logs have entries that the cluster drops, each with its last entry. No
+    /// survivor knew these entries as committed, but a lost leader may have acknowledged them.
     pub dropped: Vec<(NodeId, Position)>,
 }
 
@@ -56,18 +57,24 @@ crate::saved::saved!(struct Attempt {
 });
 
 impl Raft {
-    /// Continues the cluster **without a quorum**, after most voters are lost for good. Call it on one survivor.
+    /// Continues the cluster **without a quorum**, after most voters are lost for good. Call it on
+    /// one survivor.
     ///
-    /// **This loses the committed entries that only the `lost` members held.** With `None`, all members that do not answer count as lost.
-    /// The survivors apply `command` before any later proposal, for example to raise fencing tokens.
+    /// **This loses the committed entries that only the `lost` members held.** With `None`, all
+    /// members that do not answer count as lost. The survivors apply `command` before any later
+    /// proposal, for example to raise fencing tokens.
     ///
-    /// 1. This member asks all others for four election timeouts. It refuses if other members are silent than the lost ones, if a survivor
-    ///    knows a leader, if the survivors can elect one, or if one of them has newer entries.
-    /// 2. Every survivor votes for it durably, and so accepts no more entries. Then it repeats the checks.
-    /// 3. It leads the survivors, under a new [`ClusterId`](crate::ClusterId). A lost member that returns cannot take over. If it
-    ///    has the id that the cluster had before, it does not vote while it reaches a survivor.
+    /// 1. This member asks all others for four election timeouts. It refuses if other members are
+    ///    silent than the lost ones, if a survivor knows a leader, if the survivors can elect one,
+    ///    or if one of them has newer entries.
+    /// 2. Every survivor votes for it durably, and so accepts no more entries. Then it repeats the
+    ///    checks.
+    /// 3. It leads the survivors, under a new [`ClusterId`](crate::ClusterId). A lost member that
+    ///    returns cannot take over. If it has the id that the cluster had before, it does not vote
+    ///    while it reaches a survivor.
     ///
-    /// Voters stay voters, and a majority of them decides. The result is [`Event::Recovering`] or [`Event::NotRecovered`].
+    /// Voters stay voters, and a majority of them decides. The result is [`Event::Recovering`] or
+    /// [`Event::NotRecovered`].
     ///
     /// # Errors
     ///
@@ -168,7 +175,8 @@ impl Raft {
         Ok(None)
     }
 
-    /// Also asks nodes that this log does not name yet. Greets the silent members: one that runs an older version answers only that.
+    /// Also asks nodes that this log does not name yet. Greets the silent members: one that runs an
+    /// older version answers only that.
     fn send_survey(&mut self, survivors: &Survivors<'_>, survey: Survey) {
         let peers = self
             .acquaintance
@@ -248,7 +256,8 @@ impl Raft {
         }
     }
 
-    /// Votes whatever the candidate's log is. The candidate compares the logs, which cannot change after the votes.
+    /// Votes whatever the candidate's log is. The candidate compares the logs, which cannot change
+    /// after the votes.
     fn vote_in_recovery(&mut self, candidate: NodeId, survey: Survey) {
         if survey.vote_in > self.hard_state.term
             && self.leader.is_none()
@@ -297,7 +306,8 @@ impl Raft {
         let holds = |position: Position| {
             position.index <= self.log.start().index || self.log.holds(position)
         };
-        // A witness may know an entry as committed that no other survivor has. It could never follow this log.
+        // A witness may know an entry as committed that no other survivor has. It could never
+        // follow this log.
         let stays = |id: NodeId, reply: &SurveyReply| {
             (id == self.config.id || self.membership().contains(id)) && holds(reply.commit)
         };
@@ -338,7 +348,8 @@ impl Raft {
         })
     }
 
-    /// A voter that is not admitted yet becomes a learner, because the others could not commit without it.
+    /// A voter that is not admitted yet becomes a learner, because the others could not commit
+    /// without it.
     fn members_of(
         &self,
         staying: &[(NodeId, &SurveyReply)],

@@ -1,6 +1,8 @@
-//! The answers that each message and each poll needs from the [`Acquaintance`], kept inside the [`Raft`](crate::Raft).
+//! The answers that each message and each poll needs from the [`Acquaintance`], kept inside the
+//! [`Raft`](crate::Raft).
 //!
-//! The acquaintance and its peers are on the heap. A host with thousands of groups would miss the cache for both in each turn.
+//! The acquaintance and its peers are on the heap. A host with thousands of groups would miss the
+//! cache for both in each turn.
 
 use alloc::boxed::Box;
 
@@ -12,7 +14,8 @@ use super::peers::Peer;
 use crate::saved::{Saved, Source, Target};
 use crate::status::Uncompared;
 
-/// The number of peers in a summary: all of a cluster of five. The acquaintance answers for further ones.
+/// The number of peers in a summary: all of a cluster of five. The acquaintance answers for further
+/// ones.
 const MAX_REACHED: usize = 4;
 
 /// The acquaintance of a member, if it has an [`Identity`](crate::Identity).
@@ -29,7 +32,8 @@ struct Summary {
     /// Peers that this member exchanges Raft's messages with. The first `count` are valid.
     reached: [NodeId; MAX_REACHED],
     count: u8,
-    /// This member is admitted, has met all members, and has no question for any node while it knows a leader.
+    /// This member is admitted, has met all members, and has no question for any node while it
+    /// knows a leader.
     is_settled: bool,
     /// A timeout has nothing to do for the admission before this time.
     idle_until: Instant,
@@ -84,7 +88,8 @@ impl Summarized {
         self.own.as_deref_mut()
     }
 
-    /// Makes the summary if there is none. `others` are the other members; a change of them also changes the acquaintance.
+    /// Makes the summary if there is none. `others` are the other members; a change of them also
+    /// changes the acquaintance.
     pub(crate) fn summarize(&mut self, others: &[NodeId]) {
         let fresh = || self.own.as_deref().map(|own| Summary::new(own, others));
         if self.summary.0.is_none() {
@@ -94,7 +99,8 @@ impl Summarized {
         }
     }
 
-    /// Returns true only if this member is admitted, trusts `id` and may send to it. Without a summary it returns false.
+    /// Returns true only if this member is admitted, trusts `id` and may send to it. Without a
+    /// summary it returns false.
     #[inline]
     pub(crate) fn surely_reaches(&self, id: NodeId) -> bool {
         let reaches = self.summary.0.as_ref().is_some_and(|summary| {

@@ -1,4 +1,5 @@
-//! The rules that decide, from the answers of the survivors, whether a member may recover its cluster.
+//! The rules that decide, from the answers of the survivors, whether a member may recover its
+//! cluster.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -34,7 +35,8 @@ impl Survivors<'_> {
         asked.filter(|id| !self.others.contains_key(id)).collect()
     }
 
-    /// The last entry that a survivor knows as committed, and that survivor. A witness cannot pass its entries on.
+    /// The last entry that a survivor knows as committed, and that survivor. A witness cannot pass
+    /// its entries on.
     pub(super) fn committed(&self) -> (Position, NodeId) {
         let known = self.all().filter(|(_, reply)| !reply.is_witness);
         let known = known.map(|(id, reply)| (reply.commit, id));
@@ -62,14 +64,16 @@ impl Survivors<'_> {
         Ok(())
     }
 
-    /// Fails unless this member may recover the cluster without the `lost` members, or without the silent ones.
+    /// Fails unless this member may recover the cluster without the `lost` members, or without the
+    /// silent ones.
     pub(super) fn check(&self, lost: Option<&[NodeId]>) -> Result<(), RecoverError> {
         self.check_need()?;
         let silent = self.silent();
         if lost.is_some_and(|lost| lost != silent) {
             return Err(RecoverError::OthersAreSilent { silent });
         }
-        // A log with a greater last entry can still lack a committed one, if its last entries were never committed.
+        // A log with a greater last entry can still lack a committed one, if its last entries were
+        // never committed.
         let (committed, knower) = self.committed();
         let is_eligible = |reply: &SurveyReply| {
             reply.has_state && (reply.holds_committed || reply.to.committed != committed)

@@ -23,7 +23,8 @@ crate::saved::saved!(struct Hearing {
 
 // On the leader.
 impl Raft {
-    /// Begins a round of heartbeats if this leader has a verdict for an admitted node. Another leader may have added the node again.
+    /// Begins a round of heartbeats if this leader has a verdict for an admitted node. Another
+    /// leader may have added the node again.
     pub(super) fn prepare_verdict(&mut self, id: NodeId, said: &Introduction, question: u64) {
         let (decision, disk, _) = self.decision_for(id);
         let is_adverse =
@@ -73,7 +74,8 @@ impl Raft {
 
 // On an admitted member.
 impl Raft {
-    /// Ends this member if the introduction has a verdict of its own cluster. `answers` says that it repeats the current question.
+    /// Ends this member if the introduction has a verdict of its own cluster. `answers` says that
+    /// it repeats the current question.
     pub(super) fn hear_verdict(
         &mut self,
         peer: NodeId,
@@ -116,7 +118,8 @@ impl Raft {
         }
     }
 
-    /// Whether an introduction says that this member was removed, and this log does not know better.
+    /// Whether an introduction says that this member was removed, and this log does not know
+    /// better.
     pub(super) fn is_called_removed(&self, said: &Introduction) -> bool {
         said.decision == Admission::Removed && !self.is_member_since(said.decided_at)
     }

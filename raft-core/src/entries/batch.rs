@@ -16,10 +16,11 @@ pub(crate) const ENTRY_OVERHEAD: usize = 64;
 
 /// One or more consecutive entries of one term.
 ///
-/// It is a single pointer, so messages and events that contain it are cheap to move. Cloning it increments one
-/// reference count.
+/// It is a single pointer, so messages and events that contain it are cheap to move. Cloning it
+/// increments one reference count.
 ///
-/// A batch of empty entries is a *run*: it stores only their number. Empty entries are always in runs.
+/// A batch of empty entries is a *run*: it stores only their number. Empty entries are always in
+/// runs.
 #[derive(Clone, Debug)]
 pub(crate) struct Batch(Arc<Shared>);
 
@@ -206,8 +207,8 @@ impl Batch {
         })
     }
 
-    /// The records of the encoded batch, each with the number of entries that it stands for: one record for each entry,
-    /// or one for a whole run.
+    /// The records of the encoded batch, each with the number of entries that it stands for: one
+    /// record for each entry, or one for a whole run.
     pub(crate) fn records(&self) -> impl Iterator<Item = (EntryRef<'_>, u32)> {
         let (records, each) = if self.is_run() {
             (1, self.0.len)
@@ -241,7 +242,8 @@ impl Batch {
             && self.position(self.len()) == next
     }
 
-    /// Extends this run by the run `next` if that follows. Returns the part of `next` that does not fit.
+    /// Extends this run by the run `next` if that follows. Returns the part of `next` that does not
+    /// fit.
     pub(crate) fn join(&mut self, next: Self) -> Option<Self> {
         if !next.is_run() || !self.can_grow_by(next.first()) {
             return Some(next);
@@ -287,7 +289,8 @@ impl Batch {
         usize::try_from(count).unwrap_or(usize::MAX).min(self.len())
     }
 
-    /// The entries `skip..to`, or as many of them as fit in `max_bytes` when encoded, but at least `at_least`.
+    /// The entries `skip..to`, or as many of them as fit in `max_bytes` when encoded, but at least
+    /// `at_least`.
     pub(crate) fn fitting(
         &self,
         skip: usize,

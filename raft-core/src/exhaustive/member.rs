@@ -298,10 +298,12 @@ impl Member {
         Ok(())
     }
 
-    /// Resets everything that has no effect on the future, so that members with the same future are equal.
+    /// Resets everything that has no effect on the future, so that members with the same future are
+    /// equal.
     ///
-    /// Enough time passes between two events at a follower that it may vote again. This loses nothing: a vote that is refused to
-    /// protect a leader is like a lost request. `explore` removes marks from messages, so the member knows none.
+    /// Enough time passes between two events at a follower that it may vote again. This loses
+    /// nothing: a vote that is refused to protect a leader is like a lost request. `explore`
+    /// removes marks from messages, so the member knows none.
     fn forget_what_changes_nothing(&mut self) {
         let raft = &mut self.raft;
         raft.random = SplitMix64::new(1);

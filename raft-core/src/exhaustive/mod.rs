@@ -1,8 +1,10 @@
-//! Visits every state of a small cluster of real [`Raft`](crate::Raft) machines, and checks the invariants in each.
+//! Visits every state of a small cluster of real [`Raft`](crate::Raft) machines, and checks the
+//! invariants in each.
 //!
-//! At any time, an election timeout ends, a leader loses its quorum, any message that was ever sent arrives (late or again), a
-//! client proposes or reads, a disk completes a write, a member crashes with some of its writes done and restarts, or a log is
-//! compacted. `PROOF.md` says what is left out.
+//! At any time, an election timeout ends, a leader loses its quorum, any message that was ever sent
+//! arrives (late or again), a client proposes or reads, a disk completes a write, a member crashes
+//! with some of its writes done and restarts, or a log is compacted. `PROOF.md` says what is left
+//! out.
 //!
 //! To search with larger bounds:
 //!

@@ -1,7 +1,8 @@
 //! Treats states that differ only in the ids of the members as one.
 //!
-//! Raft does not depend on ids, so such states have the same future. The ids inside a machine are never replaced. Instead, the
-//! machine runs again with the same events under the other ids. Each run is checked: the result must not depend on the ids.
+//! Raft does not depend on ids, so such states have the same future. The ids inside a machine are
+//! never replaced. Instead, the machine runs again with the same events under the other ids. Each
+//! run is checked: the result must not depend on the ids.
 
 use alloc::format;
 use alloc::rc::Rc;
@@ -58,7 +59,8 @@ pub(super) fn before(names: Renamed, first: Renamed) -> Renamed {
 }
 
 impl World {
-    /// The representative of all states that differ only in ids, and the permutation that leads to it.
+    /// The representative of all states that differ only in ids, and the permutation that leads to
+    /// it.
     pub(super) fn name(&mut self, state: &State) -> Result<(State, Renamed), String> {
         let mut by_members = Vec::with_capacity(self.names.all.len());
         for to in 0..self.names.all.len() {

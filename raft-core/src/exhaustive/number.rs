@@ -115,8 +115,8 @@ pub(super) fn iter(one: &[u64], other: &[u64], but: &[u64]) -> impl Iterator<Ite
     })
 }
 
-/// The visited sets of messages, for each state `S` without its messages. Subsets of other sets are left out, because a state
-/// with more messages can do everything that one with fewer can.
+/// The visited sets of messages, for each state `S` without its messages. Subsets of other sets are
+/// left out, because a state with more messages can do everything that one with fewer can.
 pub(super) struct Visited<S> {
     pub(super) sets: Map<S, Vec<u32>>,
 }

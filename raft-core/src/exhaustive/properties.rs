@@ -15,7 +15,8 @@ pub(super) struct Summary {
     role: Role,
     term: Term,
     commit: usize,
-    /// The term of each entry, starting with the first. `None` for entries that only the snapshot has.
+    /// The term of each entry, starting with the first. `None` for entries that only the snapshot
+    /// has.
     log: Vec<Option<Term>>,
     durable: Vec<Option<Term>>,
 }
@@ -191,7 +192,8 @@ impl History {
     }
 }
 
-/// Log matching: if two logs have an entry of the same term at an index, all entries before it are equal (§5.3).
+/// Log matching: if two logs have an entry of the same term at an index, all entries before it are
+/// equal (§5.3).
 fn match_each_other(one: &[Option<Term>], other: &[Option<Term>]) -> bool {
     let pairs = one.iter().zip(other);
     let known: Vec<bool> = pairs

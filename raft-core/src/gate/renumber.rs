@@ -5,8 +5,9 @@ use quorate_transport::Receipt;
 use super::{Acknowledgement, Gate};
 
 impl Gate {
-    /// Makes gates equal that will do the same: numbers the writes from the newest durable one on, and removes messages
-    /// that an earlier write already sends. Returns the old number of the newest durable write.
+    /// Makes gates equal that will do the same: numbers the writes from the newest durable one on,
+    /// and removes messages that an earlier write already sends. Returns the old number of the
+    /// newest durable write.
     pub(crate) fn renumber(&mut self) -> Receipt {
         let durable = core::mem::take(&mut self.durable);
         let renumbered = |receipt: &mut Receipt| receipt.0 = receipt.0.saturating_sub(durable.0);

@@ -7,7 +7,8 @@ use crate::entry::{Payload, Position};
 use super::Log;
 
 impl Log {
-    /// The entries `from..=to`, or as many of them as fit in `max_bytes` when encoded, but at least one.
+    /// The entries `from..=to`, or as many of them as fit in `max_bytes` when encoded, but at least
+    /// one.
     ///
     /// `None` if the first is not in memory. Open entries are not included.
     pub(crate) fn entries(&self, from: Index, to: Index, max_bytes: usize) -> Option<Entries> {
@@ -21,7 +22,8 @@ impl Log {
         }
     }
 
-    /// The newest batch, if it is exactly `from..=to` and fits in `max_bytes`. This is the usual case, and fast.
+    /// The newest batch, if it is exactly `from..=to` and fits in `max_bytes`. This is the usual
+    /// case, and fast.
     #[inline(always)]
     pub(crate) fn newest(&self, from: Index, to: Index, max_bytes: usize) -> Option<&Batch> {
         let batch = self.newest_entries().first_batch()?;
@@ -73,7 +75,8 @@ impl Log {
         newest.is_some_and(Batch::has_only_commands)
     }
 
-    /// Keeps entries that the driver has loaded. Returns false if they are not consecutive entries of this log.
+    /// Keeps entries that the driver has loaded. Returns false if they are not consecutive entries
+    /// of this log.
     pub(crate) fn keep_loaded(&mut self, entries: Entries) -> bool {
         let mut expected = entries.first().map(|first| first.position.index);
         let is_ours = entries.batches().all(|batch| {
@@ -94,8 +97,8 @@ impl Log {
         self.loaded.last_position().unwrap_or_default().index
     }
 
-    /// Like [`entries`](Self::entries), for a witness: with empty payloads instead of commands. It reads no entries,
-    /// because terms and memberships are always in memory.
+    /// Like [`entries`](Self::entries), for a witness: with empty payloads instead of commands. It
+    /// reads no entries, because terms and memberships are always in memory.
     ///
     /// `None` if a snapshot may have replaced memberships among the entries.
     pub(crate) fn outline(&self, from: Index, to: Index, max_bytes: usize) -> Option<Entries> {
@@ -149,14 +152,15 @@ impl Log {
         for (index, membership) in batch.memberships() {
             self.members.push(index, membership.clone());
         }
-        // Consecutive runs become one. Otherwise the memory of a witness would grow with each append.
+        // Consecutive runs become one. Otherwise the memory of a witness would grow with each
+        // append.
         if let Some(batch) = self.window.join(batch) {
             self.window.push(batch);
         }
     }
 
-    /// Removes the oldest batches from memory while they take more than `budget` bytes. Batches with entries after
-    /// `durable` stay, because they cannot be loaded again.
+    /// Removes the oldest batches from memory while they take more than `budget` bytes. Batches
+    /// with entries after `durable` stay, because they cannot be loaded again.
     #[inline]
     pub(crate) fn shrink_window(&mut self, budget: usize, durable: Index) {
         if self.window.cost() > budget {

@@ -8,10 +8,11 @@ use crate::{Index, Membership};
 
 /// The memberships that the log contains, each with the index of its entry.
 ///
-/// A membership takes effect when its entry is *appended*, not when it is committed or applied (thesis §4.1). If it
-/// took effect when it is applied, a member could win an election with the votes of an old membership after a newer one
-/// was committed (etcd #7280), and a cluster could get stuck when the members that know of the commit lack the votes
-/// (etcd #12359). So when an entry is removed from the log, its membership must go too.
+/// A membership takes effect when its entry is *appended*, not when it is committed or applied
+/// (thesis §4.1). If it took effect when it is applied, a member could win an election with the
+/// votes of an old membership after a newer one was committed (etcd #7280), and a cluster could get
+/// stuck when the members that know of the commit lack the votes (etcd #12359). So when an entry is
+/// removed from the log, its membership must go too.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Members {
     /// All but the newest, by ascending index.
@@ -55,7 +56,8 @@ impl Members {
         self.newest.0
     }
 
-    /// The entry that gave the current members their rights. Later ones only recorded disks and addresses.
+    /// The entry that gave the current members their rights. Later ones only recorded disks and
+    /// addresses.
     pub(crate) fn changed_at(&self) -> Index {
         let same = self.older.iter().rev();
         let same = same.take_while(|(_, membership)| *membership == self.newest.1);
@@ -83,7 +85,8 @@ impl Members {
         known.next().map_or(self.newest.0, |(index, _)| *index)
     }
 
-    /// Whether a member is a witness, or was one when it was last a member. Then it holds no commands.
+    /// Whether a member is a witness, or was one when it was last a member. Then it holds no
+    /// commands.
     #[inline(never)]
     pub(crate) fn has_witness(&self, id: NodeId) -> bool {
         // A driver asks in each turn, and most logs have one membership.
@@ -185,7 +188,8 @@ impl Members {
     }
 }
 
-/// A member that joins later starts with an empty membership, because it does not know the founders.
+/// A member that joins later starts with an empty membership, because it does not know the
+/// founders.
 fn is_known(membership: &Membership) -> bool {
     !membership.members().is_empty()
 }

@@ -8,8 +8,8 @@ use crate::{Entries, Entry, HardState, Index, Membership, Position, Snapshot, St
 
 /// The data that a member finds on its disk when it starts. The default is an empty disk.
 ///
-/// [`from_log`](Self::from_log) builds it from a whole log. For a log that does not fit in memory, list only where each
-/// term begins:
+/// [`from_log`](Self::from_log) builds it from a whole log. For a log that does not fit in memory,
+/// list only where each term begins:
 ///
 /// ```
 /// use quorate_raft_core::{HardState, Index, Position, Recovered, Term};
@@ -30,15 +30,16 @@ use crate::{Entries, Entry, HardState, Index, Membership, Position, Snapshot, St
 pub struct Recovered {
     /// The saved term and vote.
     pub hard_state: HardState,
-    /// The entry before the first one of the log; only a snapshot contains it. Zero without a snapshot.
+    /// The entry before the first one of the log; only a snapshot contains it. Zero without a
+    /// snapshot.
     pub start: Position,
-    /// The last entry that the application's state includes: the index of its snapshot, or more if the application
-    /// saves its state itself.
+    /// The last entry that the application's state includes: the index of its snapshot, or more if
+    /// the application saves its state itself.
     pub applied: Index,
     /// The first entry of each term in the log, in ascending order.
     pub runs: Vec<Position>,
-    /// The membership of the newest snapshot at its index, then every membership in the log after it, including those
-    /// in `tail`. In ascending order.
+    /// The membership of the newest snapshot at its index, then every membership in the log after
+    /// it, including those in `tail`. In ascending order.
     pub memberships: Vec<(Index, Membership)>,
     /// The last index of the log; `start.index` if the log is empty.
     pub last: Index,
@@ -50,8 +51,9 @@ pub struct Recovered {
 impl Recovered {
     /// Restores from the newest snapshot, if any, and all entries of the log in ascending order.
     ///
-    /// Entries that the snapshot includes are ignored. `applied` is the index of the snapshot; raise it if the
-    /// application saves its state itself. [`Raft::new`](crate::Raft::new) fails if entries are missing.
+    /// Entries that the snapshot includes are ignored. `applied` is the index of the snapshot;
+    /// raise it if the application saves its state itself. [`Raft::new`](crate::Raft::new) fails if
+    /// entries are missing.
     ///
     /// ```
     /// use quorate_raft_core::{Entry, HardState, Index, Payload, Position, Recovered, Term};
@@ -93,7 +95,8 @@ impl Recovered {
 }
 
 impl Log {
-    /// Restores the log, and checks that it is complete. `founders` are the members before the first entry.
+    /// Restores the log, and checks that it is complete. `founders` are the members before the
+    /// first entry.
     pub(crate) fn recover(
         recovered: &Recovered,
         founders: &Membership,
@@ -141,14 +144,15 @@ impl Log {
                 });
             }
             if at == 0 && *index <= covered {
-                // It is from a snapshot, so the members before it are unknown. They may not be the founders.
+                // It is from a snapshot, so the members before it are unknown. They may not be the
+                // founders.
                 self.members.reset(*index, membership.clone());
             } else {
                 self.members.push(*index, membership.clone());
             }
         }
-        // If a membership were missing, an older one would decide. Its quorums may not overlap with those of the newer
-        // one.
+        // If a membership were missing, an older one would decide. Its quorums may not overlap with
+        // those of the newer one.
         let known_from = self.members.known_from();
         for (index, membership) in recovered.tail.memberships() {
             if index < known_from {
@@ -157,7 +161,8 @@ impl Log {
             if self.members.at(index) != Some(membership) {
                 return Err(StartError::MembershipMissing { index });
             }
-            // `==` ignores the records, and a saved snapshot can lack them. The entry has the right ones.
+            // `==` ignores the records, and a saved snapshot can lack them. The entry has the right
+            // ones.
             self.members.set(index, membership.clone());
         }
         self.members.forget_before(self.start.index);

@@ -75,7 +75,8 @@ fn loaded_entries_are_kept_only_if_they_belong_to_the_log() {
     assert_eq!(log.entries(Index(2), Index(4), 100).unwrap().len(), 1);
 }
 
-/// Otherwise an older membership would decide, whose quorums may not overlap with those of the newer one.
+/// Otherwise an older membership would decide, whose quorums may not overlap with those of the
+/// newer one.
 #[test]
 fn recovery_refuses_a_membership_that_is_only_in_the_entries() {
     let of = |ids: &[u64]| Membership::of_voters(ids.iter().copied().map(NodeId)).unwrap();

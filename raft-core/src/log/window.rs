@@ -10,7 +10,8 @@ use crate::entries::{Batch, Entries};
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Window {
     older: VecDeque<Batch>,
-    /// The last batch; empty only if there is none. It is needed most, and stored as `Entries` so that it can be lent.
+    /// The last batch; empty only if there is none. It is needed most, and stored as `Entries` so
+    /// that it can be lent.
     newest: Entries,
     /// The memory that all batches take, in bytes.
     cost: usize,

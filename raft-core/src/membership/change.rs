@@ -10,15 +10,18 @@ use crate::membership::Records;
 use crate::message::sorted;
 use crate::{Index, Membership, MembershipError, QuorumSet};
 
-/// A request to change the members, for [`Raft::change_membership`](crate::Raft::change_membership).
+/// A request to change the members, for
+/// [`Raft::change_membership`](crate::Raft::change_membership).
 ///
-/// [`Raft::change`](crate::Raft::change) starts one from the current members. The request fails if they change in
-/// between. So if two operators each remove one of three members, only the first succeeds.
+/// [`Raft::change`](crate::Raft::change) starts one from the current members. The request fails if
+/// they change in between. So if two operators each remove one of three members, only the first
+/// succeeds.
 ///
-/// Give each new member a new id if you can. A removed id can return on an empty disk, but the others may take it for the earlier
-/// member, and stop it with a [`Rejection`](crate::Rejection). The causes are a late message from or to that member, a leader that has
-/// missed the removal, and a lost change that added it as a voter. So the other voters must be a quorum without it. If it is stopped,
-/// remove it if it is a member, empty its disk, and add it again.
+/// Give each new member a new id if you can. A removed id can return on an empty disk, but the
+/// others may take it for the earlier member, and stop it with a [`Rejection`](crate::Rejection).
+/// The causes are a late message from or to that member, a leader that has missed the removal, and
+/// a lost change that added it as a voter. So the other voters must be a quorum without it. If it
+/// is stopped, remove it if it is a member, empty its disk, and add it again.
 ///
 /// ```
 /// use quorate_clocks::NodeId;
@@ -45,7 +48,8 @@ pub struct MembershipChange {
 
 /// How a cluster moves from the old voters to the new ones.
 ///
-/// While the membership is joint (Raft §6), every decision needs a quorum of the old and of the new voters.
+/// While the membership is joint (Raft §6), every decision needs a quorum of the old and of the new
+/// voters.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum Transition {
     /// One step if at most one voter of equal weight is added or removed (thesis §4.1); otherwise
@@ -54,8 +58,8 @@ pub enum Transition {
     Shortest,
     /// Through a joint membership, which the leader leaves when it is committed.
     Joint,
-    /// Into a joint membership that stays until [`Raft::leave_joint`](crate::Raft::leave_joint). Use it to watch the
-    /// new members before the old ones leave.
+    /// Into a joint membership that stays until [`Raft::leave_joint`](crate::Raft::leave_joint).
+    /// Use it to watch the new members before the old ones leave.
     JointUntilLeft,
 }
 
@@ -96,7 +100,8 @@ impl MembershipChange {
 
     /// Adds a witness: a voter that holds no commands. A member of another kind cannot become one.
     ///
-    /// The node gets entries without their commands even if the change fails. Empty its disk before you add it in another role.
+    /// The node gets entries without their commands even if the change fails. Empty its disk before
+    /// you add it in another role.
     #[must_use]
     pub fn witness(self, id: NodeId) -> Self {
         let mut change = self.voter(id);
@@ -112,17 +117,19 @@ impl MembershipChange {
         change
     }
 
-    /// Sets the address at which the other members reach this one, such as `host:port`. The membership records it, so
-    /// that all members know it. At most 255 bytes.
+    /// Sets the address at which the other members reach this one, such as `host:port`. The
+    /// membership records it, so that all members know it. At most 255 bytes.
     ///
-    /// A member also tells its own address, so this is only needed for one that does not know the others yet.
+    /// A member also tells its own address, so this is only needed for one that does not know the
+    /// others yet.
     #[must_use]
     pub fn at(mut self, id: NodeId, address: impl Into<String>) -> Self {
         self.addresses.entry(id).or_default().0 = address.into();
         self
     }
 
-    /// Sets the address at which clients reach this member. Raft does not use it. At most 255 bytes.
+    /// Sets the address at which clients reach this member. Raft does not use it. At most 255
+    /// bytes.
     #[must_use]
     pub fn clients_at(mut self, id: NodeId, address: impl Into<String>) -> Self {
         self.addresses.entry(id).or_default().1 = address.into();
@@ -192,7 +199,8 @@ impl MembershipChange {
         self.transition
     }
 
-    /// The addresses that this change sets: for members, and for clients. Empty ones stay as they are.
+    /// The addresses that this change sets: for members, and for clients. Empty ones stay as they
+    /// are.
     pub const fn addresses(&self) -> &BTreeMap<NodeId, (String, String)> {
         &self.addresses
     }

@@ -10,8 +10,8 @@ use super::Lineage;
 
 /// Identifies the disk of a member. It is random, and made at the first start on an empty disk.
 ///
-/// A member whose disk was lost comes back with the same node id, but has forgotten its vote and the entries that it
-/// acknowledged. Its new disk id shows that.
+/// A member whose disk was lost comes back with the same node id, but has forgotten its vote and
+/// the entries that it acknowledged. Its new disk id shows that.
 ///
 /// ```
 /// use quorate_raft_core::DiskId;
@@ -42,10 +42,11 @@ impl fmt::Display for DiskId {
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub struct Contact {
-    /// The only disk on which the member votes and acknowledges entries. `None` if it is not known yet.
+    /// The only disk on which the member votes and acknowledges entries. `None` if it is not known
+    /// yet.
     pub disk: Option<DiskId>,
-    /// Whether the member was added after the founding. Then the leader admits its disk; the other founders admit that of
-    /// a founder.
+    /// Whether the member was added after the founding. Then the leader admits its disk; the other
+    /// founders admit that of a founder.
     pub has_joined: bool,
     /// The address for other members, such as `host:port`. Empty if unknown.
     pub address: String,

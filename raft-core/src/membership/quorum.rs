@@ -9,9 +9,10 @@ use crate::MembershipError;
 
 /// A set of voters. More than half of its weight is a quorum.
 ///
-/// Each part of the set is a member or a group, which is a set itself. A group counts when it has a quorum of its own.
-/// So the same rule covers majorities, weights, and hierarchies such as data centres (Kumar, "Hierarchical Quorum
-/// Consensus", 1991). Any two quorums of a set have a common member, which Raft needs.
+/// Each part of the set is a member or a group, which is a set itself. A group counts when it has a
+/// quorum of its own. So the same rule covers majorities, weights, and hierarchies such as data
+/// centres (Kumar, "Hierarchical Quorum Consensus", 1991). Any two quorums of a set have a common
+/// member, which Raft needs.
 ///
 /// ```
 /// use quorate_clocks::NodeId;
@@ -84,8 +85,8 @@ impl QuorumSet {
     ///
     /// # Errors
     ///
-    /// If a member is in two groups, a group is empty, there are more than 1,024 members, or groups are nested more
-    /// than four deep.
+    /// If a member is in two groups, a group is empty, there are more than 1,024 members, or groups
+    /// are nested more than four deep.
     pub fn majority_of(groups: impl IntoIterator<Item = Self>) -> Result<Self, MembershipError> {
         Self::weighted_of(groups.into_iter().map(|group| (group, 1)))
     }
@@ -206,8 +207,8 @@ impl QuorumSet {
         Self::of(kept.into_iter())
     }
 
-    /// Whether the sets differ by at most one voter, and all voters have equal weight. Then every quorum of one set has
-    /// a common member with every quorum of the other (thesis §4.1).
+    /// Whether the sets differ by at most one voter, and all voters have equal weight. Then every
+    /// quorum of one set has a common member with every quorum of the other (thesis §4.1).
     pub(crate) fn is_one_step_from(&self, other: &Self) -> bool {
         if self == other {
             return true;
@@ -233,10 +234,11 @@ impl QuorumSet {
         self.reached(&mut has).unwrap_or(false)
     }
 
-    /// The greatest value that a quorum has reached, from the value of each member. `None` if the set is empty.
+    /// The greatest value that a quorum has reached, from the value of each member. `None` if the
+    /// set is empty.
     ///
-    /// It always looks at all members. A shortcut that trusted an earlier order has committed entries without a quorum
-    /// (openraft #1802).
+    /// It always looks at all members. A shortcut that trusted an earlier order has committed
+    /// entries without a quorum (openraft #1802).
     pub fn reached<T: Copy + Default + Ord>(
         &self,
         mut value: impl FnMut(NodeId) -> T,
@@ -320,7 +322,8 @@ impl QuorumSet {
         self.deciding_unsorted(parts.map(of_part).collect::<Option<_>>()?)
     }
 
-    /// A function of its own, so that the sorting algorithm is compiled once for each `T`, not for each caller.
+    /// A function of its own, so that the sorting algorithm is compiled once for each `T`, not for
+    /// each caller.
     fn deciding_unsorted<T: Copy + Ord>(&self, mut values: Vec<(T, u32)>) -> Option<T> {
         values.sort_unstable_by_key(|&(value, _)| Reverse(value));
         self.deciding(&values)

@@ -1,9 +1,10 @@
 //! Members that only exchange heartbeats, stored in as few bytes as possible.
 //!
-//! A [`Raft`] takes more than a kilobyte, but a member of an idle group only needs a few numbers to exchange
-//! heartbeats. So the member *dozes*: these numbers are kept ready, and the rest is [`Stored`]. Other nodes see no
-//! difference. A dozing member sends the same heartbeats, replies and marks, and keeps its lease and its promise not to
-//! vote. It is rebuilt before it handles anything else.
+//! A [`Raft`] takes more than a kilobyte, but a member of an idle group only needs a few numbers to
+//! exchange heartbeats. So the member *dozes*: these numbers are kept ready, and the rest is
+//! [`Stored`]. Other nodes see no difference. A dozing member sends the same heartbeats, replies
+//! and marks, and keeps its lease and its promise not to vote. It is rebuilt before it handles
+//! anything else.
 
 use alloc::boxed::Box;
 use core::time::Duration;
@@ -21,17 +22,18 @@ use crate::marks::NO_MARK;
 use crate::progress::Progress;
 use crate::{Config, Heartbeat, HeartbeatReply, Index, Raft, Role, Term};
 
-/// How long a dozing member waits for another member before it wakes: half an election timeout, so well before a lease ends or
-/// a node counts as lost.
+/// How long a dozing member waits for another member before it wakes: half an election timeout, so
+/// well before a lease ends or a node counts as lost.
 pub(super) fn patience(config: &Config) -> Duration {
     config.election_timeout / 2
 }
 
 /// A dozing leader that sends its own heartbeats.
 ///
-/// It awaits the replies to one round at a time, until all present followers have answered that round or a later one. So its
-/// lease starts at the same rounds as that of an awake leader if replies take less than a heartbeat interval, and otherwise at
-/// earlier ones. It needs no reply from followers on absent nodes, as long as the others are a quorum.
+/// It awaits the replies to one round at a time, until all present followers have answered that
+/// round or a later one. So its lease starts at the same rounds as that of an awake leader if
+/// replies take less than a heartbeat interval, and otherwise at earlier ones. It needs no reply
+/// from followers on absent nodes, as long as the others are a quorum.
 #[derive(Clone, Debug)]
 pub(super) struct DozingLeader {
     pub(super) stored: Stored,
@@ -59,18 +61,21 @@ pub(super) struct DozingLeader {
 #[derive(Clone, Debug)]
 struct Follower {
     id: NodeId,
-    /// Three marks of the follower: the newest one, the newest one when the awaited round was sent, and the newest proved one.
+    /// Three marks of the follower: the newest one, the newest one when the awaited round was sent,
+    /// and the newest proved one.
     mark: u64,
     held: u64,
     proved: u64,
-    /// The group after this one in the last message of the follower's node. Most likely it follows in the next message too.
+    /// The group after this one in the last message of the follower's node. Most likely it follows
+    /// in the next message too.
     next: Place,
     /// Whether it has answered the awaited round or a later one.
     has_answered: bool,
 }
 
 impl DozingLeader {
-    /// Returns false if the member has more to do than to send heartbeats, or if a present follower does not answer them.
+    /// Returns false if the member has more to do than to send heartbeats, or if a present follower
+    /// does not answer them.
     pub(super) fn is_possible(raft: &Raft, absent: Absent, now: Instant) -> bool {
         let answers = |peer: &Progress| {
             is_up_to_date(raft, peer) && now.since(peer.answered) < patience(&raft.config)
@@ -177,8 +182,8 @@ impl DozingLeader {
         }
     }
 
-    /// Handles the reply to a heartbeat. Returns the group that most likely comes next in the message, or nothing if an awake
-    /// member must handle the reply.
+    /// Handles the reply to a heartbeat. Returns the group that most likely comes next in the
+    /// message, or nothing if an awake member must handle the reply.
     pub(super) fn handle_reply(&mut self, from: NodeId, reply: &HeartbeatReply) -> Option<Place> {
         let mut followers = self.followers.iter_mut().enumerate();
         let (at, follower) = followers.find(|(_, follower)| follower.id == from)?;
@@ -244,7 +249,8 @@ impl DozingLeader {
     }
 }
 
-/// A dozing leader that sends no heartbeats, because the nodes of all present followers [support](super::support) it.
+/// A dozing leader that sends no heartbeats, because the nodes of all present followers
+/// [support](super::support) it.
 ///
 /// The [`Peers`] know when its followers last answered.
 #[derive(Clone, Debug)]
@@ -327,12 +333,13 @@ pub(super) struct DozingFollower {
     made: [(u64, Instant); 2],
     /// The member has everything that was committed at this moment. The origin if that is unknown.
     current_at: Instant,
-    /// The first [support round](super::support) in which this node supports the leader. `0` if the leader sends its own
-    /// heartbeats.
+    /// The first [support round](super::support) in which this node supports the leader. `0` if the
+    /// leader sends its own heartbeats.
     pub(super) support_since: u64,
     /// Its position in `MultiRaft::followed`.
     pub(super) followed_at: Place,
-    /// The group after this one in the last message of the leader's node. Most likely it follows in the next message too.
+    /// The group after this one in the last message of the leader's node. Most likely it follows in
+    /// the next message too.
     pub(super) next: Place,
 }
 
@@ -364,7 +371,8 @@ impl DozingFollower {
         }
     }
 
-    /// Counts the support rounds of the leader's node as heartbeats, if this node supports the leader.
+    /// Counts the support rounds of the leader's node as heartbeats, if this node supports the
+    /// leader.
     pub(super) fn count_support(&mut self, granted: &GrantedSupport) {
         if self.support_since == 0 {
             return;

@@ -1,4 +1,5 @@
-//! Which followers of a leader are up to date, and which are absent together with their whole nodes.
+//! Which followers of a leader are up to date, and which are absent together with their whole
+//! nodes.
 
 use quorate_clocks::NodeId;
 
@@ -21,8 +22,8 @@ pub(super) fn is_absent(raft: &Raft, peer: &Progress, peers: &Peers) -> bool {
     is_quiet(peer.answered) && peers.find(peer.id).is_none_or(is_gone)
 }
 
-/// The absent followers of a leader, one bit for each by its position in [`Raft::peers`]. Followers after the 64th always count
-/// as present.
+/// The absent followers of a leader, one bit for each by its position in [`Raft::peers`]. Followers
+/// after the 64th always count as present.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Absent(u64);
 

@@ -1,7 +1,8 @@
 //! A sleeping member, stored in as few bytes as possible.
 //!
-//! A [`Raft`] takes more than a kilobyte, most of it for work in progress: queues, windows and timers. A quiet member has
-//! no such work. About twenty numbers remain, most of them small or close to each other.
+//! A [`Raft`] takes more than a kilobyte, most of it for work in progress: queues, windows and
+//! timers. A quiet member has no such work. About twenty numbers remain, most of them small or
+//! close to each other.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -34,7 +35,8 @@ impl Frozen {
         Self(encode(raft, seed)[..].into())
     }
 
-    /// Rebuilds the member. `template` has its settings, and a plain majority or nobody as founders.
+    /// Rebuilds the member. `template` has its settings, and a plain majority or nobody as
+    /// founders.
     pub(super) fn thaw(&self, template: &Config) -> Raft {
         decode(&self.0, template)
     }
@@ -46,7 +48,8 @@ impl Frozen {
 }
 
 impl Raft {
-    /// Whether this member has no work in progress. Its whole log is committed, durable and applied, and nothing waits.
+    /// Whether this member has no work in progress. Its whole log is committed, durable and
+    /// applied, and nothing waits.
     pub(super) fn is_quiet(&self) -> bool {
         self.is_settled() && (self.role != Role::Leader || self.reads.is_answered())
     }
@@ -82,8 +85,8 @@ impl Raft {
             && self.is_acquainted()
     }
 
-    /// Resets everything that is not stored: what can be computed again, and what has no meaning after a sleep. Returns the
-    /// seed for the random numbers that follow.
+    /// Resets everything that is not stored: what can be computed again, and what has no meaning
+    /// after a sleep. Returns the seed for the random numbers that follow.
     fn reset_for_sleep(&mut self) -> u64 {
         let seed = self.random.next_u64();
         self.random = SplitMix64::new(seed);
@@ -119,13 +122,14 @@ impl Raft {
         seed
     }
 
-    /// Restarts the timers after a sleep. `heard` is when the node of the leader was last heard, which counts as a heartbeat of
-    /// the leader.
+    /// Restarts the timers after a sleep. `heard` is when the node of the leader was last heard,
+    /// which counts as a heartbeat of the leader.
     pub(super) fn wake(&mut self, now: Instant, heard: Option<Instant>) {
         self.advance(now);
         let now = self.now;
         if self.role == Role::Leader {
-            // The followers had no heartbeats to answer, so they get a whole timeout to answer the next.
+            // The followers had no heartbeats to answer, so they get a whole timeout to answer the
+            // next.
             self.quorum_check_at = now + self.config.election_timeout;
             self.heartbeat_at = now;
             self.reads.want_round();
@@ -195,7 +199,8 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
     } = raft;
     let mut packed = Packed(BytesMut::with_capacity(1_000));
     let out = &mut packed;
-    // Instants are stored as their difference to `now`, indexes as their distance from the last one.
+    // Instants are stored as their difference to `now`, indexes as their distance from the last
+    // one.
     let since_now = |at: Instant| difference(now.as_nanos(), at.as_nanos());
     let last = log.last().index.0;
     leader.unwrap_or_default().save(out);
@@ -355,7 +360,8 @@ fn put_membership(membership: &Membership, out: &mut Packed) {
     }
 }
 
-/// Shares `usual`, a plain majority, if the stored membership is the same. Building one takes several allocations.
+/// Shares `usual`, a plain majority, if the stored membership is the same. Building one takes
+/// several allocations.
 fn take_membership(from: &mut Reader<'_>, usual: &Membership) -> Membership {
     let is_plain = take(from);
     if is_plain {

@@ -20,7 +20,8 @@ pub(super) const EVENT: u8 = 4;
 #[derive(Clone, Debug)]
 pub(super) struct Slot {
     pub(super) group: GroupId,
-    /// Counts the groups that have used the slot, so that late receipts of an earlier group are ignored.
+    /// Counts the groups that have used the slot, so that late receipts of an earlier group are
+    /// ignored.
     pub(super) generation: u32,
     /// The queues of `MultiRaft` that contain the group.
     pub(super) queued: u8,
@@ -57,7 +58,8 @@ pub(super) struct Awake {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(super) enum SleepRequest {
     None,
-    /// This leader asked its followers at `at`, in the heartbeats of `round`. Bit n of `agreed` stands for its nth peer.
+    /// This leader asked its followers at `at`, in the heartbeats of `round`. Bit n of `agreed`
+    /// stands for its nth peer.
     Sent {
         round: u64,
         agreed: u64,
@@ -92,7 +94,8 @@ pub(super) struct Groups {
     slots: Vec<Slot>,
     free: Vec<Place>,
     by_id: BTreeMap<GroupId, Place>,
-    /// The place of a group, by the hash of its id. If several groups have the same hash, only `by_id` has all of them.
+    /// The place of a group, by the hash of its id. If several groups have the same hash, only
+    /// `by_id` has all of them.
     hints: Vec<Place>,
 }
 
@@ -166,7 +169,8 @@ impl Groups {
             Some(place) => place,
             None => {
                 if self.slots.len() == self.slots.capacity() {
-                    // Grow by an eighth, not by half: there are many groups, and few are created late.
+                    // Grow by an eighth, not by half: there are many groups, and few are created
+                    // late.
                     self.slots.reserve_exact(self.slots.len() / 8 + 8);
                 }
                 self.slots.push(Slot {

@@ -14,8 +14,9 @@ use crate::{
 
 /// One group of a [`MultiRaft`], inside [`MultiRaft::with`].
 ///
-/// It has the commands of [`Raft`], which run at the time passed to `with`. For methods that only read, it dereferences
-/// to the [`Raft`]. Messages, writes, events and timeouts go through the [`MultiRaft`].
+/// It has the commands of [`Raft`], which run at the time passed to `with`. For methods that only
+/// read, it dereferences to the [`Raft`]. Messages, writes, events and timeouts go through the
+/// [`MultiRaft`].
 ///
 /// ```
 /// use quorate_clocks::{Instant, NodeId};
@@ -49,7 +50,8 @@ impl Deref for Group<'_> {
 }
 
 impl MultiRaft {
-    /// Accesses one group. Commands wake the group, except [`Group::compact`]. Reading its state does not wake it.
+    /// Accesses one group. Commands wake the group, except [`Group::compact`]. Reading its state
+    /// does not wake it.
     ///
     /// # Errors
     ///

@@ -1,7 +1,7 @@
 //! The heartbeats of dozing groups.
 //!
-//! Nodes list their groups in the same order in every message. So each dozing group remembers the group after it, and most
-//! groups of a message are found without a search.
+//! Nodes list their groups in the same order in every message. So each dozing group remembers the
+//! group after it, and most groups of a message are found without a search.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -41,8 +41,8 @@ impl MultiRaft {
         }
     }
 
-    /// Sends the heartbeats of a dozing leader. Returns `false` if the group is awake, perhaps because it was just woken: a
-    /// reply is missing, or it is time to sleep.
+    /// Sends the heartbeats of a dozing leader. Returns `false` if the group is awake, perhaps
+    /// because it was just woken: a reply is missing, or it is time to sleep.
     pub(super) fn beat_dozing(&mut self, place: Place) -> bool {
         let now = self.now;
         let config = &self.config;
@@ -102,7 +102,8 @@ impl MultiRaft {
         }
     }
 
-    /// Handles a reply if its group is at `place` and need not wake. Returns the group that most likely comes next.
+    /// Handles a reply if its group is at `place` and need not wake. Returns the group that most
+    /// likely comes next.
     #[inline]
     fn handle_reply_dozing(
         &mut self,
@@ -238,7 +239,8 @@ impl MultiRaft {
         }
     }
 
-    /// Answers a heartbeat if its group is at `place` and need not wake. Also returns the group that most likely comes next.
+    /// Answers a heartbeat if its group is at `place` and need not wake. Also returns the group
+    /// that most likely comes next.
     #[inline]
     fn answer_dozing(
         &mut self,

@@ -2,47 +2,53 @@
 //!
 //! # How a group goes to sleep
 //!
-//! 1. When the group has been unused for a while and all members have committed all its entries, the leader asks its
-//!    followers in a heartbeat to sleep.
+//! 1. When the group has been unused for a while and all members have committed all its entries,
+//!    the leader asks its followers in a heartbeat to sleep.
 //! 2. A follower that is up to date and has no work goes to sleep, and says so in its reply.
-//! 3. When all followers have said so, the leader sleeps too. It waits for the replies for up to half an election timeout, so
-//!    that groups also sleep if a round trip takes longer than a heartbeat interval.
+//! 3. When all followers have said so, the leader sleeps too. It waits for the replies for up to
+//!    half an election timeout, so that groups also sleep if a round trip takes longer than a
+//!    heartbeat interval.
 //!
-//! Members on nodes that have been silent for an election timeout need not agree, as long as the others are a quorum.
-//! So a node that is down does not keep its groups awake.
+//! Members on nodes that have been silent for an election timeout need not agree, as long as the
+//! others are a quorum. So a node that is down does not keep its groups awake.
 //!
 //! # How it wakes up
 //!
-//! Any command wakes a member, and so does any message for its group. The member then wakes the others: a leader sends
-//! heartbeats until they answer, and a follower with a command sends its leader a wake-up. If that is lost, the follower stands
-//! for election after a while, its request wakes the leader, and the leader's next heartbeat ends the election.
+//! Any command wakes a member, and so does any message for its group. The member then wakes the
+//! others: a leader sends heartbeats until they answer, and a follower with a command sends its
+//! leader a wake-up. If that is lost, the follower stands for election after a while, its request
+//! wakes the leader, and the leader's next heartbeat ends the election.
 //!
-//! While groups sleep, the nodes show each other that they are alive, once in a heartbeat interval for all groups. If a node is
-//! silent for an election timeout or has restarted, the groups that it leads wake up and elect another leader. The leaders of its
-//! followers wake up too: when the node falls silent, to check their quorum, and when it returns, to bring it up to date.
+//! While groups sleep, the nodes show each other that they are alive, once in a heartbeat interval
+//! for all groups. If a node is silent for an election timeout or has restarted, the groups that it
+//! leads wake up and elect another leader. The leaders of its followers wake up too: when the node
+//! falls silent, to check their quorum, and when it returns, to bring it up to date.
 //!
 //! # Why it is safe
 //!
-//! *Raft's guarantees do not depend on time, except leases.* To all others, a sleeping member is one whose timers are late and
-//! whose messages are delayed. Raft allows both without bound. Whatever a member must remember is kept exactly: term, vote, log,
-//! commit index, the number of the last round, and how long its promise to a leader lasts. All of it is durable where it must be
-//! before the member may sleep.
+//! *Raft's guarantees do not depend on time, except leases.* To all others, a sleeping member is
+//! one whose timers are late and whose messages are delayed. Raft allows both without bound.
+//! Whatever a member must remember is kept exactly: term, vote, log, commit index, the number of
+//! the last round, and how long its promise to a leader lasts. All of it is durable where it must
+//! be before the member may sleep.
 //!
-//! *A lease ends during the sleep.* A lease starts when the leader sends a round of heartbeats that a majority then
-//! answers (thesis §6.4.1). Signs of life between nodes do not count as answers. After a sleep, a leader has a lease
-//! again once a majority has answered a new round. The followers' promises run out on their own clocks, which continue
-//! during the sleep.
+//! *A lease ends during the sleep.* A lease starts when the leader sends a round of heartbeats that
+//! a majority then answers (thesis §6.4.1). Signs of life between nodes do not count as answers.
+//! After a sleep, a leader has a lease again once a majority has answered a new round. The
+//! followers' promises run out on their own clocks, which continue during the sleep.
 //!
-//! *Signs of life can only prevent an election.* A waking member treats the last one from its leader's node as the last
-//! heartbeat, and refuses votes for an election timeout after that. Refusing a vote is always safe. So a member that
-//! did not notice that the others fell asleep cannot depose a live leader. If the leader no longer leads, the member's
-//! own election timer runs from that last sign of life.
+//! *Signs of life can only prevent an election.* A waking member treats the last one from its
+//! leader's node as the last heartbeat, and refuses votes for an election timeout after that.
+//! Refusing a vote is always safe. So a member that did not notice that the others fell asleep
+//! cannot depose a live leader. If the leader no longer leads, the member's own election timer runs
+//! from that last sign of life.
 //!
-//! *No lost wake-up is lost forever.* A leader that is awake sends heartbeats, and each of them wakes a follower. A
-//! follower sleeps only while its leader's node shows that it is alive. Until that node restarts, its member either
-//! sleeps as the leader, or is awake and sends heartbeats to its followers, or follows another leader, which sends
-//! heartbeats to all members whose nodes are alive. One case remains: a leader that was [removed](MultiRaft::remove)
-//! from its node wakes its followers once. If that message is lost, they sleep until they are used.
+//! *No lost wake-up is lost forever.* A leader that is awake sends heartbeats, and each of them
+//! wakes a follower. A follower sleeps only while its leader's node shows that it is alive. Until
+//! that node restarts, its member either sleeps as the leader, or is awake and sends heartbeats to
+//! its followers, or follows another leader, which sends heartbeats to all members whose nodes are
+//! alive. One case remains: a leader that was [removed](MultiRaft::remove) from its node wakes its
+//! followers once. If that message is lost, they sleep until they are used.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -58,7 +64,8 @@ use super::{MultiRaft, Place};
 use crate::progress::Progress;
 use crate::{Heartbeat, HeartbeatReply, Message, Raft, Role};
 
-/// Queues with a larger capacity, and a wheel that had more timers, are freed when they become empty.
+/// Queues with a larger capacity, and a wheel that had more timers, are freed when they become
+/// empty.
 const MAX_IDLE_CAPACITY: usize = 1_024;
 
 /// The number of bits in [`SleepRequest::Sent`]. Larger groups never sleep.
@@ -115,11 +122,13 @@ impl MultiRaft {
                 // Another heartbeat would wake followers that have agreed.
                 return;
             }
-            // A follower did not agree. Wait before asking again, or the others would sleep and wake at every beat.
+            // A follower did not agree. Wait before asking again, or the others would sleep and
+            // wake at every beat.
             awake.used_at = now;
         }
         let raft = &mut awake.raft;
-        // Groups send their heartbeats together. One that has just sent a round for a read waits for the next beat.
+        // Groups send their heartbeats together. One that has just sent a round for a read waits
+        // for the next beat.
         if raft.heartbeat_at <= now + interval / 2 {
             raft.heartbeat_at = raft.heartbeat_at.min(now);
         }
@@ -212,7 +221,8 @@ impl MultiRaft {
 
 /// Going to sleep.
 impl MultiRaft {
-    /// Puts a group to sleep if this follower has agreed to, or if all present followers of this leader have.
+    /// Puts a group to sleep if this follower has agreed to, or if all present followers of this
+    /// leader have.
     pub(super) fn try_to_sleep(&mut self, place: Place) {
         let Some(awake) = self.groups.awake(place) else {
             return;
@@ -388,8 +398,9 @@ impl MultiRaft {
         }
     }
 
-    /// Wakes the groups that this node leads and in which `id` is a follower: those that sleep, and those that doze
-    /// while `id` is absent. Unless `led_only`, also wakes the sleeping groups that `id` leads.
+    /// Wakes the groups that this node leads and in which `id` is a follower: those that sleep, and
+    /// those that doze while `id` is absent. Unless `led_only`, also wakes the sleeping groups that
+    /// `id` leads.
     pub(super) fn wake_groups_shared_with(&mut self, id: NodeId, led_only: bool) {
         let me = self.config.groups.id;
         for place in self.groups.places() {
@@ -410,7 +421,8 @@ impl MultiRaft {
     }
 }
 
-/// The nodes that must be alive while a group sleeps: those of the followers if it is led here, otherwise that of the leader.
+/// The nodes that must be alive while a group sleeps: those of the followers if it is led here,
+/// otherwise that of the leader.
 fn watched(raft: &Raft) -> impl Iterator<Item = NodeId> {
     let leads = raft.role == Role::Leader;
     let followers = raft.peers.iter().map(|peer| peer.id);

@@ -8,7 +8,8 @@ use super::group::{EVENT, State, WRITE};
 use super::{CreateError, GroupId, MultiRaft, Place, UnknownGroup};
 use crate::{Config, Raft};
 
-/// A driver that was written for one [`Raft`] can run each group, while this node keeps the timers and shares the heartbeats.
+/// A driver that was written for one [`Raft`] can run each group, while this node keeps the timers
+/// and shares the heartbeats.
 ///
 /// ```
 /// use quorate_clocks::{Instant, NodeId};
@@ -37,12 +38,13 @@ use crate::{Config, Raft};
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 impl MultiRaft {
-    /// Like [`create`](Self::create), with a member that you have started, for example to [identify](Raft::identify) it.
+    /// Like [`create`](Self::create), with a member that you have started, for example to
+    /// [identify](Raft::identify) it.
     ///
     /// # Errors
     ///
-    /// Those of `create`, and if the member has other settings than [`MultiConfig::groups`](super::MultiConfig::groups), besides
-    /// its founders.
+    /// Those of `create`, and if the member has other settings than
+    /// [`MultiConfig::groups`](super::MultiConfig::groups), besides its founders.
     pub fn insert(&mut self, group: GroupId, raft: Raft, now: Instant) -> Result<(), CreateError> {
         self.advance(now);
         self.check_room(group)?;
@@ -60,8 +62,9 @@ impl MultiRaft {
 
     /// Wakes a group, and passes its member to `turn`, which must return the same member.
     ///
-    /// `turn` can give the member messages and commands, and take its outputs. The remaining outputs come from this node. Take the
-    /// writes of a group always here or always from [`poll_write`](Self::poll_write), because a receipt also confirms earlier writes.
+    /// `turn` can give the member messages and commands, and take its outputs. The remaining
+    /// outputs come from this node. Take the writes of a group always here or always from
+    /// [`poll_write`](Self::poll_write), because a receipt also confirms earlier writes.
     ///
     /// # Errors
     ///
@@ -77,7 +80,8 @@ impl MultiRaft {
         lent.ok_or(UnknownGroup { group })
     }
 
-    /// A small number that stands for a group until it is removed. Another group can get the number afterwards.
+    /// A small number that stands for a group until it is removed. Another group can get the number
+    /// afterwards.
     #[doc(hidden)]
     #[inline]
     pub fn place(&self, group: GroupId) -> Option<u32> {
@@ -113,7 +117,8 @@ impl MultiRaft {
         self.wake(place);
     }
 
-    /// The next group with a write or an event, for a driver that takes them in [`lend`](Self::lend).
+    /// The next group with a write or an event, for a driver that takes them in
+    /// [`lend`](Self::lend).
     ///
     /// The group is named again after its next input or loan, if something is left.
     pub fn poll_busy(&mut self) -> Option<GroupId> {

@@ -1,11 +1,12 @@
 //! Thousands of Raft groups on one node.
 //!
-//! A store that is split into ranges runs a Raft group for each range, and each node is a member of thousands of groups. Most
-//! groups are idle. If every group had its own timers, messages and queues, idle groups would cost more than busy ones: 10,000
-//! groups on three nodes with ten heartbeats per second send 400,000 messages per second that say nothing.
+//! A store that is split into ranges runs a Raft group for each range, and each node is a member of
+//! thousands of groups. Most groups are idle. If every group had its own timers, messages and
+//! queues, idle groups would cost more than busy ones: 10,000 groups on three nodes with ten
+//! heartbeats per second send 400,000 messages per second that say nothing.
 //!
-//! A [`MultiRaft`] runs all groups of a node. Each group behaves like a [`Raft`](crate::Raft) of its own, but they share the
-//! work:
+//! A [`MultiRaft`] runs all groups of a node. Each group behaves like a [`Raft`](crate::Raft) of
+//! its own, but they share the work:
 //!
 //! | a group that | costs |
 //! |---|---|
@@ -17,8 +18,8 @@
 //!
 //! # The loop
 //!
-//! Drive it like one `Raft`. [`poll_write`](MultiRaft::poll_write) numbers the writes of all groups in one sequence, so that they
-//! can share a log, and one sync makes all of them durable.
+//! Drive it like one `Raft`. [`poll_write`](MultiRaft::poll_write) numbers the writes of all groups
+//! in one sequence, so that they can share a log, and one sync makes all of them durable.
 //!
 //! ```
 //! use std::collections::VecDeque;

@@ -1,9 +1,10 @@
 //! Cheap heartbeats between two uses of a group.
 //!
-//! If thousands of groups are each used now and then, they send several heartbeats for each command. An awake member spreads
-//! the numbers for a heartbeat over many cache lines. So a member *naps* as soon as it has no work: it [dozes](super::doze), but
-//! its [`Raft`] stays whole, and waking only copies a few numbers back. The member is frozen when its group has not been used
-//! for an election timeout.
+//! If thousands of groups are each used now and then, they send several heartbeats for each
+//! command. An awake member spreads the numbers for a heartbeat over many cache lines. So a member
+//! *naps* as soon as it has no work: it [dozes](super::doze), but its [`Raft`] stays whole, and
+//! waking only copies a few numbers back. The member is frozen when its group has not been used for
+//! an election timeout.
 
 use alloc::boxed::Box;
 use core::time::Duration;
@@ -17,7 +18,8 @@ use super::group::{SleepRequest, State};
 use super::{MultiRaft, Place};
 use crate::{Config, Raft, Role};
 
-/// Maximum number of naps of a member in a heartbeat interval. Further ones would cost more than the heartbeat of an awake member.
+/// Maximum number of naps of a member in a heartbeat interval. Further ones would cost more than
+/// the heartbeat of an awake member.
 const MAX_NAPS: u8 = 12;
 
 /// The [`Raft`] of a dozing member, as it was when the member began to doze.
@@ -85,7 +87,8 @@ impl MultiRaft {
         {
             return;
         }
-        // A nap must lose nothing that an awake member knows: no round or mark may be in flight that a dozing one cannot keep.
+        // A nap must lose nothing that an awake member knows: no round or mark may be in flight
+        // that a dozing one cannot keep.
         if raft.role == Role::Leader {
             let round = raft.reads.round();
             if raft.reads.is_answered()

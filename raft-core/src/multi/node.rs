@@ -18,9 +18,10 @@ use crate::{Config, Membership, Message, Raft, Recovered, Role, StartError};
 
 /// Many Raft groups on one node, without I/O.
 ///
-/// It has the methods of [`Raft`]; messages, writes and events name their group. Its cost depends on the groups that
-/// have work: it has one deadline for all groups, sends heartbeats to the same node in one message, and keeps an unused
-/// group in a few hundred bytes. The [module](super) shows a driver.
+/// It has the methods of [`Raft`]; messages, writes and events name their group. Its cost depends
+/// on the groups that have work: it has one deadline for all groups, sends heartbeats to the same
+/// node in one message, and keeps an unused group in a few hundred bytes. The [module](super) shows
+/// a driver.
 ///
 /// ```
 /// use bytes::Bytes;
@@ -49,20 +50,23 @@ use crate::{Config, Membership, Message, Raft, Recovered, Role, StartError};
 #[derive(Clone, Debug)]
 pub struct MultiRaft {
     pub(super) config: MultiConfig,
-    /// The settings from which members are rebuilt. Its founders are those of the first group, and other groups share them if they can.
+    /// The settings from which members are rebuilt. Its founders are those of the first group, and
+    /// other groups share them if they can.
     pub(super) template: Config,
     seed: u64,
     /// The latest instant of any call.
     pub(super) now: Instant,
     pub(super) groups: Groups,
-    /// Timers of groups that are awake and not led here, and of supported leaders that will sleep. They may fire too early.
+    /// Timers of groups that are awake and not led here, and of supported leaders that will sleep.
+    /// They may fire too early.
     pub(super) wheel: TimingWheel<Place>,
     /// The largest number of timers since the wheel was created.
     pub(super) most_timers: usize,
     /// Awake and dozing groups that are led here. All send their heartbeats at `beat_at`.
     pub(super) led: Vec<Place>,
     pub(super) beat_at: Instant,
-    /// Dozing groups whose leader on another node sends them heartbeats. None of them times out before `followed_due`.
+    /// Dozing groups whose leader on another node sends them heartbeats. None of them times out
+    /// before `followed_due`.
     pub(super) followed: Vec<Place>,
     pub(super) followed_due: Instant,
     /// Draws the marks of dozing followers.
@@ -98,8 +102,8 @@ pub(super) struct InFlight {
 impl MultiRaft {
     /// A node without groups.
     ///
-    /// `seed` drives the election timeouts. Use a different seed for every node and after every restart: other nodes
-    /// detect a restart by the new seed.
+    /// `seed` drives the election timeouts. Use a different seed for every node and after every
+    /// restart: other nodes detect a restart by the new seed.
     ///
     /// # Errors
     ///
@@ -146,7 +150,8 @@ impl MultiRaft {
 
     /// Adds a new group, or one that was recovered from disk.
     ///
-    /// `founders` are the [founders](Config::founders) of the group, or the default (nobody) if this node joins it later.
+    /// `founders` are the [founders](Config::founders) of the group, or the default (nobody) if
+    /// this node joins it later.
     ///
     /// # Errors
     ///
@@ -197,22 +202,24 @@ impl MultiRaft {
         self.schedule(place);
     }
 
-    /// Removes a group from this node. Late messages for it are dropped, and it cannot be created again.
+    /// Removes a group from this node. Late messages for it are dropped, and it cannot be created
+    /// again.
     ///
-    /// Call this if the node is no longer a member of the group, or if the group is deleted on all nodes. Messages, writes and
-    /// events that were not polled are lost. If this node led the group, the other members elect a new leader.
+    /// Call this if the node is no longer a member of the group, or if the group is deleted on all
+    /// nodes. Messages, writes and events that were not polled are lost. If this node led the
+    /// group, the other members elect a new leader.
     ///
     /// # Errors
     ///
-    /// If the group does not exist here. The group then still counts as removed, so after a restart a driver can remove
-    /// the same groups again.
+    /// If the group does not exist here. The group then still counts as removed, so after a restart
+    /// a driver can remove the same groups again.
     pub fn remove(&mut self, group: GroupId, now: Instant) -> Result<(), UnknownGroup> {
         self.remember_removed(group);
         self.take(group, now).map(drop)
     }
 
-    /// Like [`remove`](Self::remove), but returns the member with the outputs that were not polled. The group can be created again, for
-    /// example from its disk.
+    /// Like [`remove`](Self::remove), but returns the member with the outputs that were not polled.
+    /// The group can be created again, for example from its disk.
     ///
     /// # Errors
     ///
@@ -271,7 +278,8 @@ impl MultiRaft {
         &self.config
     }
 
-    /// Handles a message of another node. Stale, unknown and malformed messages are dropped and counted.
+    /// Handles a message of another node. Stale, unknown and malformed messages are dropped and
+    /// counted.
     pub fn handle_message(&mut self, from: NodeId, parcel: Parcel, now: Instant) {
         self.advance(now);
         if from == self.config.groups.id {
@@ -351,16 +359,17 @@ impl MultiRaft {
         self.handle_some_timeouts(usize::MAX, now);
     }
 
-    /// Like [`handle_timeout`](Self::handle_timeout), but at most `most` groups stand for election or repeat a request. The others stay
-    /// due. Heartbeats are not limited.
+    /// Like [`handle_timeout`](Self::handle_timeout), but at most `most` groups stand for election
+    /// or repeat a request. The others stay due. Heartbeats are not limited.
     ///
-    /// Handle the messages that have arrived between two calls. If thousands of groups elect at once, their answers otherwise take
-    /// longer than an election timeout, and all begin again.
+    /// Handle the messages that have arrived between two calls. If thousands of groups elect at
+    /// once, their answers otherwise take longer than an election timeout, and all begin again.
     pub fn handle_some_timeouts(&mut self, mut most: usize, now: Instant) {
         self.advance(now);
         self.miss_leaders();
         self.handle_timers(&mut most);
-        // A timer may make a group a leader here, which needs a beat. A beat may wake groups whose timers are due.
+        // A timer may make a group a leader here, which needs a beat. A beat may wake groups whose
+        // timers are due.
         while self.needs_beats() && self.now >= self.beat_at {
             self.beat();
             self.handle_timers(&mut most);
@@ -413,7 +422,8 @@ impl MultiRaft {
         }
     }
 
-    /// The driver cannot reach `to`. Awake groups that are led here stop streaming to it until it answers.
+    /// The driver cannot reach `to`. Awake groups that are led here stop streaming to it until it
+    /// answers.
     pub fn handle_unreachable(&mut self, to: NodeId, now: Instant) {
         self.advance(now);
         if self.peers.find(to).is_none() || !self.peers.note_unreachable(to, self.now) {

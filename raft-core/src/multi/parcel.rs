@@ -6,7 +6,8 @@ use core::fmt;
 
 use crate::{Heartbeat, HeartbeatReply, Message, Term};
 
-/// The id of a group. It must be the same on all members, and must never be reused for another group.
+/// The id of a group. It must be the same on all members, and must never be reused for another
+/// group.
 ///
 /// ```
 /// use quorate_raft_core::multi::GroupId;
@@ -49,11 +50,13 @@ pub enum Parcel {
     /// Any message of one group, except heartbeats and their replies.
     #[allow(missing_docs)]
     Group { group: GroupId, message: Message },
-    /// Heartbeats of many groups, and replies to heartbeats. Also shows that the sending node is alive.
+    /// Heartbeats of many groups, and replies to heartbeats. Also shows that the sending node is
+    /// alive.
     Beats(Box<Beats>),
 }
 
-/// The heartbeats from the groups of one node to another, and the replies to the heartbeats of that node.
+/// The heartbeats from the groups of one node to another, and the replies to the heartbeats of that
+/// node.
 ///
 /// Only [`MultiRaft`](super::MultiRaft) and the decoder of [`Parcel`] make and read it.
 ///
@@ -64,9 +67,11 @@ pub enum Parcel {
 /// ```
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Beats {
-    /// A random number that the sender drew when it started, so that the receiver notices a restart.
+    /// A random number that the sender drew when it started, so that the receiver notices a
+    /// restart.
     pub(super) life: u64,
-    /// The sender has sleeping groups that rely on the receiver, and expects a message in every heartbeat interval.
+    /// The sender has sleeping groups that rely on the receiver, and expects a message in every
+    /// heartbeat interval.
     pub(super) is_watching: bool,
     pub(super) heartbeats: Vec<GroupHeartbeat>,
     pub(super) replies: Vec<GroupReply>,
@@ -79,8 +84,8 @@ pub struct Beats {
 }
 
 impl Beats {
-    /// The number of heartbeats, replies and wake-ups. The shared heartbeat of many groups counts as one, and so does each
-    /// group that begins or ceases to share it.
+    /// The number of heartbeats, replies and wake-ups. The shared heartbeat of many groups counts
+    /// as one, and so does each group that begins or ceases to share it.
     pub fn len(&self) -> usize {
         let round = self.support_round.as_ref().map_or(0, SupportRound::len);
         let reply = self.support_reply.as_ref().map_or(0, SupportReply::len);
@@ -138,7 +143,8 @@ pub(super) struct SupportChange {
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct SupportReply {
     pub(super) epoch: u64,
-    /// The round that this answers. `0` if the sender cannot continue the epoch and supports nothing.
+    /// The round that this answers. `0` if the sender cannot continue the epoch and supports
+    /// nothing.
     pub(super) round: u64,
     /// Groups whose support was requested, but which the sender does not support.
     pub(super) withdrawn: Vec<GroupId>,

@@ -1,5 +1,5 @@
-//! The other nodes: whether they are alive, what is sent to them next, and the [support](super::support) between them and
-//! this node.
+//! The other nodes: whether they are alive, what is sent to them next, and the
+//! [support](super::support) between them and this node.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -26,14 +26,15 @@ pub(super) struct Peer {
     pub(super) heard: Instant,
     /// The node was watched, but not heard for an election timeout.
     pub(super) is_silent: bool,
-    /// The number of groups that must know whether the node is alive: groups that sleep here and that it leads or follows in,
-    /// and dozing groups that wait for its return.
+    /// The number of groups that must know whether the node is alive: groups that sleep here and
+    /// that it leads or follows in, and dozing groups that wait for its return.
     pub(super) watching: u32,
     /// The node watches this node, and expects a message in this heartbeat interval.
     is_watched: bool,
     /// Send a message even if it is empty.
     is_due: bool,
-    /// The driver reported that the node is unreachable. Reset at each beat, so that groups are told at most once in between.
+    /// The driver reported that the node is unreachable. Reset at each beat, so that groups are
+    /// told at most once in between.
     is_unreachable: bool,
     /// The next message.
     pub(super) out: Beats,
@@ -72,7 +73,8 @@ pub(super) struct Peers {
     epochs: SplitMix64,
     /// The next support round. All nodes are sent the same round.
     round: u64,
-    /// The newest proving round: once all nodes have answered it, their earlier answers prove how current they are.
+    /// The newest proving round: once all nodes have answered it, their earlier answers prove how
+    /// current they are.
     proving: u64,
     /// Whether support is requested from any node.
     requests_support: bool,
@@ -254,7 +256,8 @@ impl Peers {
         let was_silent = core::mem::replace(&mut peer.is_silent, false);
         let before = peer.life.replace(beats.life);
         if before.is_some_and(|life| life != beats.life) {
-            // Groups that rely on the old life must not count this as its sign of life. So `heard` stays.
+            // Groups that rely on the old life must not count this as its sign of life. So `heard`
+            // stays.
             return Liveness::Restarted;
         }
         peer.heard = now;
@@ -301,7 +304,8 @@ impl Peers {
         silent
     }
 
-    /// Begins a heartbeat interval, in which every node that is watched or watches is sent a message.
+    /// Begins a heartbeat interval, in which every node that is watched or watches is sent a
+    /// message.
     pub(super) fn beat(&mut self) {
         self.is_watched = false;
         for peer in &mut self.list {
@@ -359,7 +363,8 @@ impl Peers {
         self.get(of, now).requested = RequestedSupport::new(epoch);
     }
 
-    /// The nodes whose reply is missing for `patience`, and those whose next round would exceed the limit of a message.
+    /// The nodes whose reply is missing for `patience`, and those whose next round would exceed the
+    /// limit of a message.
     pub(super) fn unsupportive(&self, patience: Duration, now: Instant) -> Vec<NodeId> {
         let is_lost = |peer: &&Peer| {
             let missed = peer.requested.missed_since();
@@ -373,7 +378,8 @@ impl Peers {
             .collect()
     }
 
-    /// Adds the next support round to the message of each node that needs one. Sends messages that are full.
+    /// Adds the next support round to the message of each node that needs one. Sends messages that
+    /// are full.
     pub(super) fn add_support_rounds(
         &mut self,
         now: Instant,

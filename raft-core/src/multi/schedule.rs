@@ -9,7 +9,8 @@ use super::parcel::{GroupHeartbeat, GroupReply};
 use super::{GroupPersist, MultiEvent, MultiRaft, NOWHERE, Parcel, Place};
 use crate::{Message, Role};
 
-/// Later instants count as this one. Otherwise the next deadline would overflow and be due at once, forever.
+/// Later instants count as this one. Otherwise the next deadline would overflow and be due at once,
+/// forever.
 const LATEST: Instant = Instant::from_nanos(u64::MAX / 2);
 
 impl MultiRaft {
@@ -17,7 +18,8 @@ impl MultiRaft {
         self.now = self.now.max(now.min(LATEST));
     }
 
-    /// Updates the timer and the queues of an awake group. Call this after every call to its [`Raft`](crate::Raft).
+    /// Updates the timer and the queues of an awake group. Call this after every call to its
+    /// [`Raft`](crate::Raft).
     pub(super) fn schedule(&mut self, place: Place) {
         let Some(awake) = self.groups.awake(place) else {
             return;
@@ -29,7 +31,8 @@ impl MultiRaft {
         } else {
             awake.raft.poll_timeout()
         };
-        // A timer that fires too early is set again then. That is cheaper than to move it each time.
+        // A timer that fires too early is set again then. That is cheaper than to move it each
+        // time.
         if let Some(due) = due
             && awake.timer.is_none_or(|(_, set)| due < set)
         {
@@ -102,7 +105,8 @@ impl MultiRaft {
         }
     }
 
-    /// When to call [`handle_timeout`](Self::handle_timeout) next. `None` if all groups sleep and have no other members.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next. `None` if all groups sleep and
+    /// have no other members.
     pub fn poll_timeout(&self) -> Option<Instant> {
         let beat = self.needs_beats().then_some(self.beat_at);
         let followed = (!self.followed.is_empty()).then_some(self.followed_due);
@@ -112,7 +116,8 @@ impl MultiRaft {
             .min()
     }
 
-    /// The next message to send. Heartbeats come last, so that one message has those of as many groups as possible.
+    /// The next message to send. Heartbeats come last, so that one message has those of as many
+    /// groups as possible.
     pub fn poll_transmit(&mut self) -> Option<Transmit<Parcel>> {
         loop {
             if let Some(transmit) = self.outbox.pop_front() {
@@ -198,7 +203,8 @@ impl MultiRaft {
         }
     }
 
-    /// The next write to make durable. The receipts count the writes of all groups in one sequence, as a shared log needs it.
+    /// The next write to make durable. The receipts count the writes of all groups in one sequence,
+    /// as a shared log needs it.
     pub fn poll_write(&mut self) -> Option<Write<GroupPersist>> {
         while let Some(&place) = self.to_write.front() {
             let slot = self.groups.slot(place);

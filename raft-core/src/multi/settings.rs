@@ -24,22 +24,24 @@ use crate::{Config, Event, Persist, StartError};
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct MultiConfig {
-    /// The settings of every group. [`founders`](Config::founders) is ignored: each group has its own.
+    /// The settings of every group. [`founders`](Config::founders) is ignored: each group has its
+    /// own.
     pub groups: Config,
-    /// A group goes to sleep if it is not used for this long. `None` disables sleep. One second by default.
+    /// A group goes to sleep if it is not used for this long. `None` disables sleep. One second by
+    /// default.
     ///
     /// Must be equal on all nodes: the node of the leader decides when a group sleeps.
     pub hibernate_after: Option<Duration>,
     /// Maximum number of groups. 1,048,576 by default.
     pub max_groups: u32,
-    /// Maximum number of heartbeats and replies in one message; more are sent in further messages. At least 1; 4,096 by
-    /// default.
+    /// Maximum number of heartbeats and replies in one message; more are sent in further messages.
+    /// At least 1; 4,096 by default.
     pub max_beats: usize,
-    /// Maximum number of unknown groups that wait to be reported as [`MultiEvent::Unknown`]. Others are only counted. 1,024 by
-    /// default.
+    /// Maximum number of unknown groups that wait to be reported as [`MultiEvent::Unknown`]. Others
+    /// are only counted. 1,024 by default.
     pub max_unknown: usize,
-    /// Maximum number of removed groups that are remembered, so that late messages do not bring them back. The oldest are
-    /// forgotten first. 65,536 by default.
+    /// Maximum number of removed groups that are remembered, so that late messages do not bring
+    /// them back. The oldest are forgotten first. 65,536 by default.
     pub max_removed: usize,
 }
 

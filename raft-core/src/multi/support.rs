@@ -1,33 +1,37 @@
 //! One heartbeat for all quiet groups that one node leads and another follows in.
 //!
-//! Two nodes can share thousands of groups in which nothing happens. Their heartbeats would all say the same. So the node of
-//! the leaders asks the other node once for each group to *support* it. From then on it sends one *support round* in each
-//! heartbeat interval: "I still lead all groups that you support". The reply means "I still follow in all of them". Each group
-//! treats the round as its own heartbeat, and the reply as that of its follower. (CockroachDB also bases the leases of many
-//! groups on the liveness of whole nodes.)
+//! Two nodes can share thousands of groups in which nothing happens. Their heartbeats would all say
+//! the same. So the node of the leaders asks the other node once for each group to *support* it.
+//! From then on it sends one *support round* in each heartbeat interval: "I still lead all groups
+//! that you support". The reply means "I still follow in all of them". Each group treats the round
+//! as its own heartbeat, and the reply as that of its follower. (CockroachDB also bases the leases
+//! of many groups on the liveness of whole nodes.)
 //!
 //! # Why it is safe
 //!
 //! Both nodes always agree on the groups that a round speaks for:
 //!
-//! * Rounds are numbered. A round contains every change (a group begins or ends) since the newest round that the receiver has
-//!   answered. So a node that accepts a round has made all earlier changes, whatever was lost. It drops late and repeated
-//!   rounds.
-//! * A follower that stops supporting a group, for whatever reason, names the group in every reply until the leader's node
-//!   ends the support. So a reply speaks for all supported groups that it does not name.
-//! * If the two nodes may disagree, all support between them ends. New support has a new *epoch*, a random number, and nothing
-//!   said in another epoch counts. This happens if a reply is missing for half an election timeout, if a round is missing for a
-//!   whole one, if either node restarts, and if a message would become too long.
+//! * Rounds are numbered. A round contains every change (a group begins or ends) since the newest
+//!   round that the receiver has answered. So a node that accepts a round has made all earlier
+//!   changes, whatever was lost. It drops late and repeated rounds.
+//! * A follower that stops supporting a group, for whatever reason, names the group in every reply
+//!   until the leader's node ends the support. So a reply speaks for all supported groups that it
+//!   does not name.
+//! * If the two nodes may disagree, all support between them ends. New support has a new *epoch*, a
+//!   random number, and nothing said in another epoch counts. This happens if a reply is missing
+//!   for half an election timeout, if a round is missing for a whole one, if either node restarts,
+//!   and if a message would become too long.
 //!
 //! So the guarantees of single heartbeats hold:
 //!
-//! * A lease starts when an answered round was sent. Every follower promised then not to vote for another leader, and a follower
-//!   that withdraws its support keeps this promise from the last round that it accepted. The lease ends before any of them
-//!   votes (thesis §6.4.1).
-//! * A leader that steps down, or whose group is removed from its node, ends its support in the next round. Its followers count
-//!   their election timeout from the round before, even though the node is alive.
-//! * A leader whose follower's node does not answer for half an election timeout sends its own heartbeats again, and checks its
-//!   quorum, counting from the last reply.
+//! * A lease starts when an answered round was sent. Every follower promised then not to vote for
+//!   another leader, and a follower that withdraws its support keeps this promise from the last
+//!   round that it accepted. The lease ends before any of them votes (thesis §6.4.1).
+//! * A leader that steps down, or whose group is removed from its node, ends its support in the
+//!   next round. Its followers count their election timeout from the round before, even though the
+//!   node is alive.
+//! * A leader whose follower's node does not answer for half an election timeout sends its own
+//!   heartbeats again, and checks its quorum, counting from the last reply.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -38,7 +42,8 @@ use super::GroupId;
 use super::parcel::{SupportChange, SupportReply, SupportRound};
 use crate::Term;
 
-/// Limit of [`GrantedSupport::answered`]. A proof that takes more rounds than this is too old to be useful.
+/// Limit of [`GrantedSupport::answered`]. A proof that takes more rounds than this is too old to be
+/// useful.
 const MAX_ANSWERED: usize = 32;
 
 /// A queue with a larger capacity is freed when it becomes empty.
@@ -48,14 +53,16 @@ const MAX_IDLE_CAPACITY: usize = 64;
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct RequestedSupport {
     pub(super) epoch: u64,
-    /// The newest answered round. All support requested up to this round is granted, unless it was withdrawn.
+    /// The newest answered round. All support requested up to this round is granted, unless it was
+    /// withdrawn.
     pub(super) answered: u64,
     /// The round whose reply is awaited, and when it was sent.
     awaited: (u64, Instant),
-    /// When the newest awaited round that was answered was sent. Each supported group treats this as an answered heartbeat.
+    /// When the newest awaited round that was answered was sent. Each supported group treats this
+    /// as an answered heartbeat.
     pub(super) confirmed_at: Instant,
-    /// The value of `answered` when the current proving round was sent, and the newest proved one. See
-    /// [`SupportRound::proved`].
+    /// The value of `answered` when the current proving round was sent, and the newest proved one.
+    /// See [`SupportRound::proved`].
     held: u64,
     proved: u64,
     /// Changes that the other node has not acknowledged, oldest first.
@@ -115,7 +122,8 @@ impl RequestedSupport {
         (self.answered < round && !self.is_idle()).then_some(sent_at)
     }
 
-    /// Makes the next round. `proves` says that all nodes have answered the last proving round, and that this is the next one.
+    /// Makes the next round. `proves` says that all nodes have answered the last proving round, and
+    /// that this is the next one.
     pub(super) fn next_round(&mut self, round: u64, proves: bool, now: Instant) -> SupportRound {
         if proves {
             self.proved = self.held;
@@ -173,7 +181,8 @@ pub(super) struct GrantedSupport {
     withdrawn: BTreeSet<GroupId>,
     /// Answered rounds, and when they were answered.
     answered: VecDeque<(u64, Instant)>,
-    /// The newest answered round that is proved: supported groups have all that was committed when it was answered.
+    /// The newest answered round that is proved: supported groups have all that was committed when
+    /// it was answered.
     proved: (u64, Instant),
 }
 
@@ -214,7 +223,8 @@ impl GrantedSupport {
         self.epoch
     }
 
-    /// Forgets everything except which rounds are old. The caller has ended the support of all groups.
+    /// Forgets everything except which rounds are old. The caller has ended the support of all
+    /// groups.
     pub(super) fn restart(&mut self, epoch: u64) {
         *self = Self {
             epoch,
@@ -233,7 +243,8 @@ impl GrantedSupport {
         self.groups = self.groups.saturating_sub(1);
     }
 
-    /// Tells the other node in every reply that the group is not supported, until [`forget`](Self::forget).
+    /// Tells the other node in every reply that the group is not supported, until
+    /// [`forget`](Self::forget).
     pub(super) fn withdraw(&mut self, group: GroupId) {
         self.withdrawn.insert(group);
     }
@@ -264,7 +275,8 @@ impl GrantedSupport {
         }
     }
 
-    /// Answers a round that this node cannot continue from. The other node must request all support again.
+    /// Answers a round that this node cannot continue from. The other node must request all support
+    /// again.
     pub(super) const fn refuse(&mut self, round: &SupportRound) -> SupportReply {
         self.seen = round.round;
         SupportReply {
@@ -274,7 +286,8 @@ impl GrantedSupport {
         }
     }
 
-    /// A group that is supported since round `since` has everything that was committed at this moment.
+    /// A group that is supported since round `since` has everything that was committed at this
+    /// moment.
     pub(super) fn current_at(&self, since: u64) -> Option<Instant> {
         let (round, at) = self.proved;
         (round >= since).then_some(at)

@@ -13,7 +13,8 @@ use crate::Term;
 
 /// The leaders' side.
 impl MultiRaft {
-    /// Whether a dozing leader needs no heartbeats of its own from now on. Requests support if that was not done.
+    /// Whether a dozing leader needs no heartbeats of its own from now on. Requests support if that
+    /// was not done.
     pub(super) fn is_supported(&mut self, place: Place) -> bool {
         let now = self.now;
         let config = &self.config;
@@ -79,8 +80,8 @@ impl MultiRaft {
         }
     }
 
-    /// Wakes a supported leader whose sleep timer fired, so that its next heartbeats ask the followers to sleep. Returns `false`
-    /// for any other group.
+    /// Wakes a supported leader whose sleep timer fired, so that its next heartbeats ask the
+    /// followers to sleep. Returns `false` for any other group.
     pub(super) fn wake_to_sleep(&mut self, place: Place) -> bool {
         let Some(State::SupportedLeader(leader)) = self.groups.state_mut(place) else {
             return false;
@@ -261,7 +262,8 @@ impl MultiRaft {
         self.peers.get(leader, self.now).granted.withdraw(group);
     }
 
-    /// Counts the support rounds as heartbeats of a dozing follower. Call this before its support ends or it is rebuilt.
+    /// Counts the support rounds as heartbeats of a dozing follower. Call this before its support
+    /// ends or it is rebuilt.
     pub(super) fn count_support(&mut self, place: Place) {
         if let Some(State::DozingFollower(follower)) = self.groups.state_mut(place)
             && let Some(node) = self.peers.find(follower.leader)

@@ -1,8 +1,8 @@
 //! Parcels as bytes.
 //!
-//! A message of a group has the kind of its [`Message`]; its bytes are the id of the group (8), then those of the message.
-//! [`Beats`] have a kind of their own. They contain thousands of similar records, so most numbers are varints of the
-//! difference to the same number in the record before.
+//! A message of a group has the kind of its [`Message`]; its bytes are the id of the group (8),
+//! then those of the message. [`Beats`] have a kind of their own. They contain thousands of similar
+//! records, so most numbers are varints of the difference to the same number in the record before.
 //!
 //! | part | bytes |
 //! |---|---|

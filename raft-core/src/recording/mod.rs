@@ -1,8 +1,9 @@
 //! Records the last calls on a [`Raft`](crate::Raft), and replays them.
 //!
-//! A rare bug of a distributed system shows on one node after a million messages, and logs have only what their author thought
-//! of. But the state of a [`Raft`](crate::Raft) depends only on the calls made on it. With a recording of these calls you can
-//! reproduce the bug, look at every step, and keep it as a test.
+//! A rare bug of a distributed system shows on one node after a million messages, and logs have
+//! only what their author thought of. But the state of a [`Raft`](crate::Raft) depends only on the
+//! calls made on it. With a recording of these calls you can reproduce the bug, look at every step,
+//! and keep it as a test.
 //!
 //! | to | use |
 //! |---|---|
@@ -10,10 +11,12 @@
 //! | get the file | [`RecordedRaft::recording`] |
 //! | replay it | [`Recording::decode`], then [`Recording::replay`] |
 //!
-//! A replay checks the state before each call. If it differs from the recorded one, [`Replayed::differs_at`] names the step. Then
-//! the recording was made by a machine of another version, or something changed the state without a call.
+//! A replay checks the state before each call. If it differs from the recorded one,
+//! [`Replayed::differs_at`] names the step. Then the recording was made by a machine of another
+//! version, or something changed the state without a call.
 //!
-//! A recording contains the commands and everything else in the messages: protect it like the data itself.
+//! A recording contains the commands and everything else in the messages: protect it like the data
+//! itself.
 //!
 //! # Example
 //!
@@ -52,7 +55,8 @@
 //! | 8 | hash of the state after the last call |
 //! | 8 | hash of everything above |
 //!
-//! Read a recording with the version of this crate that wrote it: the state has other fields in other versions.
+//! Read a recording with the version of this crate that wrote it: the state has other fields in
+//! other versions.
 
 mod call;
 mod hash;

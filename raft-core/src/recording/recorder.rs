@@ -22,8 +22,9 @@ use crate::{
 
 /// A [`Raft`] that records its last calls. See [the module](crate::recording).
 ///
-/// It has the same methods, and dereferences to the [`Raft`] for those that only read. Recording costs as much as encoding each
-/// call for the wire. If recording is off, a call costs one comparison more.
+/// It has the same methods, and dereferences to the [`Raft`] for those that only read. Recording
+/// costs as much as encoding each call for the wire. If recording is off, a call costs one
+/// comparison more.
 ///
 /// ```
 /// use quorate_clocks::{Instant, NodeId};
@@ -84,17 +85,19 @@ impl Recorder {
         call.save(calls);
         put_varint(difference(self.last.as_nanos(), now.as_nanos()), calls);
         self.last = now;
-        // The checksum is of the state before the call. So the record is complete if the call panics.
+        // The checksum is of the state before the call. So the record is complete if the call
+        // panics.
         self.folded = raft.fold_vitals(self.folded);
         calls.put_u8(self.folded as u8);
     }
 }
 
 impl RecordedRaft {
-    /// Keeps at most about `max_bytes` of the latest calls, and at least half of that. `0` disables recording.
+    /// Keeps at most about `max_bytes` of the latest calls, and at least half of that. `0` disables
+    /// recording.
     ///
-    /// Also keeps two clones of `raft`. They share its entries, so they need at most the memory of two more
-    /// [windows](crate::Config::window_bytes).
+    /// Also keeps two clones of `raft`. They share its entries, so they need at most the memory of
+    /// two more [windows](crate::Config::window_bytes).
     pub fn new(raft: Raft, max_bytes: usize) -> Self {
         let recorder = (max_bytes > 0).then(|| {
             Box::new(Recorder {
@@ -114,9 +117,11 @@ impl RecordedRaft {
         Self { raft, recorder }
     }
 
-    /// The recorded calls, for [`Recording::decode`](super::Recording::decode). `None` if recording is off.
+    /// The recorded calls, for [`Recording::decode`](super::Recording::decode). `None` if recording
+    /// is off.
     ///
-    /// Takes as long as encoding all entries in the window. The bytes contain the commands in the messages and the log.
+    /// Takes as long as encoding all entries in the window. The bytes contain the commands in the
+    /// messages and the log.
     pub fn recording(&self) -> Option<Bytes> {
         let recorder = self.recorder.as_ref()?;
         let parts = recorder.older.iter().chain([&recorder.newer]);

@@ -132,8 +132,8 @@ pub struct Replayed {
     pub raft: Raft,
     /// The number of calls.
     pub steps: u64,
-    /// The first step after which the state differed from the recorded one. `0` if it differed at the start, `None` if it never
-    /// did.
+    /// The first step after which the state differed from the recorded one. `0` if it differed at
+    /// the start, `None` if it never did.
     pub differs_at: Option<u64>,
 }
 
@@ -223,7 +223,8 @@ impl Recording {
     }
 }
 
-/// Takes a call. Unless it is a poll, also the time since the last call, and the checksum of the state before it.
+/// Takes a call. Unless it is a poll, also the time since the last call, and the checksum of the
+/// state before it.
 fn take_call(calls: &mut Bytes) -> Result<(Call, Option<(u64, u8)>), WireError> {
     let call = Call::load(calls)?;
     if call.is_poll() {

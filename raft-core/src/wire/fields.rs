@@ -30,8 +30,8 @@ pub(super) fn take_flag(from: &mut Reader<'_>) -> Result<bool, WireError> {
     }
 }
 
-/// Reads a `u32` count of items, and checks that enough bytes follow if each item takes at least `item_bytes`. So the
-/// caller can safely allocate memory for them.
+/// Reads a `u32` count of items, and checks that enough bytes follow if each item takes at least
+/// `item_bytes`. So the caller can safely allocate memory for them.
 pub(super) fn take_count(from: &mut Reader<'_>, item_bytes: usize) -> Result<usize, Truncated> {
     let count = from.u32()?;
     from.need(u64::from(count) * item_bytes as u64)?;

@@ -9,9 +9,11 @@
 //! | with flag 4, the removed members, the last one at the end | count 4, then 8 for each |
 //! | with flag 8, the cluster | its id 16, the number of recoveries 4, a flag 1, and with that flag the id before the last recovery 16 |
 //!
-//! Version 1 of the messages has no records, and version 2 no cluster. A leader writes them only if all members can read them.
+//! Version 1 of the messages has no records, and version 2 no cluster. A leader writes them only if
+//! all members can read them.
 //!
-//! A set is the number of its parts (4), then each part: its weight (4), and either 0 and a member (1, 8) or 1 and a set (1, …).
+//! A set is the number of its parts (4), then each part: its weight (4), and either 0 and a member
+//! (1, 8) or 1 and a set (1, …).
 
 use alloc::format;
 use alloc::vec::Vec;

@@ -9,11 +9,12 @@
 //! | run of entries without a payload | 21: term 8, index 8 of the first entry, kind 1 (0), number of further entries 4 |
 //! | entries | number of records 4, then the records, each of one of the two kinds above |
 //!
-//! Entries have the same bytes on the wire and in the durable log. Witnesses are sent only runs and memberships. A run is as
-//! long as possible: one that continues the run before it is malformed, unless that one is full.
+//! Entries have the same bytes on the wire and in the durable log. Witnesses are sent only runs and
+//! memberships. A run is as long as possible: one that continues the run before it is malformed,
+//! unless that one is full.
 //!
-//! The frame of a message names its version. The bytes of a released version never change. Anything that an older node would
-//! refuse, such as a new kind of entry, needs a new version.
+//! The frame of a message names its version. The bytes of a released version never change. Anything
+//! that an older node would refuse, such as a new kind of entry, needs a new version.
 
 mod entries;
 mod fields;
@@ -52,8 +53,8 @@ pub(crate) const APPEND_HEADER_BYTES: usize = 36;
 /// Bytes of a chunk of a snapshot besides its data and the membership.
 pub(crate) const CHUNK_HEADER_BYTES: usize = 44;
 
-/// Version 2 adds introductions, proposals on any member, transfers, digests, and records in memberships. Version 3 adds greetings,
-/// surveys, and the id of the cluster.
+/// Version 2 adds introductions, proposals on any member, transfers, digests, and records in
+/// memberships. Version 3 adds greetings, surveys, and the id of the cluster.
 const VERSION: u8 = 3;
 const OLDEST: u8 = 1;
 

@@ -15,7 +15,8 @@ use quorate_transport::{Receipt, Wire, Write};
 pub(crate) const TIMEOUT: Duration = Duration::from_millis(1000);
 pub(crate) const HEARTBEAT: Duration = Duration::from_millis(100);
 
-/// The next write. If `borrows` is true, it comes from `poll_write_ref`, which must make no difference.
+/// The next write. If `borrows` is true, it comes from `poll_write_ref`, which must make no
+/// difference.
 pub(crate) fn next_write(raft: &mut Raft, borrows: bool) -> Option<Write<Persist>> {
     if !borrows {
         return raft.poll_write();

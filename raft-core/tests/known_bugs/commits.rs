@@ -6,7 +6,8 @@ use quorate_raft_core::{Config, Event, Index, Membership, Message, Position, Raf
 use super::kit::{answer, append, at, matched, sync_all, sync_one, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
 
-/// B-21: a follower commits only the entries that the append has verified, not everything in its log.
+/// B-21: a follower commits only the entries that the append has verified, not everything in its
+/// log.
 ///
 /// Source: Raft figure 2, AppendEntries, rule 5; hashicorp/raft `raft.go` takes its last index.
 #[test]
@@ -101,8 +102,8 @@ fn b_35_the_commit_index_is_what_a_majority_holds() {
     }
 }
 
-/// B-40: every committed entry is applied once and in order, however small the pages are. A restart between two pages
-/// does not change that.
+/// B-40: every committed entry is applied once and in order, however small the pages are. A restart
+/// between two pages does not change that.
 ///
 /// Source: etcd-raft 8ecce32 and 2e0653d; cockroach #28918.
 #[test]

@@ -1,6 +1,7 @@
 //! Slow disks: what is durable, and writes that were replaced.
 //!
-//! Writes that remove and append entries are atomic (B-48): `quorate-raft-log` tests that in its own `tests/known_bugs.rs`.
+//! Writes that remove and append entries are atomic (B-48): `quorate-raft-log` tests that in its
+//! own `tests/known_bugs.rs`.
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{
@@ -14,8 +15,8 @@ use super::kit::{
 };
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
 
-/// B-03: a term becomes durable before or with its entries. A node refuses to start if its log has a newer term than
-/// its hard state.
+/// B-03: a term becomes durable before or with its entries. A node refuses to start if its log has
+/// a newer term than its hard state.
 ///
 /// Source: openraft `docs/protocol/io_ordering.md`.
 #[test]
@@ -63,7 +64,8 @@ fn b_04_the_leader_does_not_count_its_own_unflushed_entry() {
     assert_eq!(cluster.raft(1).commit(), before.next());
 }
 
-/// A follower with three pending writes at the same indexes: entries of 1, then of 3, then again of 1.
+/// A follower with three pending writes at the same indexes: entries of 1, then of 3, then again
+/// of 1.
 fn rewritten_twice() -> Cluster {
     let mut cluster = Cluster::new(5);
     cluster.sync_at_once = false;
@@ -75,7 +77,8 @@ fn rewritten_twice() -> Cluster {
     cluster
 }
 
-/// B-43: when the write of replaced entries completes, the new entries at the same indexes are not durable yet.
+/// B-43: when the write of replaced entries completes, the new entries at the same indexes are not
+/// durable yet.
 ///
 /// Source: etcd-raft `rawnode.go`, the append ABA race; raft-rs `raft_log.rs`; openraft's IOId.
 #[test]
@@ -99,7 +102,8 @@ fn b_43_only_the_last_writing_of_an_entry_counts() {
     assert_eq!(acknowledged(&mut cluster), 1);
 }
 
-/// B-44: the log becomes durable with its last write, whichever confirmations of replaced writes arrive.
+/// B-44: the log becomes durable with its last write, whichever confirmations of replaced writes
+/// arrive.
 ///
 /// Source: etcd-raft `rawnode.go`, the end of the append ABA race.
 #[test]
@@ -156,7 +160,8 @@ fn b_45_completions_out_of_order_commit() {
     assert_eq!(cluster.applied(1), ["a", "b", "c"]);
 }
 
-/// B-46: a second snapshot that arrives during the write of the first does not change what the first write confirms.
+/// B-46: a second snapshot that arrives during the write of the first does not change what the
+/// first write confirms.
 ///
 /// Source: raft-rs 7e7322b (#417).
 #[test]
@@ -181,8 +186,8 @@ fn b_46_two_snapshots_in_a_row_are_durable_in_turn() {
     }
 }
 
-/// B-47: while a snapshot is being written, the node applies nothing, appends nothing and does not stand for
-/// election.
+/// B-47: while a snapshot is being written, the node applies nothing, appends nothing and does not
+/// stand for election.
 ///
 /// Source: etcd #12163; etcd-raft 8349efa and f1f74e0.
 #[test]
@@ -246,7 +251,8 @@ fn is_covered_by(message: &Message, other: &Message) -> bool {
         .is_some_and(|((term, index), (as_term, more))| term == as_term && index < more)
 }
 
-/// B-49: nothing that was decided gets lost, whatever input comes between the decision and the next poll.
+/// B-49: nothing that was decided gets lost, whatever input comes between the decision and the next
+/// poll.
 ///
 /// Source: etcd-raft 5fa684b.
 #[test]
@@ -305,8 +311,8 @@ fn b_49_polls_may_come_whenever_they_like() {
     }
 }
 
-/// B-50: a leader that is elected again does not rely on what it knew in its earlier term about its own disk and its
-/// followers.
+/// B-50: a leader that is elected again does not rely on what it knew in its earlier term about its
+/// own disk and its followers.
 ///
 /// Source: openraft a80579ef; etcd-raft checks the term of its own answers.
 #[test]
@@ -349,7 +355,8 @@ fn b_50_progress_of_an_earlier_leadership_does_not_count() {
     assert_eq!(cluster.raft(1).commit(), Index(3));
 }
 
-/// B-51: entries that were requested in an earlier leadership, and were replaced since, are not sent.
+/// B-51: entries that were requested in an earlier leadership, and were replaced since, are not
+/// sent.
 ///
 /// Source: openraft `docs/protocol/log_stream.md`; raft-rs names the term in `GetEntriesContext`.
 #[test]

@@ -26,7 +26,8 @@ fn b_08_a_pre_vote_is_granted_by_a_member_of_an_older_term() {
     assert_eq!(cluster.raft(2).leader(), Some(NodeId(1)));
 }
 
-/// B-09: a refused pre-vote in an old term is answered, so that the candidate learns the newer term.
+/// B-09: a refused pre-vote in an old term is answered, so that the candidate learns the newer
+/// term.
 ///
 /// Source: etcd-raft 3c7359d; raft-rs 3012d3c (#42); openraft d6a6d562 (#1796); redpanda #2071.
 #[test]
@@ -236,8 +237,8 @@ fn connect(cluster: &mut Cluster, links: &[(u64, u64)]) {
     }
 }
 
-/// B-16: if some links are cut, a leader with a majority keeps leading. If the leader has no majority, a node that
-/// has one is elected.
+/// B-16: if some links are cut, a leader with a majority keeps leading. If the leader has no
+/// majority, a node that has one is elected.
 ///
 /// Source: the outage of Cloudflare's etcd (decentralizedthoughts, 2020-12-12); omnipaxos #1.
 #[test]
@@ -255,7 +256,8 @@ fn b_16_a_partial_partition_leaves_a_leader_with_a_majority() {
         assert_eq!(cluster.leaders(), [2]);
         assert_eq!(cluster.raft(2).term(), term);
     }
-    // The leader is at one end of a chain. It has a majority, and the other end does not disturb it.
+    // The leader is at one end of a chain. It has a majority, and the other end does not disturb
+    // it.
     let mut chain = Cluster::new(3);
     chain.elect(1);
     connect(&mut chain, &[(1, 2), (2, 3)]);

@@ -26,7 +26,8 @@ fn b_26_a_window_whose_messages_were_all_lost_recovers() {
     assert_eq!(cluster.leaders(), [1]);
 }
 
-/// B-27: a window is free again when its last append is answered, or when the follower starts again.
+/// B-27: a window is free again when its last append is answered, or when the follower starts
+/// again.
 ///
 /// Source: etcd-raft e419ba5 and dcd623a.
 #[test]
@@ -85,8 +86,8 @@ fn fill(cluster: &mut Cluster, command: &Bytes) -> (usize, ProposeError) {
     }
 }
 
-/// B-39: uncommitted bytes are released whatever happens to the proposals, and one command always fits when nothing
-/// waits.
+/// B-39: uncommitted bytes are released whatever happens to the proposals, and one command always
+/// fits when nothing waits.
 ///
 /// Source: etcd-raft a370b6f and 3701923.
 #[test]

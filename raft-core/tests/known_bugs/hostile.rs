@@ -9,7 +9,8 @@ use quorate_raft_core::{
 use super::kit::{answer, append, at, granted, matched, refused, request, snapshot, three};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
 
-/// B-30: a follower that lost synced entries neither panics nor commits them, and receives them again.
+/// B-30: a follower that lost synced entries neither panics nor commits them, and receives them
+/// again.
 ///
 /// Source: etcd #10166; tikv #994; cockroach #25173, #127904 and #171485.
 #[test]
@@ -46,7 +47,8 @@ fn b_30_a_follower_that_lost_its_tail_gets_it_back() {
     }
 }
 
-/// B-31: an append after a compacted entry, whose term is unknown, does not panic. Its new entries are accepted.
+/// B-31: an append after a compacted entry, whose term is unknown, does not panic. Its new entries
+/// are accepted.
 ///
 /// Source: etcd-raft 0c22de0; raft-rs `raft.rs` is fatal.
 #[test]
@@ -220,8 +222,8 @@ fn b_33_term_zero_has_no_leader() {
     }
 }
 
-/// B-34: a node ignores messages that claim to come from itself. Messages from unknown nodes are handled, because a
-/// node that is behind may not know the newest members, but they decide nothing.
+/// B-34: a node ignores messages that claim to come from itself. Messages from unknown nodes are
+/// handled, because a node that is behind may not know the newest members, but they decide nothing.
 ///
 /// Source: etcd-raft f215eff; openraft d000ee20.
 #[test]

@@ -6,8 +6,8 @@ use quorate_raft_core::{ChangeError, Message, Payload, Transition};
 use super::kit::{join, run_without, set, settle_without, three, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 
-/// B-63: the member with the longest log can win, even if only other members know that a joint membership is
-/// committed.
+/// B-63: the member with the longest log can win, even if only other members know that a joint
+/// membership is committed.
 ///
 /// Source: etcd #12359.
 #[test]
@@ -103,7 +103,8 @@ fn leaves_joint(message: &Message) -> bool {
     })
 }
 
-/// B-65: a leader that finds a joint membership in its log leaves it once that is committed, not earlier.
+/// B-65: a leader that finds a joint membership in its log leaves it once that is committed, not
+/// earlier.
 ///
 /// Source: camunda #61854.
 #[test]
@@ -145,7 +146,8 @@ fn b_65_a_joint_membership_is_not_left_before_it_is_committed() {
     }
 }
 
-/// A failed transfer does not stop the leader from leaving a joint membership, even without new proposals.
+/// A failed transfer does not stop the leader from leaving a joint membership, even without new
+/// proposals.
 fn is_left_after_a_transfer() {
     let mut cluster = three();
     cluster.cut = vec![(1, 2), (2, 1)];

@@ -15,8 +15,8 @@ fn leased() -> Cluster {
     cluster
 }
 
-/// B-78: a lease starts when its round was sent, not when the leader last checked its quorum. It ends before the
-/// others elect another leader.
+/// B-78: a lease starts when its round was sent, not when the leader last checked its quorum. It
+/// ends before the others elect another leader.
 ///
 /// Source: etcd-raft #166; sofa-jraft #34.
 #[test]
@@ -33,7 +33,8 @@ fn b_78_the_lease_counts_from_the_sending_of_the_answered_round() {
     let after = sent_at + TIMEOUT;
     assert_eq!(cluster.raft(1).lease_read(after), Err(ReadError::NoLease));
 
-    // Whenever the leader is cut off between two quorum checks, its lease ends before another node leads.
+    // Whenever the leader is cut off between two quorum checks, its lease ends before another node
+    // leads.
     for steps in 0..24_u32 {
         let mut cluster = three();
         cluster.run(HEARTBEAT / 2 * steps);
@@ -52,7 +53,8 @@ fn b_78_the_lease_counts_from_the_sending_of_the_answered_round() {
     }
 }
 
-/// B-79: a restarted follower still does not vote while a leader may hold a lease that relies on it.
+/// B-79: a restarted follower still does not vote while a leader may hold a lease that relies on
+/// it.
 ///
 /// Source: tikv #15035; braft #276.
 #[test]
@@ -97,8 +99,8 @@ fn b_79_a_restarted_follower_gives_no_vote_at_once() {
     }
 }
 
-/// B-80: a permit contains its end on the reader's clock, and nobody else leads before. So a leader that was paused
-/// can see that the permit has expired.
+/// B-80: a permit contains its end on the reader's clock, and nobody else leads before. So a leader
+/// that was paused can see that the permit has expired.
 ///
 /// Source: tikv #964 and #1301.
 #[test]
@@ -127,8 +129,8 @@ fn b_80_a_permit_runs_out_before_another_leads() {
     assert!(cluster.raft(1).lease_read(earlier).is_err());
 }
 
-/// B-81: there are no lease reads during a leadership transfer, because the successor does not wait for a timeout.
-/// Reads with earlier permits are correct.
+/// B-81: there are no lease reads during a leadership transfer, because the successor does not wait
+/// for a timeout. Reads with earlier permits are correct.
 ///
 /// Source: openraft 1ef3e574 (#1747).
 #[test]
@@ -162,7 +164,8 @@ fn b_81_no_lease_reads_while_the_leadership_changes_hands() {
     cluster.raft(1).transfer_leadership(NodeId(2), now).unwrap();
     cluster.settle();
     assert_eq!(cluster.leaders(), [2]);
-    // After a failed transfer there are no leases either, because the request to the successor may arrive late.
+    // After a failed transfer there are no leases either, because the request to the successor may
+    // arrive late.
     let mut cluster = leased();
     let now = cluster.now;
     cluster.raft(1).transfer_leadership(NodeId(2), now).unwrap();

@@ -8,8 +8,8 @@ use quorate_raft_core::{
 use super::kit::{answer, granted, join, matched_by, settle_without, three, told, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 
-/// B-61: two leaders that do not know each other's changes could commit with quorums that do not overlap. So a leader
-/// changes nothing before it has committed an entry of its own term.
+/// B-61: two leaders that do not know each other's changes could commit with quorums that do not
+/// overlap. So a leader changes nothing before it has committed an entry of its own term.
 ///
 /// Source: Ongaro, "bug in single-server membership changes", raft-dev, July 2015; camunda #61854.
 #[test]
@@ -49,10 +49,11 @@ fn b_61_no_change_before_an_entry_of_its_own_term_is_committed() {
     }
 }
 
-/// B-62: a member uses a new membership as soon as it has the entry, applied or not. So the old members cannot elect
-/// a second leader.
+/// B-62: a member uses a new membership as soon as it has the entry, applied or not. So the old
+/// members cannot elect a second leader.
 ///
-/// Source: etcd #7280, #11284 and #12133; etcd-raft e6ce296; the etcd-raft specification, #456 and #469.
+/// Source: etcd #7280, #11284 and #12133; etcd-raft e6ce296; the etcd-raft specification, #456 and
+/// #469.
 #[test]
 fn b_62_an_election_is_by_the_newest_members() {
     let mut cluster = three();
@@ -89,8 +90,8 @@ fn b_62_an_election_is_by_the_newest_members() {
     assert_ne!(cluster.leaders(), [3]);
 }
 
-/// B-68: a demoted leader serves until its demotion is committed. It tells every member, and then neither leads nor
-/// accepts proposals.
+/// B-68: a demoted leader serves until its demotion is committed. It tells every member, and then
+/// neither leads nor accepts proposals.
 ///
 /// Source: etcd-raft 1ebcc2d and 72d62a1; openraft 0023cff1.
 #[test]
@@ -153,8 +154,8 @@ fn b_69_a_lost_change_is_undone() {
     assert_eq!(told(&mut cluster, 1, changed), 2);
 }
 
-/// B-70: a leader that removes itself does not count itself. It tells the others about the commit, and then steps
-/// down.
+/// B-70: a leader that removes itself does not count itself. It tells the others about the commit,
+/// and then steps down.
 ///
 /// Source: thesis §4.2.2; etcd-raft `confchange_v1_remove_leader.txt`.
 #[test]

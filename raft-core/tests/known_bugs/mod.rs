@@ -1,7 +1,7 @@
 //! Bugs that other implementations of Raft have had. This crate must not have them.
 //!
-//! Each test has the number of its bug, B-01 to B-84, and names its source. It plays the scenario and asserts the
-//! result that the bug would break.
+//! Each test has the number of its bug, B-01 to B-84, and names its source. It plays the scenario
+//! and asserts the result that the bug would break.
 //!
 //! | Room | Bugs | About |
 //! |---|---|---|

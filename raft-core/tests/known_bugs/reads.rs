@@ -6,8 +6,8 @@ use quorate_raft_core::{Index, Message, ReadError, ReadReply, Role, Term};
 use super::kit::{Sent, answer, end_of_read, join, settle_without, sync_all, three, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
 
-/// B-67: only current members confirm reads. A removed member does not count, and a single remaining member is
-/// enough.
+/// B-67: only current members confirm reads. A removed member does not count, and a single
+/// remaining member is enough.
 ///
 /// Source: etcd-raft `raft.go` does not look again; raft-rs `raft.rs` does.
 #[test]
@@ -85,7 +85,8 @@ fn hold_answers(cluster: &mut Cluster) -> Vec<Sent> {
     held
 }
 
-/// B-75: a duplicated read and late answers to its first round confirm nothing on a leader that was replaced.
+/// B-75: a duplicated read and late answers to its first round confirm nothing on a leader that was
+/// replaced.
 ///
 /// Source: etcd #20418; etcd-raft #397 (9b9d6ee); antfly #599.
 #[test]
@@ -131,7 +132,8 @@ fn b_75_delayed_answers_do_not_confirm_a_read_that_is_asked_for_again() {
     assert_eq!(end_of_read(&mut cluster, 1, new), Some(None));
 }
 
-/// B-76: answers to a round that was sent before a read do not confirm it, for example after the leader was paused.
+/// B-76: answers to a round that was sent before a read do not confirm it, for example after the
+/// leader was paused.
 ///
 /// Source: hashicorp/raft `VerifyLeader`; consul #603.
 #[test]
@@ -237,7 +239,8 @@ fn b_82_a_read_never_shows_a_state_from_before_it() {
     assert!(end_of_read(&mut cluster, 2, after) >= Some(Some(written)));
 }
 
-/// B-83: a member that has become the leader ignores the answer to a request that it sent as a follower.
+/// B-83: a member that has become the leader ignores the answer to a request that it sent as a
+/// follower.
 ///
 /// Source: tikv #12300.
 #[test]

@@ -46,7 +46,8 @@ fn above<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     lines.iter().rev().take_while(belongs).copied().collect()
 }
 
-/// The numbers of the tests in a file. Checks that each asserts something and names its bug and its source.
+/// The numbers of the tests in a file. Checks that each asserts something and names its bug and its
+/// source.
 fn tests_of(room: &str, text: &str) -> Vec<u32> {
     let lines: Vec<_> = text.lines().collect();
     let mut numbers = Vec::new();

@@ -8,7 +8,8 @@ use super::kit::{
 };
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk};
 
-/// B-20: a late, short append does not remove later entries. Entries that conflict are replaced in one write.
+/// B-20: a late, short append does not remove later entries. Entries that conflict are replaced in
+/// one write.
 ///
 /// Source: openraft 9540c904; raftos #26; willemt/raft #118.
 #[test]
@@ -26,7 +27,8 @@ fn b_20_a_stale_append_does_not_truncate() {
     assert_eq!((writes.len(), first), (1, Some(at(4, 2))));
 }
 
-/// B-23: if logs differ in many terms, each term costs at most one probe, and the probes only go back.
+/// B-23: if logs differ in many terms, each term costs at most one probe, and the probes only go
+/// back.
 ///
 /// Source: openraft 6d53aa12; etcd-raft 3984dc6.
 #[test]
@@ -62,9 +64,11 @@ fn b_23_probes_go_back_a_term_at_a_time() {
     }
 }
 
-/// B-24: an answer that is late, from another term, or to something that was never sent changes nothing.
+/// B-24: an answer that is late, from another term, or to something that was never sent changes
+/// nothing.
 ///
-/// Source: etcd-raft 91ff7cd; openraft cecb5de8, fbbf37b1 and 2bdfae5d (#1500); raftos #25; PySyncObj #167.
+/// Source: etcd-raft 91ff7cd; openraft cecb5de8, fbbf37b1 and 2bdfae5d (#1500); raftos #25;
+/// PySyncObj #167.
 #[test]
 fn b_24_late_answers_change_nothing() {
     let mut cluster = Cluster::new(3);
@@ -107,8 +111,8 @@ fn b_24_late_answers_change_nothing() {
     for (from, term, outcome) in late {
         let reply = AppendReply { term, outcome };
         cluster.deliver((from, 1, Message::AppendReply(reply)));
-        // If a follower rejects an acknowledged entry, the leader asks again. The answer shows that the rejection was
-        // late.
+        // If a follower rejects an acknowledged entry, the leader asks again. The answer shows that
+        // the rejection was late.
         cluster.settle();
         assert_eq!(cluster.raft(1).status().peers, before.peers, "{outcome:?}");
     }
@@ -118,7 +122,8 @@ fn b_24_late_answers_change_nothing() {
     assert_eq!(cluster.raft(1).status().peers, before.peers);
 }
 
-/// B-25: the next entry to send is always after the last acknowledged one, in whatever order answers arrive.
+/// B-25: the next entry to send is always after the last acknowledged one, in whatever order
+/// answers arrive.
 ///
 /// Source: etcd-raft 6439482 (#149); raft-rs #557; PySyncObj #167.
 #[test]
@@ -154,8 +159,8 @@ fn b_25_next_is_after_matched_in_any_order_of_answers() {
     }
 }
 
-/// B-28: if a follower needs an entry that was compacted, it gets a snapshot, never an append after an entry of
-/// unknown term.
+/// B-28: if a follower needs an entry that was compacted, it gets a snapshot, never an append after
+/// an entry of unknown term.
 ///
 /// Source: etcd-raft 76f1249 and #31.
 #[test]
@@ -188,8 +193,8 @@ fn b_28_no_append_is_sent_after_an_unknown_term() {
     }
 }
 
-/// B-29: an empty follower of a leader with a fully compacted log catches up without new proposals, whatever the
-/// leader knew about it.
+/// B-29: an empty follower of a leader with a fully compacted log catches up without new proposals,
+/// whatever the leader knew about it.
 ///
 /// Source: openraft afd6508b (#1828).
 #[test]
@@ -215,8 +220,8 @@ fn b_29_a_follower_behind_a_purged_log_needs_no_new_proposal() {
     }
 }
 
-/// B-37: a follower that is complete but was reported unreachable, or that has installed a snapshot, is streamed to
-/// again.
+/// B-37: a follower that is complete but was reported unreachable, or that has installed a
+/// snapshot, is streamed to again.
 ///
 /// Source: etcd-raft 49bac48 and 769f8a0.
 #[test]

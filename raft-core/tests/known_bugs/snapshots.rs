@@ -41,7 +41,8 @@ fn b_52_a_snapshot_over_a_divergent_tail_is_sent_once() {
     assert_eq!(cluster.log_terms(3), cluster.log_terms(1));
 }
 
-/// B-53: a snapshot of entries that the log already has keeps the later entries, and restores nothing.
+/// B-53: a snapshot of entries that the log already has keeps the later entries, and restores
+/// nothing.
 ///
 /// Source: Raft §7; etcd-raft `raft.go`.
 #[test]
@@ -180,7 +181,8 @@ fn b_56_a_snapshot_takes_the_place_of_memberships() {
     assert_eq!(cluster.raft(2).membership(), &founders);
 }
 
-/// A cluster whose node 3 needs a snapshot of 8 entries. The leader has started to send it in small chunks.
+/// A cluster whose node 3 needs a snapshot of 8 entries. The leader has started to send it in small
+/// chunks.
 fn behind() -> Cluster {
     let mut cluster = Cluster::with(3, |config| config.snapshot_chunk_bytes = 4);
     cluster.elect(1);
@@ -227,7 +229,8 @@ fn b_57_any_snapshot_that_the_log_goes_on_from_is_good() {
     let all = cluster.applied(1);
     assert_eq!((all.len(), cluster.applied(3)), (8, all.clone()));
     assert_eq!(cluster.raft(1).counters().snapshots_sent, 1);
-    // While the leader sends the newest, the follower installs an older one from elsewhere, and its log continues it.
+    // While the leader sends the newest, the follower installs an older one from elsewhere, and its
+    // log continues it.
     let older = disk.snapshot.unwrap();
     delegated.node(1).compact();
     let newest = delegated.node(1).disk.snapshot.clone();
@@ -251,7 +254,8 @@ fn b_57_any_snapshot_that_the_log_goes_on_from_is_good() {
     assert_eq!(delegated.applied(3), delegated.applied(1));
 }
 
-/// B-58: a transfer recovers from a lost chunk and from a lost last answer, and nothing is appended before it ends.
+/// B-58: a transfer recovers from a lost chunk and from a lost last answer, and nothing is appended
+/// before it ends.
 ///
 /// Source: etcd-raft `raft.go`, the end of a snapshot.
 #[test]

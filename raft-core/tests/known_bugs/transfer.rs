@@ -25,7 +25,8 @@ fn is_failed(event: &Event) -> bool {
     matches!(event, Event::TransferFailed { .. })
 }
 
-/// B-17: a learner that does not know yet that it is a voter is not asked to lead, and would refuse.
+/// B-17: a learner that does not know yet that it is a voter is not asked to lead, and would
+/// refuse.
 ///
 /// Source: openraft d000ee20 (#1805).
 #[test]

@@ -34,7 +34,8 @@ fn sleeping_groups_send_nothing() {
     let before = mesh.counters();
     mesh.sent.clear();
     mesh.run(60_000);
-    // Each of three nodes shows two others ten times per second that it is alive, whatever the number of groups.
+    // Each of three nodes shows two others ten times per second that it is alive, whatever the
+    // number of groups.
     let beats = beats(&mesh);
     assert!((3_590..=3_610).contains(&beats.len()), "{}", beats.len());
     assert_eq!(beats.iter().sum::<usize>(), 0);
@@ -95,7 +96,8 @@ fn reading_and_compacting_do_not_wake_a_group() {
     assert!(mesh.has_applied(GroupId(7), &["x = 1"]));
 }
 
-/// A lease starts at a round that a majority answered (thesis §6.4.1). A sleeping leader sends no rounds.
+/// A lease starts at a round that a majority answered (thesis §6.4.1). A sleeping leader sends no
+/// rounds.
 #[test]
 fn a_leader_that_slept_reads_on_a_lease_only_after_a_round() {
     let mut mesh = asleep();
@@ -116,7 +118,8 @@ fn a_leader_that_slept_reads_on_a_lease_only_after_a_round() {
     assert!(read(&mut mesh).is_ok());
 }
 
-/// The others have elected a new leader and committed a command. The old leader slept and could not hear them.
+/// The others have elected a new leader and committed a command. The old leader slept and could not
+/// hear them.
 #[test]
 fn a_leader_that_was_replaced_in_its_sleep_reads_nothing() {
     let mut mesh = asleep();
@@ -177,7 +180,8 @@ fn the_groups_of_a_node_that_dies_elect_others_and_sleep_again() {
     mesh.run_until(5_000, |mesh| mesh.sleeps());
 }
 
-/// Awake groups treat the node as absent early. Sleeping groups must notice its silence all the same.
+/// Awake groups treat the node as absent early. Sleeping groups must notice its silence all the
+/// same.
 #[test]
 fn sleeping_groups_miss_a_dead_node_although_others_were_busy() {
     // The node dies at different times between two heartbeats.

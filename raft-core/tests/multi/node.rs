@@ -214,7 +214,8 @@ fn a_late_receipt_does_not_reach_the_next_group_in_the_place() {
         .unwrap();
     let of_second = node.poll_write().unwrap();
     assert_eq!(of_second.what.group, GroupId(2));
-    // The first group's vote is durable. The second group's is not, but has the same receipt in its own sequence.
+    // The first group's vote is durable. The second group's is not, but has the same receipt in its
+    // own sequence.
     node.handle_written(write.receipt, now);
     assert_eq!(
         node.with(GroupId(2), now, |group| group.role()),

@@ -57,7 +57,8 @@ fn quiet_groups_share_one_heartbeat() {
     mesh.run(500);
     mesh.sent.clear();
     mesh.run(10_000);
-    // Each of three nodes sends two others a round and a reply ten times per second, whatever the number of groups.
+    // Each of three nodes sends two others a round and a reply ten times per second, whatever the
+    // number of groups.
     let beats = mesh
         .sent
         .iter()

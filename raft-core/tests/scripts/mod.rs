@@ -1,16 +1,17 @@
 //! Scripts: commands for a cluster, and its expected output.
 //!
-//! The commands are those of the interaction tests of etcd's Raft library (rafttest), so that its scripts can run
-//! against this core.
+//! The commands are those of the interaction tests of etcd's Raft library (rafttest), so that its
+//! scripts can run against this core.
 //!
-//! * The scripts beside this file are compared completely. `QUORATE_REWRITE=1` replaces their expected output by the
-//!   actual one.
-//! * `QUORATE_RAFT_SCRIPTS` names a folder with scripts of others. Only the output of `raft-log` and `raft-state` is
-//!   compared: what the cluster has decided, not by which messages. Their test is ignored by default. Run it with
+//! * The scripts beside this file are compared completely. `QUORATE_REWRITE=1` replaces their
+//!   expected output by the actual one.
+//! * `QUORATE_RAFT_SCRIPTS` names a folder with scripts of others. Only the output of `raft-log`
+//!   and `raft-state` is compared: what the cluster has decided, not by which messages. Their test
+//!   is ignored by default. Run it with
 //!   `cargo test -p quorate-raft-core --test raft_core -- --ignored published_`.
 //!
-//! Our scripts have additional commands (`read`, `read-anywhere`, `reads`, `withhold-snapshots`) and arguments
-//! (`witnesses=(3)`, `w3`, `hand-over=`).
+//! Our scripts have additional commands (`read`, `read-anywhere`, `reads`, `withhold-snapshots`)
+//! and arguments (`witnesses=(3)`, `w3`, `hand-over=`).
 //!
 //! # Intended differences
 //!

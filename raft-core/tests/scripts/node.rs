@@ -46,7 +46,8 @@ pub(crate) struct Node {
     pub(crate) told_commit: Index,
     pub(crate) applies: VecDeque<u64>,
     pub(crate) applied: u64,
-    /// Ticks since the last message from a leader, and the number of ticks after which the node stands for election.
+    /// Ticks since the last message from a leader, and the number of ticks after which the node
+    /// stands for election.
     pub(crate) elapsed: u64,
     pub(crate) patience: u64,
     /// The term in which it was removed while it led.
@@ -59,8 +60,8 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Handles the outputs of the core: writes, messages, and entries to apply. Returns the messages, and whether
-    /// there was any output.
+    /// Handles the outputs of the core: writes, messages, and entries to apply. Returns the
+    /// messages, and whether there was any output.
     pub(crate) fn process(&mut self) -> (Vec<(u64, Message)>, bool) {
         let mut busy = false;
         let mut messages = Vec::new();
@@ -113,7 +114,8 @@ impl Node {
             let is_hidden = match transmit.message {
                 // It has requested no votes, see `campaign`.
                 Message::PreVote(_) => !self.asks_first,
-                // In the other library, a node that hears a leader does not answer those who do not.
+                // In the other library, a node that hears a leader does not answer those who do
+                // not.
                 Message::VoteReply(reply) | Message::PreVoteReply(reply) => {
                     let hears = self.elapsed < 3 && self.raft.leader().is_some();
                     let is_newer = reply.asked > self.raft.term();
@@ -186,8 +188,8 @@ impl Node {
         })
     }
 
-    /// Completes one append of the writing thread, and returns the messages that waited for it. `None` if no append
-    /// waits.
+    /// Completes one append of the writing thread, and returns the messages that waited for it.
+    /// `None` if no append waits.
     pub(crate) fn process_append(&mut self) -> Option<Vec<(u64, Message)>> {
         let append = self.appends.pop_front()?;
         for write in append.writes {
@@ -360,8 +362,8 @@ impl Node {
         self.members().is_voter(NodeId(self.id))
     }
 
-    /// Whether it leads although it was removed, or demoted where such a leader steps down. It then accepts no
-    /// proposals.
+    /// Whether it leads although it was removed, or demoted where such a leader steps down. It then
+    /// accepts no proposals.
     pub(crate) fn is_out(&self) -> bool {
         let (me, members) = (NodeId(self.id), self.members());
         let stays = if self.steps_down {
@@ -373,7 +375,8 @@ impl Node {
         self.raft.role() == Role::Leader && !stays && !self.hands_over
     }
 
-    /// The applied membership. On a leader, the newest one as soon as the members before would have committed it.
+    /// The applied membership. On a leader, the newest one as soon as the members before would have
+    /// committed it.
     fn members(&self) -> Membership {
         let me = NodeId(self.id);
         let status = self.raft.status();

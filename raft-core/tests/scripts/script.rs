@@ -85,8 +85,8 @@ fn parse_line(line: &str) -> (String, Vec<String>, Vec<(String, String)>) {
     (name, words, pairs.into_iter().map(pair).collect())
 }
 
-/// The commands of a script. The output follows `----` and ends at an empty line. If it starts with a second `----`,
-/// it ends at two more.
+/// The commands of a script. The output follows `----` and ends at an empty line. If it starts with
+/// a second `----`, it ends at two more.
 pub(crate) fn parse(text: &str) -> Result<Vec<Command>, String> {
     let lines: Vec<&str> = text.lines().collect();
     let mut commands = Vec::new();

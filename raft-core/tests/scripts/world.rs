@@ -279,8 +279,8 @@ impl World {
         ok()
     }
 
-    /// Lets a successor answer a heartbeat outside the network, because a leader transfers only to a member that has
-    /// answered recently.
+    /// Lets a successor answer a heartbeat outside the network, because a leader transfers only to
+    /// a member that has answered recently.
     fn greet(&mut self, from: u64, to: u64) -> Result<(), String> {
         let leader = self.node(from)?;
         if leader.raft.role() != quorate_raft_core::Role::Leader {

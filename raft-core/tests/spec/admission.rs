@@ -1,4 +1,5 @@
-//! Who may take part: other founders, lost disks, new and removed members. The numbers are those of the traps in research.
+//! Who may take part: other founders, lost disks, new and removed members. The numbers are those of
+//! the traps in research.
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
@@ -263,8 +264,8 @@ fn a_removed_founder_comes_back_on_a_new_disk_in_two_steps() {
     assert_eq!(cluster.raft(leader).membership().removed(), []);
 }
 
-/// The voters are 3, 4 and 5. Node 3 has just started, and no other founder is left that could confirm its disk.
-/// Also returns the leader and the other follower.
+/// The voters are 3, 4 and 5. Node 3 has just started, and no other founder is left that could
+/// confirm its disk. Also returns the leader and the other follower.
 fn with_a_late_founder() -> (Cluster, u64, u64) {
     let mut cluster = Cluster::with_identities(3, |_| {});
     for id in [1, 2, 4, 5] {
@@ -344,7 +345,8 @@ fn a_member_that_has_just_joined_leads_when_it_is_forced() {
     assert_eq!(cluster.leaders(), [2]);
 }
 
-/// Before an operator removes the founder, it was started once more, on a disk that is then emptied again.
+/// Before an operator removes the founder, it was started once more, on a disk that is then emptied
+/// again.
 #[test]
 fn a_member_can_be_added_before_it_starts_on_its_new_disk() {
     let mut cluster = three();
@@ -464,7 +466,8 @@ fn a_member_that_runs_while_it_is_removed_ends_after_some_election_timeouts() {
     }
 }
 
-/// Two of three disks are lost, and the third is restored from a backup, which has no record of the disk.
+/// Two of three disks are lost, and the third is restored from a backup, which has no record of the
+/// disk.
 #[test]
 fn an_operator_can_force_a_member_that_nobody_knows() {
     let mut cluster = three();
@@ -678,7 +681,8 @@ pub(super) fn others(leader: u64) -> [u64; 2] {
     [leader % 3 + 1, (leader + 1) % 3 + 1]
 }
 
-/// The disk that a removed member had may have voted in this term, and a candidate may not know the removal.
+/// The disk that a removed member had may have voted in this term, and a candidate may not know the
+/// removal.
 #[test]
 fn a_new_disk_does_not_vote_in_the_term_of_its_admission() {
     let mut cluster = three();
@@ -770,7 +774,8 @@ fn a_new_disk_does_not_even_prepare_a_vote() {
     assert_eq!(cluster.node(4).disk.hard_state.vote, None);
 }
 
-/// Otherwise it could neither stand nor know its role until the log has reached the index of the lost entry.
+/// Otherwise it could neither stand nor know its role until the log has reached the index of the
+/// lost entry.
 #[test]
 fn a_disk_whose_admission_was_lost_is_admitted_again_at_a_lower_index() {
     let mut cluster = grown();
@@ -862,7 +867,8 @@ fn a_member_that_is_behind_forgets_the_disk_of_one_that_was_replaced() {
     assert!(cluster.raft(lost).is_admitted());
 }
 
-/// The operator starts the new disk like the old one, again and again, while the member is removed and added.
+/// The operator starts the new disk like the old one, again and again, while the member is removed
+/// and added.
 #[test]
 fn a_founder_on_a_new_disk_can_be_added_after_it_was_refused() {
     let mut cluster = three();
@@ -985,7 +991,8 @@ fn a_joining_member_keeps_only_the_rights_of_the_founders() {
     );
 }
 
-/// One founder was just replaced, and has no entries yet. Then another one loses its disk, and the third is down.
+/// One founder was just replaced, and has no entries yet. Then another one loses its disk, and the
+/// third is down.
 #[test]
 fn a_new_disk_does_not_confirm_that_of_a_founder() {
     let mut cluster = three();

@@ -151,7 +151,8 @@ fn an_id_that_is_lost_is_adopted_by_nobody() {
     assert_eq!([1, 2, 3].map(|member| id(&mut cluster, member)), [drawn; 3]);
 }
 
-/// The founders are the same. Either cluster may lack an id, because one of its founders has never started.
+/// The founders are the same. Either cluster may lack an id, because one of its founders has never
+/// started.
 #[test]
 fn adding_a_member_of_another_cluster_harms_neither() {
     let all = &[1, 2, 3][..];
@@ -253,7 +254,8 @@ fn a_cluster_without_records_tells_a_removed_member() {
     );
 }
 
-/// The member is down while it is removed. The leader that has done so is cut off, and the next one adds the member again.
+/// The member is down while it is removed. The leader that has done so is cut off, and the next one
+/// adds the member again.
 #[test]
 fn a_deposed_leader_ends_nobody() {
     let mut cluster = three();
@@ -397,7 +399,8 @@ fn depose(cluster: &mut Cluster, leader: u64) {
     assert!(!cluster.raft(leader).membership().contains(NodeId(4)));
 }
 
-/// A leader admits a voter before the cluster has an id. Its entry is lost, so the id is drawn without that voter.
+/// A leader admits a voter before the cluster has an id. Its entry is lost, so the id is drawn
+/// without that voter.
 #[test]
 fn a_member_that_a_lost_entry_admitted_can_be_added_again() {
     for gets_the_entry in [false, true] {
@@ -438,7 +441,8 @@ fn a_member_without_an_id_does_not_adopt_that_of_a_disk_that_it_only_heard_of() 
     assert!(conflicts(&mut ours, 4).iter().any(is_other));
 }
 
-/// The lost entry has a higher index than the one that admitted the second disk, so the first disk looks like the newer one.
+/// The lost entry has a higher index than the one that admitted the second disk, so the first disk
+/// looks like the newer one.
 #[test]
 fn a_disk_that_a_lost_entry_admitted_does_not_replace_its_successor() {
     for later_entries in [0, 40] {

@@ -1,5 +1,5 @@
-//! Edge cases: votes after a leadership, lost proposals, entries that are not in memory, and invalid settings and
-//! times.
+//! Edge cases: votes after a leadership, lost proposals, entries that are not in memory, and
+//! invalid settings and times.
 
 use std::time::Duration;
 
@@ -62,8 +62,8 @@ fn a_leader_that_steps_down_does_not_vote_during_its_lease() {
     assert!(granted(answer(&mut cluster, 3, 1, request)));
 }
 
-/// A follower does not vote while a leader that it answered may hold a lease, even if it learns of a newer term in
-/// another way.
+/// A follower does not vote while a leader that it answered may hold a lease, even if it learns of
+/// a newer term in another way.
 #[test]
 fn a_newer_term_does_not_end_a_lease() {
     let mut cluster = Cluster::new(3);
@@ -220,8 +220,8 @@ fn entries_beyond_the_window_are_loaded() {
     );
 }
 
-/// A follower that is far behind does not delay one that a commit needs, although both need entries from the leader's
-/// disk.
+/// A follower that is far behind does not delay one that a commit needs, although both need entries
+/// from the leader's disk.
 #[test]
 fn followers_take_turns_at_the_disk() {
     let mut cluster = Cluster::with(3, |config| {

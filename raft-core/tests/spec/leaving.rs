@@ -7,7 +7,8 @@ use quorate_raft_core::{Message, Role};
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 
-/// The others commit the removal before the last command. The removed leader would not learn what became of it.
+/// The others commit the removal before the last command. The removed leader would not learn what
+/// became of it.
 #[test]
 fn a_removed_leader_reports_the_fate_of_its_last_commands() {
     let mut cluster = Cluster::new(3);
@@ -32,8 +33,8 @@ fn a_removed_leader_reports_the_fate_of_its_last_commands() {
     assert_eq!(cluster.leaders(), [2]);
 }
 
-/// The first probe is lost, and a late answer arrives, which says nothing about the probe. There are no proposals
-/// that would trigger another append, and nothing can be committed without 2.
+/// The first probe is lost, and a late answer arrives, which says nothing about the probe. There
+/// are no proposals that would trigger another append, and nothing can be committed without 2.
 #[test]
 fn a_returning_member_catches_up_in_any_order_of_answers() {
     let mut cluster = Cluster::new(1);

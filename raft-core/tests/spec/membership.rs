@@ -261,7 +261,8 @@ fn a_witness_votes_and_counts_but_gets_no_commands() {
     };
     assert!(!has_command(&cluster.node(3).disk) && has_command(&cluster.node(1).disk));
     assert_eq!(cluster.raft(3).applied(), cluster.raft(1).applied());
-    // An entry that a witness helped to commit is not lost: the witness does not vote for candidates without it.
+    // An entry that a witness helped to commit is not lost: the witness does not vote for
+    // candidates without it.
     cluster.crash(1);
     cluster.restart(2);
     cluster.run(TIMEOUT * 6);
@@ -462,8 +463,8 @@ fn a_busy_removed_leader_transfers_to_the_member_with_the_longest_log() {
     assert_eq!(cluster.applied(leader), ["a", "b"]);
 }
 
-/// Thesis §4.2.2: a leader has appended its own removal and lost its leadership before another member had the entry.
-/// Only its log can win.
+/// Thesis §4.2.2: a leader has appended its own removal and lost its leadership before another
+/// member had the entry. Only its log can win.
 #[test]
 fn a_removed_member_can_stand_until_its_removal_is_committed() {
     for stays_as_learner in [false, true] {
@@ -494,7 +495,8 @@ fn a_removed_member_can_stand_until_its_removal_is_committed() {
     }
 }
 
-/// A joint membership contains the old and the new members. If no member could decode it, the log would be lost.
+/// A joint membership contains the old and the new members. If no member could decode it, the log
+/// would be lost.
 #[test]
 fn a_joint_membership_with_too_many_members_is_refused() {
     let most = Membership::MAX_MEMBERS as u64;

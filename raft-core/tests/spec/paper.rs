@@ -1,4 +1,5 @@
-//! The claims of the Raft paper (Ongaro and Ousterhout, USENIX ATC 2014) and the thesis, by section.
+//! The claims of the Raft paper (Ongaro and Ousterhout, USENIX ATC 2014) and the thesis, by
+//! section.
 
 use std::time::Duration;
 
@@ -289,7 +290,8 @@ fn thesis_6_4_1_a_lease_is_over_before_another_can_be_elected() {
     let permit = cluster.raft(1).lease_read(sent_at).unwrap();
     assert!(permit.until < sent_at + TIMEOUT);
     cluster.isolate(1);
-    // Nobody votes while the lease is valid. When it has expired, the old leader permits no more reads.
+    // Nobody votes while the lease is valid. When it has expired, the old leader permits no more
+    // reads.
     let mut elected = false;
     for _ in 0..80 {
         cluster.pass(HEARTBEAT / 4);

@@ -153,7 +153,8 @@ fn the_survivor_with_the_newest_entries_is_named() {
     assert_eq!(cluster.applied(5), ["a", "b", "first"]);
 }
 
-/// n4 has "b" of term 1, and n5 the first entry of term 2 in its place. A leader of term 3 may have committed "b".
+/// n4 has "b" of term 1, and n5 the first entry of term 2 in its place. A leader of term 3 may have
+/// committed "b".
 fn forked(knows_commit: bool) -> Cluster {
     let mut cluster = five();
     cluster.cut = vec![(1, 2), (1, 3), (1, 5)];

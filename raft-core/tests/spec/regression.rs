@@ -4,7 +4,8 @@ use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Event, Heartbeat, Index, Leadership, LogRegression, Message};
 
-/// Three members. 1 and 2 hold all committed entries, and 3 holds none. Then the disk of 2 loses them.
+/// Three members. 1 and 2 hold all committed entries, and 3 holds none. Then the disk of 2 loses
+/// them.
 fn lossy(policy: LogRegression) -> Cluster {
     let mut cluster = Cluster::with(3, |config| config.log_regression = policy);
     cluster.elect(1);
@@ -88,8 +89,8 @@ fn a_member_can_rejoin_as_a_learner() {
     assert_eq!(cluster.members(2), "voters n1 n2 n3");
 }
 
-/// A disk that was restored from a copy may also have wrong entries. Here the copy ends with an entry that an earlier
-/// leader sent to nobody else.
+/// A disk that was restored from a copy may also have wrong entries. Here the copy ends with an
+/// entry that an earlier leader sent to nobody else.
 #[test]
 fn the_rest_of_a_damaged_log_does_not_count_as_committed() {
     let mut cluster = Cluster::new(5);

@@ -268,7 +268,8 @@ fn a_proposal_that_a_new_leader_replaced_is_lost() {
     assert_eq!(cluster.applied(1), ["b"]);
 }
 
-/// The commands of the member's own term come after the old one, which a new entry must still replace.
+/// The commands of the member's own term come after the old one, which a new entry must still
+/// replace.
 #[test]
 fn a_late_answer_can_reach_a_member_that_leads_by_then() {
     let mut cluster = three();

@@ -4,7 +4,8 @@ use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Event, Index, InstallError, Snapshot, Term};
 
-/// A cluster whose node 3 needs a snapshot that leader 1 does not provide, and the snapshot of node 2.
+/// A cluster whose node 3 needs a snapshot that leader 1 does not provide, and the snapshot of
+/// node 2.
 fn wanting() -> (Cluster, Snapshot) {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
@@ -78,8 +79,8 @@ fn a_refused_snapshot_changes_nothing() {
     assert_eq!(cluster.raft(3).counters().snapshots_installed, 1);
 }
 
-/// The log does not contain the founders. A member that joined later does not know them, so it cannot take a snapshot
-/// at an entry before the first membership.
+/// The log does not contain the founders. A member that joined later does not know them, so it
+/// cannot take a snapshot at an entry before the first membership.
 #[test]
 fn a_joining_member_takes_no_snapshot_before_it_knows_the_members() {
     let mut cluster = Cluster::new(3);

@@ -369,7 +369,8 @@ fn version_2_adds_these_bytes() {
     }
 }
 
-/// A leader adds the disks and addresses of the members to a change, the removed members, and the id of the cluster.
+/// A leader adds the disks and addresses of the members to a change, the removed members, and the
+/// id of the cluster.
 #[test]
 fn a_membership_with_records_has_these_bytes() {
     let now = Instant::ORIGIN;

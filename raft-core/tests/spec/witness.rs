@@ -39,8 +39,8 @@ fn propose_unheard(cluster: &mut Cluster, count: usize) {
     cluster.heal();
 }
 
-/// The cost of a witness that catches up with `count` entries, in bytes: all appends, all writes, and its whole
-/// state.
+/// The cost of a witness that catches up with `count` entries, in bytes: all appends, all writes,
+/// and its whole state.
 fn cost(count: usize) -> [usize; 3] {
     let mut cluster = cluster(3);
     cluster.elect(1);
@@ -89,7 +89,8 @@ fn a_hundred_thousand_entries_cost_a_witness_as_much_as_one() {
     assert!(sent < 200 && written < 50, "{many:?}");
 }
 
-/// Checks that the witness's disk has every position and membership of the leader's log, and nothing else.
+/// Checks that the witness's disk has every position and membership of the leader's log, and
+/// nothing else.
 fn has_the_outline_of(cluster: &mut Cluster, leader: u64) {
     let outline = |entry: &Entry| Entry {
         position: entry.position,
@@ -186,8 +187,8 @@ fn a_witness_gets_the_memberships_between_the_runs() {
     has_the_outline_of(&mut cluster, leader);
 }
 
-/// A witness does not vote for a candidate with a shorter log. If it alone had the newest entry, nobody could win
-/// after the leader has lost its unsynced entries.
+/// A witness does not vote for a candidate with a shorter log. If it alone had the newest entry,
+/// nobody could win after the leader has lost its unsynced entries.
 #[test]
 fn a_witness_is_never_ahead_of_all_members_that_can_lead() {
     let mut cluster = cluster(3);
@@ -205,8 +206,8 @@ fn a_witness_is_never_ahead_of_all_members_that_can_lead() {
     assert_eq!(cluster.raft(WITNESS).status().last, position);
 }
 
-/// It does not vote for candidates that lack its entries, and cannot lead itself. So it receives only entries that
-/// its acknowledgement can commit.
+/// It does not vote for candidates that lack its entries, and cannot lead itself. So it receives
+/// only entries that its acknowledgement can commit.
 #[test]
 fn a_witness_does_not_block_an_election() {
     let mut cluster = cluster(4);
@@ -244,7 +245,8 @@ fn a_witness_cannot_force_a_membership() {
     assert_eq!(cluster.leaders(), [0; 0]);
 }
 
-/// A new disk was admitted with an entry that another leader has replaced. So no membership in its log calls it a witness.
+/// A new disk was admitted with an entry that another leader has replaced. So no membership in its
+/// log calls it a witness.
 #[test]
 fn a_member_does_not_stand_as_the_earlier_voter_with_its_id() {
     let role_if_admitted_since = |since| {

@@ -47,8 +47,8 @@ fn a_lost_zone_can_be_ignored() {
     assert_eq!(cluster.applied(2), ["a"]);
 }
 
-/// A leader waits for the other zone to commit its own removal. When the zones are removed, it steps down at once and
-/// reports it.
+/// A leader waits for the other zone to commit its own removal. When the zones are removed, it
+/// steps down at once and reports it.
 #[test]
 fn a_leader_removed_by_a_zone_change_reports_it() {
     let mut cluster = two_zones(5);

@@ -37,8 +37,9 @@ pub use crate::sim::args::{SimArgs, SimOptions};
 
 /// A replicated key-value and lock service, with tools that attack, simulate and check it.
 ///
-/// Without a command, it runs the demo: three real nodes on this machine serve real clients while the leader is killed,
-/// cut off and frozen. Then the demo checks whether the service kept its promises.
+/// Without a command, it runs the demo: three real nodes on this machine serve real clients while
+/// the leader is killed, cut off and frozen. Then the demo checks whether the service kept its
+/// promises.
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
@@ -73,14 +74,17 @@ pub enum Command {
     ///
     /// Open the address of --http in a browser to watch the node.
     ///
-    /// Each option can also be an environment variable. QUORATE_PEER takes several nodes, separated by spaces.
+    /// Each option can also be an environment variable. QUORATE_PEER takes several nodes, separated
+    /// by spaces.
     ///
     /// Routes on --http: `PUT|GET|DELETE /v1/kv/{key}`, `POST|GET /v1/counters/{name}`,
-    /// `POST|GET|PUT|DELETE /v1/leases/{name}`, `GET /v1/status`, `/v1/members`, `/healthz`, `/readyz` and `/metrics`.
-    /// `GET /v1/kv?prefix=TEXT` lists keys; `/v1/counters` and `/v1/leases` work alike. `GET /v1/watch/kv?prefix=TEXT` sends the
-    /// changes of keys as they happen. A follower redirects requests that need the leader with status 307. The response to a
-    /// write with an `Idempotency-Key` is stored for 600 s, for at most --max-idempotency-keys. While that many are stored,
-    /// writes with new keys get status 503, except for deletions and requests for leases.
+    /// `POST|GET|PUT|DELETE /v1/leases/{name}`, `GET /v1/status`, `/v1/members`, `/healthz`,
+    /// `/readyz` and `/metrics`. `GET /v1/kv?prefix=TEXT` lists keys; `/v1/counters` and
+    /// `/v1/leases` work alike. `GET /v1/watch/kv?prefix=TEXT` sends the changes of keys as they
+    /// happen. A follower redirects requests that need the leader with status 307. The response to
+    /// a write with an `Idempotency-Key` is stored for 600 s, for at most --max-idempotency-keys.
+    /// While that many are stored, writes with new keys get status 503, except for deletions and
+    /// requests for leases.
     #[command(after_help = "EXAMPLE: the first of three nodes\n  \
         quorate serve --id 1 --data ./n1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101 \\\n    \
           --peer 2=127.0.0.1:7102,127.0.0.1:8102 --peer 3=127.0.0.1:7103,127.0.0.1:8103\n\n\
@@ -106,10 +110,11 @@ pub enum Command {
     /// Hold a lease and write under it. The demo starts this as a process, to freeze it.
     #[command(hide = true)]
     Holder(HolderArgs),
-    /// Check recorded histories for linearizability or isolation, and show the operations that contradict each other.
+    /// Check recorded histories for linearizability or isolation, and show the operations that
+    /// contradict each other.
     ///
-    /// Reads JSON lines (as `quorate demo --history FILE` writes them), Jepsen logs, and EDN events of Jepsen, Knossos and
-    /// Porcupine.
+    /// Reads JSON lines (as `quorate demo --history FILE` writes them), Jepsen logs, and EDN events
+    /// of Jepsen, Knossos and Porcupine.
     #[command(after_help = "EXAMPLES:\n  \
         quorate check --model kv h.jsonl --html h.html   check a key-value store, and draw the result\n  \
         quorate check transactions.edn                   find out which isolation a database kept\n\n\
@@ -125,10 +130,12 @@ pub enum Command {
         not; 2 one cannot be read or used, or an option is wrong; 3 one was not decided, for example within\n\
         --seconds and --memory. Anomalies that the expected level allows are shown, but exit with 0.")]
     Check(CheckArgs),
-    /// Simulate clusters on faulty networks, disks and clocks, and check every promise after every step.
+    /// Simulate clusters on faulty networks, disks and clocks, and check every promise after every
+    /// step.
     ///
-    /// The simulated nodes run the same Raft code as `quorate serve`, and with --real all its code except for the sockets.
-    /// The seed and these options determine the run, on every machine and with any number of threads.
+    /// The simulated nodes run the same Raft code as `quorate serve`, and with --real all its code
+    /// except for the sockets. The seed and these options determine the run, on every machine and
+    /// with any number of threads.
     #[command(after_help = "EXAMPLES:\n  \
         quorate sim                                      run 100 seeds\n  \
         quorate sim --seeds 0..1000000 --nodes 5         run a million seeds with five nodes\n  \
@@ -141,8 +148,8 @@ pub enum Command {
     Sim(SimArgs),
     /// Replay the last steps of a node's Raft machine from its flight recorder.
     ///
-    /// `quorate serve --flight-recorder MIB` writes the file into the data directory when the node fails. The file contains
-    /// data of clients.
+    /// `quorate serve --flight-recorder MIB` writes the file into the data directory when the node
+    /// fails. The file contains data of clients.
     #[command(after_help = "EXAMPLES:\n  \
         quorate replay n1/raft.flight                    print the last steps and the final state\n  \
         quorate replay n1/raft.flight --test > bug.rs    write a test that repeats them\n\n\

@@ -9,7 +9,8 @@ use rustix::process::Signal;
 #[cfg(unix)]
 use tokio::signal::unix::{self, SignalKind};
 
-/// Catches the signals that would end this process, except for those that report a crash. They stay caught after a drop.
+/// Catches the signals that would end this process, except for those that report a crash. They stay
+/// caught after a drop.
 ///
 /// A SIGHUP that was ignored at the start, as under `nohup`, stays ignored.
 pub(crate) struct Interrupts {
@@ -23,7 +24,8 @@ impl Interrupts {
         Self::except_ignored(&[Signal::HUP])
     }
 
-    /// Also leaves an ignored SIGINT or SIGQUIT as it is, so that children inherit it. A shell ignores both for background commands.
+    /// Also leaves an ignored SIGINT or SIGQUIT as it is, so that children inherit it. A shell
+    /// ignores both for background commands.
     pub(crate) fn unless_ignored() -> io::Result<Self> {
         Self::except_ignored(&[Signal::HUP, Signal::INT, Signal::QUIT])
     }

@@ -1,9 +1,10 @@
-//! A replicated key-value and lock service, built from the crates of Quorate, and the `quorate` command that runs and
-//! tests it.
+//! A replicated key-value and lock service, built from the crates of Quorate, and the `quorate`
+//! command that runs and tests it.
 //!
-//! A request that gets no answer may not have arrived, may have run, or may run later. So a client cannot tell whether
-//! a retry is safe, or whether it still holds its lock. This service shows how to solve that: writes with idempotency
-//! keys run once, writes with fencing tokens fail after another client got the lock, and each read says how stale it may be.
+//! A request that gets no answer may not have arrived, may have run, or may run later. So a client
+//! cannot tell whether a retry is safe, or whether it still holds its lock. This service shows how
+//! to solve that: writes with idempotency keys run once, writes with fencing tokens fail after
+//! another client got the lock, and each read says how stale it may be.
 //!
 //! ```
 //! use quorate::client::{Client, Route, WriteOptions};
@@ -47,7 +48,8 @@
 //! # Limits
 //!
 //! - The state is kept in memory. [`service`] lists its limits.
-//! - HTTPS and two bearer tokens, one for data and one for administration, are optional. There are no users and no roles.
+//! - HTTPS and two bearer tokens, one for data and one for administration, are optional. There are
+//!   no users and no roles.
 //! - It runs on Unix systems only.
 // why: this package is a driver. It opens sockets and files, reads the clock and starts processes.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -24,8 +24,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// Writes log lines to stderr. `RUST_LOG` sets the level; the default is `info` for `quorate serve`, nothing for
-/// `quorate sim --real`, otherwise `warn`.
+/// Writes log lines to stderr. `RUST_LOG` sets the level; the default is `info` for
+/// `quorate serve`, nothing for `quorate sim --real`, otherwise `warn`.
 fn show_log(invocation: &Invocation) {
     let (default, format) = match invocation {
         Invocation::Serve(_, member) => ("info", member.log_format),

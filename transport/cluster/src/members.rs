@@ -13,13 +13,15 @@ use crate::client::{Client, Outcome, Route, normalize};
 use crate::commands::{CommandError, PAUSE, Session, indented, say};
 use crate::terminal::{Table, print};
 
-/// The time that the leader has for a change. Longer than the default `--request-timeout-ms` of a node.
+/// The time that the leader has for a change. Longer than the default `--request-timeout-ms` of a
+/// node.
 const CHANGE: Duration = Duration::from_secs(8);
 /// The least time that a node has for a recovery.
 const RECOVERY: Duration = Duration::from_secs(90);
 /// How long the command waits for the end of an election.
 const ELECTION: Duration = Duration::from_secs(5);
-/// How long each member has to answer, and how long a majority must be silent before it counts as lost.
+/// How long each member has to answer, and how long a majority must be silent before it counts as
+/// lost.
 const SILENCE: Duration = Duration::from_secs(2);
 
 /// Runs the command, and prints the members after it.
@@ -129,7 +131,8 @@ async fn change(
     session.with_attempts(CHANGE).write(ask).await
 }
 
-/// Returns the members as the leader knows them, with their progress. Waits for the end of an election.
+/// Returns the members as the leader knows them, with their progress. Waits for the end of an
+/// election.
 ///
 /// Without a leader, returns the `first` answer and the voters that do not answer.
 async fn await_leader(

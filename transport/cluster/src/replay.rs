@@ -13,8 +13,8 @@ use quorate_raft_core::recording::{Recording, Replayed};
 use crate::cli::ReplayArgs;
 use crate::numbers::grouped;
 
-/// Replays a recording and prints the result. Returns exit code 0 if the replay ends in the recorded state, 1 if it
-/// differs or panics, 2 if the file cannot be read.
+/// Replays a recording and prints the result. Returns exit code 0 if the replay ends in the
+/// recorded state, 1 if it differs or panics, 2 if the file cannot be read.
 pub fn run(args: &ReplayArgs) -> ExitCode {
     let file = args.file.display();
     let read = fs::read(&args.file).map_err(|error| format!("cannot read the file: {error}"));
@@ -35,7 +35,8 @@ pub fn run(args: &ReplayArgs) -> ExitCode {
     ExitCode::from(u8::from(!is_same))
 }
 
-/// Returns the last steps and the final state, or the code of a test, and whether the replay equals the recording.
+/// Returns the last steps and the final state, or the code of a test, and whether the replay equals
+/// the recording.
 fn replay(recording: &Recording, args: &ReplayArgs) -> (String, bool) {
     let mut last = VecDeque::new();
     let mut steps = 0;

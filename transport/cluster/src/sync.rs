@@ -2,7 +2,8 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Only for data that is valid after each statement, because a panic may end the critical section anywhere.
+/// Only for data that is valid after each statement, because a panic may end the critical section
+/// anywhere.
 pub(crate) type Lock<T> = Mutex<T>;
 
 pub(crate) fn lock<T>(lock: &Lock<T>) -> MutexGuard<'_, T> {

@@ -8,7 +8,8 @@ use console::{Term, measure_text_width, truncate_str};
 /// The last column is not cut to less.
 const MIN_WIDTH: usize = 8;
 
-/// Aligns columns. On a terminal, the last column is cut at the edge. The others, such as names, stay whole.
+/// Aligns columns. On a terminal, the last column is cut at the edge. The others, such as names,
+/// stay whole.
 pub(crate) struct Table<const N: usize> {
     /// `None` without a terminal.
     terminal: Option<usize>,
@@ -61,12 +62,14 @@ impl<const N: usize> Table<N> {
     }
 }
 
-/// Escapes characters that a terminal obeys: control characters, and those that change the direction of text.
+/// Escapes characters that a terminal obeys: control characters, and those that change the
+/// direction of text.
 pub(crate) fn visible(text: &str) -> Cow<'_, str> {
     escaped(text, is_obeyed, |char| char.escape_default().to_string())
 }
 
-/// Like [`visible`] for JSON, whose value stays the same. JSON has escaped the characters below the space already.
+/// Like [`visible`] for JSON, whose value stays the same. JSON has escaped the characters below the
+/// space already.
 pub(crate) fn visible_json(json: &str) -> Cow<'_, str> {
     let needs_escape = |char| char > ' ' && is_obeyed(char);
     escaped(json, needs_escape, |char| {
@@ -74,7 +77,8 @@ pub(crate) fn visible_json(json: &str) -> Cow<'_, str> {
     })
 }
 
-/// Like [`visible`] for a name that a script passes to another command. [`unescaped_name`] reads it.
+/// Like [`visible`] for a name that a script passes to another command. [`unescaped_name`] reads
+/// it.
 pub(crate) fn visible_name(name: &str) -> Cow<'_, str> {
     escaped(name, is_obeyed, |char| char.escape_unicode().to_string())
 }
@@ -112,7 +116,8 @@ fn escaped(text: &str, needs_escape: fn(char) -> bool, escape: fn(char) -> Strin
     escaped.into()
 }
 
-/// Writes a line to standard error, with [`visible`] characters. Unlike `eprintln!`, it does not panic if nobody reads it any more.
+/// Writes a line to standard error, with [`visible`] characters. Unlike `eprintln!`, it does not
+/// panic if nobody reads it any more.
 pub(crate) fn note(text: &str) {
     let _ = writeln!(io::stderr(), "{}", visible(text));
 }

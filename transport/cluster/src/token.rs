@@ -60,7 +60,8 @@ impl Token {
         &self.0
     }
 
-    /// Whether an `Authorization` header has this token. The time of the comparison tells nothing about the token.
+    /// Whether an `Authorization` header has this token. The time of the comparison tells nothing
+    /// about the token.
     pub(crate) fn is_in(&self, authorization: &HeaderValue) -> bool {
         let Some((scheme, token)) = authorization.as_bytes().split_at_checked(SCHEME.len()) else {
             return false;

@@ -458,7 +458,8 @@ fn the_json_report_has_the_evidence() {
 
 #[test]
 fn what_takes_too_long_is_undecided() {
-    // 60 concurrent clients write and read each value twice. Afterwards, a client reads an old value.
+    // 60 concurrent clients write and read each value twice. Afterwards, a client reads an old
+    // value.
     let mut text = String::new();
     for client in 0..60 {
         let value = client % 15;

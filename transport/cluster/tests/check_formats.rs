@@ -1,4 +1,5 @@
-//! The same random history gets the same verdict from `quorate check` in every format that can express it.
+//! The same random history gets the same verdict from `quorate check` in every format that can
+//! express it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -42,7 +43,8 @@ struct Operation {
     ret: u64,
 }
 
-/// Runs clients against a store. With odd seeds, the store answers some reads from an old state. No two times are equal.
+/// Runs clients against a store. With odd seeds, the store answers some reads from an old state. No
+/// two times are equal.
 fn record(data: Data, seed: u64, ends: &[End]) -> Vec<Operation> {
     let mut numbers = SplitMix64::new(seed);
     let has_keys = !matches!(data, Data::Register | Data::Queue);
@@ -249,7 +251,8 @@ fn with_times(data: Data, history: &[Operation]) -> Vec<String> {
     ]
 }
 
-/// Writes committed transactions over registers in Quorate's format, and in each format that has no times.
+/// Writes committed transactions over registers in Quorate's format, and in each format that has no
+/// times.
 fn without_times(data: Data, history: &[Operation]) -> Vec<String> {
     let letter = |action: &Action| if action.is_write { "w" } else { "r" };
     let value = |action: &Action| action.value.as_u64().unwrap_or(0);
@@ -280,7 +283,8 @@ fn without_times(data: Data, history: &[Operation]) -> Vec<String> {
     vec![own, plume, awdit, lines(answers, edn)]
 }
 
-/// Checks that all formats of each history have the same `fields` in the report, and that histories of both verdicts occur.
+/// Checks that all formats of each history have the same `fields` in the report, and that histories
+/// of both verdicts occur.
 fn agree(
     data: Data,
     arguments: &[&str],

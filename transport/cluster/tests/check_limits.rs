@@ -34,7 +34,8 @@ fn start(command: &mut Command) -> Child {
     command.stderr(Stdio::piped()).spawn().unwrap()
 }
 
-/// Feeds a command with writes of large values until it ends. `open` and `close` stand around each value.
+/// Feeds a command with writes of large values until it ends. `open` and `close` stand around each
+/// value.
 fn feed_without_end(command: &mut Command, open: &str, close: &str) -> Output {
     let mut child = start(command);
     let mut stdin = child.stdin.take().unwrap();
@@ -49,7 +50,8 @@ fn feed_without_end(command: &mut Command, open: &str, close: &str) -> Output {
     child.wait_with_output().unwrap()
 }
 
-/// Asserts that the first file was given up for this reason, and that the second one was still checked.
+/// Asserts that the first file was given up for this reason, and that the second one was still
+/// checked.
 #[track_caller]
 fn assert_given_up(output: &Output, reason: &str) {
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -174,7 +176,8 @@ fn a_file_with_too_many_records_is_refused_without_keeping_them() {
 #[test]
 fn a_long_check_of_transactions_shows_its_progress_on_a_terminal() {
     let (_directory, path) = file(TRANSACTIONS);
-    // The empty lines exceed a pipe's buffer, so the pause begins after the check has opened its input.
+    // The empty lines exceed a pipe's buffer, so the pause begins after the check has opened its
+    // input.
     let line = r#"(yes '' | head -200000; sleep 1; cat "$FILE") | "$QUORATE" check --format edn -"#;
     let mut command = Command::new("script");
     command.args(["-qc", line, "/dev/null"]);

@@ -5,7 +5,8 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Runs `quorate check`, and writes its standard input in pieces of this size. Returns the exit code and all output.
+/// Runs `quorate check`, and writes its standard input in pieces of this size. Returns the exit
+/// code and all output.
 fn check(args: &[&str], input: &[u8], piece: usize) -> (Option<i32>, String) {
     let mut child = Command::new(env!("CARGO_BIN_EXE_quorate"))
         .arg("check")

@@ -1,4 +1,5 @@
-//! `quorate check` gives no verdict on a file that proves nothing or that it would misread, and its hints work.
+//! `quorate check` gives no verdict on a file that proves nothing or that it would misread, and its
+//! hints work.
 
 use std::process::Command;
 

@@ -1,4 +1,5 @@
-//! Runs `quorate demo`: it must keep every promise, report that, and leave no files or processes behind.
+//! Runs `quorate demo`: it must keep every promise, report that, and leave no files or processes
+//! behind.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -217,8 +218,8 @@ mod children {
     impl Demo {
         fn start(seed: &str, stderr: Stdio) -> Self {
             let directory = tempfile::tempdir().unwrap();
-            // The children leave the demo's process group, but not its session. `setsid` becomes the demo, so the
-            // process and the session have the same id.
+            // The children leave the demo's process group, but not its session. `setsid` becomes
+            // the demo, so the process and the session have the same id.
             let mut command = Command::new("setsid");
             command
                 .arg(quorate().get_program())
@@ -233,7 +234,8 @@ mod children {
             }
         }
 
-        /// The children that are alive. After the end of the demo, these are the ones that an earlier call has seen.
+        /// The children that are alive. After the end of the demo, these are the ones that an
+        /// earlier call has seen.
         fn children(&mut self) -> &[Stat] {
             let known = self.children.iter();
             self.children = known.filter_map(Stat::refreshed).collect();
@@ -256,7 +258,8 @@ mod children {
             })
         }
 
-        /// Kills only the demo. It is stopped first, so that it starts no child after the last look.
+        /// Kills only the demo. It is stopped first, so that it starts no child after the last
+        /// look.
         fn kill(&mut self) {
             self.process.signal(Signal::STOP);
             let id = self.process.child().id().cast_signed();
@@ -283,7 +286,8 @@ mod children {
     #[test]
     fn an_interrupted_run_still_reports_and_leaves_no_process_behind() {
         let mut demo = Demo::start("3", Stdio::piped());
-        // Without a terminal, stderr has a line per phase. Clients work from the phase "healthy" on.
+        // Without a terminal, stderr has a line per phase. Clients work from the phase "healthy"
+        // on.
         let mut stderr = BufReader::new(demo.process.child().stderr.take().unwrap());
         let mut line = String::new();
         while !line.contains("healthy") {

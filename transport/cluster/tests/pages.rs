@@ -1,4 +1,5 @@
-//! The pages of the repository: their links lead somewhere, and their code is that of programs that compile.
+//! The pages of the repository: their links lead somewhere, and their code is that of programs that
+//! compile.
 
 use std::fs;
 use std::path::{Path, PathBuf};

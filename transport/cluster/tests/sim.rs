@@ -52,7 +52,8 @@ fn seeds_that_pass_report_what_happened() {
     assert!(err.contains("steps/s"), "{err}");
 }
 
-/// Many seeds fail if they never cause an event that they must test. A single node never loses a message.
+/// Many seeds fail if they never cause an event that they must test. A single node never loses a
+/// message.
 #[test]
 fn seeds_in_which_too_little_happens_fail() {
     let (said, err) = sim("--seeds 0..500 --nodes 1");
@@ -129,7 +130,8 @@ fn the_step_is_found_from_which_there_is_no_way_back() {
     assert!(seconds <= 15.0, "{lost}");
 }
 
-/// `--futures` finds a bug that the plain run of a seed misses, and prints a command that shows it again.
+/// `--futures` finds a bug that the plain run of a seed misses, and prints a command that shows it
+/// again.
 #[test]
 fn other_futures_of_a_run_show_more() {
     let (said, _) = sim("--seeds 0..40 --futures 10 --plant refutes-early --keep-going");

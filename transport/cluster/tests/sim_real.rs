@@ -27,7 +27,8 @@ fn a_node_that_is_killed_while_it_joins_starts_again() {
     assert_eq!(said.code, Some(0), "{}{err}", said.out);
 }
 
-/// In this run a leader prepares a tick, loses its term, and leads again before it proposes the tick.
+/// In this run a leader prepares a tick, loses its term, and leads again before it proposes the
+/// tick.
 #[test]
 fn a_stamp_of_an_earlier_term_ends_no_lease() {
     let (said, err) = sim("--real --seed 203097 --nodes 5");

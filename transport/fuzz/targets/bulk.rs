@@ -1,5 +1,5 @@
-//! Sends invalid messages to a node that sends and receives bulk transfers. It must respect its limits, and must not write
-//! outside of a transfer.
+//! Sends invalid messages to a node that sends and receives bulk transfers. It must respect its
+//! limits, and must not write outside of a transfer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

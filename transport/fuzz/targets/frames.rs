@@ -1,4 +1,5 @@
-//! Splits a stream of frames in different ways. The result must be the same, and damage must be detected.
+//! Splits a stream of frames in different ways. The result must be the same, and damage must be
+//! detected.
 
 use bytes::BytesMut;
 use quorate_transport::{Frame, FrameDecoder, FrameError, Lane};

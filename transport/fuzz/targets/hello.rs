@@ -1,4 +1,5 @@
-//! Reads damaged hellos, with wrong and with correct checksums. Encoding a valid one must give the same bytes.
+//! Reads damaged hellos, with wrong and with correct checksums. Encoding a valid one must give the
+//! same bytes.
 
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_transport::{HELLO_BYTES, Hello, LaneGroup};

@@ -10,7 +10,8 @@
 //! | cut a TCP connection at a certain request | [`Proxy`] |
 //! | let the caller choose the seeds of a simulation | [`seeds`] |
 //!
-//! Random numbers come from `quorate_clocks::SplitMix64`, and database servers from `quorate-test-servers`.
+//! Random numbers come from `quorate_clocks::SplitMix64`, and database servers from
+//! `quorate-test-servers`.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,

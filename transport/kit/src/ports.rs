@@ -4,12 +4,13 @@ use std::sync::Once;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpSocket;
 
-/// Returns a loopback address on which nobody listens. A server can listen there, stop, and listen again.
+/// Returns a loopback address on which nobody listens. A server can listen there, stop, and listen
+/// again.
 ///
-/// On Linux, the port is reserved until this process ends: the kernel gives it to no other test and to no outgoing
-/// connection. The reservation is a socket that is bound but does not listen. Linux lets a server share the port with such
-/// a socket if both set `SO_REUSEADDR`, as the listeners of `std`, tokio and all databases do. Other systems do not, so
-/// there the port is only free for now.
+/// On Linux, the port is reserved until this process ends: the kernel gives it to no other test and
+/// to no outgoing connection. The reservation is a socket that is bound but does not listen. Linux
+/// lets a server share the port with such a socket if both set `SO_REUSEADDR`, as the listeners of
+/// `std`, tokio and all databases do. Other systems do not, so there the port is only free for now.
 pub fn free_address() -> SocketAddr {
     // Each reservation keeps a descriptor, and the usual limit is only 1,024.
     static RAISED: Once = Once::new();

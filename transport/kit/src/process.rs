@@ -11,7 +11,8 @@ use crate::wait::{PATIENCE, block_for, give_up};
 
 /// A command that runs one test of this test program, also an ignored one, and shows its output.
 ///
-/// `name` is the full name, such as `kills::member`. Mark such a test with `#[ignore = "..."]`, so that it runs only here.
+/// `name` is the full name, such as `kills::member`. Mark such a test with `#[ignore = "..."]`, so
+/// that it runs only here.
 pub fn this_test(name: &str) -> Command {
     let mut command = Command::new(env::current_exe().expect("this test is a program"));
     // Without `--quiet`, the first line that the test prints may begin with its name.
@@ -25,7 +26,8 @@ pub fn this_test(name: &str) -> Command {
     command
 }
 
-/// Runs [`this_test`] in a process whose files cannot grow beyond a few MiB, as on a full disk. Panics unless the test passes.
+/// Runs [`this_test`] in a process whose files cannot grow beyond a few MiB, as on a full disk.
+/// Panics unless the test passes.
 ///
 /// The limit is 2 or 4 MiB, depending on the shell.
 #[track_caller]
@@ -50,7 +52,8 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts a program. If its stdout is piped, a thread collects the lines for [`line`](Self::line).
+    /// Starts a program. If its stdout is piped, a thread collects the lines for
+    /// [`line`](Self::line).
     #[track_caller]
     pub fn start(command: &mut Command) -> Self {
         let mut child = match command.spawn() {
@@ -99,7 +102,8 @@ impl Process {
         block_for("the end of a process", || self.status())
     }
 
-    /// Sends a signal. Panics if the program has ended, because its id may then belong to another one.
+    /// Sends a signal. Panics if the program has ended, because its id may then belong to another
+    /// one.
     #[track_caller]
     pub fn signal(&mut self, signal: Signal) {
         assert_eq!(self.status(), None, "the process ended before {signal:?}");

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// Forwards connections to a server, and cuts them when a test says so. It runs until the process ends.
+/// Forwards connections to a server, and cuts them when a test says so. It runs until the process
+/// ends.
 pub struct Proxy {
     port: u16,
     plan: Arc<Plan>,
@@ -59,17 +60,20 @@ impl Proxy {
         self.port
     }
 
-    /// Forwards new connections to `port`, like a name that moves after a failover. Open connections keep their server.
+    /// Forwards new connections to `port`, like a name that moves after a failover. Open
+    /// connections keep their server.
     pub fn move_to(&self, port: u16) {
         self.plan.server.store(port, SeqCst);
     }
 
-    /// Lets the open connections lose all further bytes without closing, like a host without power. New connections work.
+    /// Lets the open connections lose all further bytes without closing, like a host without power.
+    /// New connections work.
     pub fn silence(&self) {
         self.plan.silences.fetch_add(1, SeqCst);
     }
 
-    /// Cuts the connection of the next request that contains `text`. Several cuts happen in the order of these calls.
+    /// Cuts the connection of the next request that contains `text`. Several cuts happen in the
+    /// order of these calls.
     pub fn cut(&self, text: &str, cut: Cut) {
         let mut cuts = self.plan.cuts.lock().expect("no thread panics");
         cuts.push_back((text.into(), cut));

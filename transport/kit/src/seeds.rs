@@ -1,6 +1,7 @@
 use std::ops::Range;
 
-/// The seeds of a simulation: those that `QUORATE_SEEDS` names, such as `100..200`, or else `usual`.
+/// The seeds of a simulation: those that `QUORATE_SEEDS` names, such as `100..200`, or else
+/// `usual`.
 pub fn seeds(usual: Range<u64>) -> Range<u64> {
     let Ok(text) = std::env::var("QUORATE_SEEDS") else {
         return usual;

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-/// How long a test waits before it fails. Even on an overloaded machine, nothing that works takes nearly as long.
+/// How long a test waits before it fails. Even on an overloaded machine, nothing that works takes
+/// nearly as long.
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The pause between two looks at a condition.
@@ -24,7 +25,8 @@ pub async fn until(awaited: &str, mut holds: impl FnMut() -> bool) {
     soon(awaited, looks).await;
 }
 
-/// Returns the first value that `look` finds. Panics after [`PATIENCE`], also if one look takes that long.
+/// Returns the first value that `look` finds. Panics after [`PATIENCE`], also if one look takes
+/// that long.
 pub async fn eventually<T>(awaited: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
     let looks = async {
         loop {

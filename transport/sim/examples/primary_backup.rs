@@ -1,7 +1,9 @@
-//! A register with a backup, and a bug that needs a late message. The simulator finds the bug and draws it.
+//! A register with a backup, and a bug that needs a late message. The simulator finds the bug and
+//! draws it.
 //!
-//! `cargo run --release -p quorate-sim --example primary_backup` also names the faults that the bug needs, and runs a
-//! thousand seeds without the bug. Add `-- page.html` or `-- picture.svg` to write the drawing to a file.
+//! `cargo run --release -p quorate-sim --example primary_backup` also names the faults that the bug
+//! needs, and runs a thousand seeds without the bug. Add `-- page.html` or `-- picture.svg` to
+//! write the drawing to a file.
 // An example prints, reads its arguments and writes a file.
 #![allow(clippy::disallowed_methods)]
 
@@ -21,11 +23,13 @@ enum Message {
     Stored(u64),
 }
 
-/// One of two nodes. Clients write to the primary, which sends each value to the backup until that has stored it.
+/// One of two nodes. Clients write to the primary, which sends each value to the backup until that
+/// has stored it.
 #[derive(Clone, Default)]
 struct Register {
     value: u64,
-    /// The last value that the backup has stored. The client knows that it survives the loss of the primary.
+    /// The last value that the backup has stored. The client knows that it survives the loss of the
+    /// primary.
     safe: u64,
     resend_at: Option<Instant>,
     outbox: Option<(NodeId, Message)>,

@@ -6,7 +6,8 @@ use quorate_clocks::Instant;
 
 const MILLION: u64 = 1_000_000;
 
-/// A node's local clock. It converts the time of the world to the time that the clock shows, and back.
+/// A node's local clock. It converts the time of the world to the time that the clock shows, and
+/// back.
 ///
 /// ```
 /// use core::time::Duration;
@@ -30,8 +31,8 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// A clock that shows `offset` at the start of the world and gains `drift_ppm` nanoseconds in a million. The clock
-    /// always advances: a `drift_ppm` of -1,000,000 or less counts as -999,999.
+    /// A clock that shows `offset` at the start of the world and gains `drift_ppm` nanoseconds in a
+    /// million. The clock always advances: a `drift_ppm` of -1,000,000 or less counts as -999,999.
     pub fn new(offset: Duration, drift_ppm: i32) -> Self {
         Self {
             since: Instant::ORIGIN,
@@ -40,8 +41,8 @@ impl Clock {
         }
     }
 
-    /// The time that the clock shows at the time `real` of the world. Before the clock was last set, the result is the
-    /// time to which it was set.
+    /// The time that the clock shows at the time `real` of the world. Before the clock was last
+    /// set, the result is the time to which it was set.
     pub fn at(&self, real: Instant) -> Instant {
         let passed = real.as_nanos().saturating_sub(self.since.as_nanos());
         let shown = match self.rate {
@@ -52,8 +53,8 @@ impl Clock {
         Instant::from_nanos(self.shown.as_nanos().saturating_add(shown))
     }
 
-    /// The first time of the world at which the clock shows `local` or later. [`Instant::MAX`] if it is frozen before
-    /// that.
+    /// The first time of the world at which the clock shows `local` or later. [`Instant::MAX`] if
+    /// it is frozen before that.
     pub fn when(&self, local: Instant) -> Instant {
         let ahead = local.as_nanos().saturating_sub(self.shown.as_nanos());
         let takes = match (ahead, u64::from(self.rate)) {
@@ -66,7 +67,8 @@ impl Clock {
         Instant::from_nanos(self.since.as_nanos().saturating_add(takes))
     }
 
-    /// The same clock, set to show `shown` at the time `real` of the world. Its rate does not change.
+    /// The same clock, set to show `shown` at the time `real` of the world. Its rate does not
+    /// change.
     ///
     /// ```
     /// use quorate_clocks::Instant;

@@ -10,8 +10,8 @@ use quorate_transport::{
 
 use crate::Damage;
 
-/// Sends each message through its real encoding. Use it in [`Process::carry`](crate::Process::carry) and
-/// [`Process::damaged`](crate::Process::damaged).
+/// Sends each message through its real encoding. Use it in
+/// [`Process::carry`](crate::Process::carry) and [`Process::damaged`](crate::Process::damaged).
 ///
 /// Without it, a simulation does not test the code that encodes, frames and decodes messages.
 ///
@@ -61,8 +61,8 @@ impl Codec {
     ///
     /// # Errors
     ///
-    /// Describes the problem if the message is too large or cannot be decoded, if `encoded_len` is wrong, or if the
-    /// newest version decodes to a different message.
+    /// Describes the problem if the message is too large or cannot be decoded, if `encoded_len` is
+    /// wrong, or if the newest version decodes to a different message.
     pub fn carry<M: Wire + Debug + PartialEq>(
         &mut self,
         message: &M,
@@ -87,7 +87,8 @@ impl Codec {
         }
     }
 
-    /// The message that the receiver decodes from damaged bytes. `None` if the codec detects the damage.
+    /// The message that the receiver decodes from damaged bytes. `None` if the codec detects the
+    /// damage.
     pub fn damaged<M: Wire>(&self, message: &M, version: u8, damage: Damage) -> Option<M> {
         let mut decoder = FrameDecoder::new(self.max_body_bytes);
         let buffer = decoder.read_buffer();

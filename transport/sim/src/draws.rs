@@ -5,11 +5,13 @@ use core::time::Duration;
 
 use crate::{Distribution, Span};
 
-/// Random numbers by name. Each is a hash of the seed, of what is decided ([`Knob`]), of the place, and of a counter.
+/// Random numbers by name. Each is a hash of the seed, of what is decided ([`Knob`]), of the place,
+/// and of a counter.
 ///
-/// With a usual random generator, one additional decision changes all later ones. Here, each decision depends only on
-/// its name. Whether the seventh message from node 1 to node 2 is lost stays the same when other faults are switched
-/// off. So a failing run can be made smaller, fault by fault.
+/// With a usual random generator, one additional decision changes all later ones. Here, each
+/// decision depends only on its name. Whether the seventh message from node 1 to node 2 is lost
+/// stays the same when other faults are switched off. So a failing run can be made smaller, fault
+/// by fault.
 ///
 /// The numbers are evenly distributed, but not safe for cryptography.
 ///
@@ -159,8 +161,8 @@ fn ends(span: Span) -> (u64, u64) {
     (min, nanos(span.max).max(min))
 }
 
-/// The negative binary logarithm of `bits / 2^64` in units of 2^-16. Each squaring gives one bit (Knuth, The Art of
-/// Computer Programming 1, exercise 1.2.2-25).
+/// The negative binary logarithm of `bits / 2^64` in units of 2^-16. Each squaring gives one bit
+/// (Knuth, The Art of Computer Programming 1, exercise 1.2.2-25).
 fn minus_log2(bits: u64) -> u128 {
     let bits = bits.max(1);
     let zeros = bits.leading_zeros();
@@ -183,8 +185,8 @@ const fn mix(mut word: u64) -> u64 {
     word ^ (word >> 31)
 }
 
-/// A hash that is equal on all machines, for the fingerprint of a run. Slices of numbers wider than a byte are an
-/// exception, because the standard library hashes their bytes in native order.
+/// A hash that is equal on all machines, for the fingerprint of a run. Slices of numbers wider than
+/// a byte are an exception, because the standard library hashes their bytes in native order.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Rolling(pub(crate) u64);
 

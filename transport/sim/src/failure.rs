@@ -26,8 +26,8 @@ use crate::Faults;
 pub struct Failure {
     /// The seed of the run. The same seed and faults fail at the same step.
     pub seed: u64,
-    /// The steps after which the run [branched](crate::World::branch), each with the number of the branch. Empty for a
-    /// run without branches.
+    /// The steps after which the run [branched](crate::World::branch), each with the number of the
+    /// branch. Empty for a run without branches.
     pub branches: Vec<(u64, u64)>,
     /// The step after which the failure was noticed.
     pub step: u64,

@@ -2,15 +2,16 @@
 //!
 //! # The problem
 //!
-//! The worst bugs need several faults at once: a node crashes between two writes, another is paused, and an old message
-//! arrives late. Tests with real sockets rarely meet such a case and cannot repeat it. This simulator decides when each
-//! message arrives, what each clock shows and which write survives a crash. All decisions follow from a seed, so
-//! anybody can reproduce a failure from its seed.
+//! The worst bugs need several faults at once: a node crashes between two writes, another is
+//! paused, and an old message arrives late. Tests with real sockets rarely meet such a case and
+//! cannot repeat it. This simulator decides when each message arrives, what each clock shows and
+//! which write survives a crash. All decisions follow from a seed, so anybody can reproduce a
+//! failure from its seed.
 //!
 //! # Example
 //!
-//! Two nodes agree on the largest number that either of them has received. The test checks safety after every step.
-//! Once all faults have ended, it checks that both nodes agree.
+//! Two nodes agree on the largest number that either of them has received. The test checks safety
+//! after every step. Once all faults have ended, it checks that both nodes agree.
 //!
 //! ```
 //! use core::time::Duration;
@@ -90,7 +91,8 @@
 //! # Ok::<(), quorate_sim::Failure>(())
 //! ```
 //!
-//! The example [`primary_backup`](https://github.com/quorate/quorate/blob/main/transport/sim/examples/primary_backup.rs)
+//! The example
+//! [`primary_backup`](https://github.com/quorate/quorate/blob/main/transport/sim/examples/primary_backup.rs)
 //! finds a bug in a replicated register, and draws the failure.
 //!
 //! # What to use
@@ -135,10 +137,12 @@
 //!
 //! # Limits
 //!
-//! * Machines must be deterministic: no real clocks, random numbers, threads or iteration over hash maps.
+//! * Machines must be deterministic: no real clocks, random numbers, threads or iteration over hash
+//!   maps.
 //! * A call to a machine takes no simulated time.
-//! * Random bit rot, misdirected writes and lost disks only hit a minority of the nodes, because most protocols cannot
-//!   recover from more. For the same reason, [`Faults::swarm`] leaves [some faults](Fault::is_opt_in) out.
+//! * Random bit rot, misdirected writes and lost disks only hit a minority of the nodes, because
+//!   most protocols cannot recover from more. For the same reason, [`Faults::swarm`] leaves [some
+//!   faults](Fault::is_opt_in) out.
 #![no_std]
 
 extern crate alloc;

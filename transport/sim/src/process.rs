@@ -17,7 +17,8 @@ pub type WriteOf<P> = <<P as Process>::Machine as Machine>::Write;
 /// The event type of a process's machine.
 pub type EventOf<P> = <<P as Process>::Machine as Machine>::Event;
 
-/// What the nodes of a [`World`](crate::World) run: a machine, its disk, and the application around them.
+/// What the nodes of a [`World`](crate::World) run: a machine, its disk, and the application around
+/// them.
 ///
 /// One value serves all nodes. So it can also record what happens on all of them, for your checks.
 /// [`start`](Self::start) must reset everything that a node loses in a crash.
@@ -34,8 +35,8 @@ pub trait Process {
     /// Stores a write on the disk, because it has become durable.
     fn persist(&mut self, id: NodeId, disk: &mut Self::Disk, write: &WriteOf<Self>);
 
-    /// Handles an event of the machine. You can call the machine and change the disk here; such a change is durable at
-    /// once. `now` is the time of the node's own clock.
+    /// Handles an event of the machine. You can call the machine and change the disk here; such a
+    /// change is durable at once. `now` is the time of the node's own clock.
     fn event(
         &mut self,
         id: NodeId,
@@ -45,8 +46,8 @@ pub trait Process {
         now: Instant,
     );
 
-    /// Transforms a message when it is sent. `None` drops it. By default the message stays as it is. Use a
-    /// [`Codec`](crate::Codec) to test the encoding.
+    /// Transforms a message when it is sent. `None` drops it. By default the message stays as it
+    /// is. Use a [`Codec`](crate::Codec) to test the encoding.
     fn carry(
         &mut self,
         from: NodeId,
@@ -58,21 +59,22 @@ pub trait Process {
     }
 
     /// The size of a message in bytes, for [`Link::rate`](crate::Link::rate) and
-    /// [`Stats::sent_bytes`](crate::Stats::sent_bytes). By default this is the size of the value in memory, without the
-    /// heap.
+    /// [`Stats::sent_bytes`](crate::Stats::sent_bytes). By default this is the size of the value in
+    /// memory, without the heap.
     fn size(&self, message: &MessageOf<Self>) -> usize {
         size_of_val(message)
     }
 
-    /// Decodes a damaged message. `None` means that the receiver detects the damage, which is the default. Use
-    /// [`Codec::damaged`](crate::Codec::damaged) to test the real checksum.
+    /// Decodes a damaged message. `None` means that the receiver detects the damage, which is the
+    /// default. Use [`Codec::damaged`](crate::Codec::damaged) to test the real checksum.
     fn damaged(&mut self, message: MessageOf<Self>, damage: Damage) -> Option<MessageOf<Self>> {
         let _ = (message, damage);
         None
     }
 
-    /// Receives a message that was sent by `from` to `meant`, but arrives at `at`. `None` means that the receiver
-    /// rejects it, which is the default: a handshake that names both ends detects the wrong address.
+    /// Receives a message that was sent by `from` to `meant`, but arrives at `at`. `None` means
+    /// that the receiver rejects it, which is the default: a handshake that names both ends detects
+    /// the wrong address.
     fn misdelivered(
         &mut self,
         from: NodeId,
@@ -86,8 +88,9 @@ pub trait Process {
 
     /// Damages the disk of a node that is down, and returns whether the node can start from it.
     ///
-    /// The default behaves like a log with checksums. It detects and removes a torn write, which nobody has
-    /// acknowledged. Other damage concerns acknowledged data, so the node refuses to start.
+    /// The default behaves like a log with checksums. It detects and removes a torn write, which
+    /// nobody has acknowledged. Other damage concerns acknowledged data, so the node refuses to
+    /// start.
     fn harm(
         &mut self,
         id: NodeId,
@@ -107,8 +110,8 @@ pub trait Process {
         format!("{message:?}")
     }
 
-    /// The state of a node in one or two words, such as its role. A [`Ladder`](crate::Ladder) shows each change. An
-    /// empty text shows nothing.
+    /// The state of a node in one or two words, such as its role. A [`Ladder`](crate::Ladder) shows
+    /// each change. An empty text shows nothing.
     fn show(&self, id: NodeId, machine: &Self::Machine) -> String {
         let _ = (id, machine);
         String::new()
@@ -136,6 +139,7 @@ pub struct Life {
     /// The time of the node's own clock.
     pub now: Instant,
     /// Selects the version and settings of the node, to simulate a rolling upgrade. Always 0 unless
-    /// [`Faults::is_mixed`](crate::Faults::is_mixed) is set; then it is a random number for each life.
+    /// [`Faults::is_mixed`](crate::Faults::is_mixed) is set; then it is a random number for each
+    /// life.
     pub variant: u64,
 }

@@ -6,8 +6,8 @@ use alloc::string::String;
 
 use crate::{Failure, Fault, Faults, Process, World};
 
-/// Finds the faults that a failure needs. Tries to remove each kind of fault, and leaves it out if `fails` still
-/// returns `true`.
+/// Finds the faults that a failure needs. Tries to remove each kind of fault, and leaves it out if
+/// `fails` still returns `true`.
 ///
 /// ```
 /// use quorate_sim::{Fault, Faults, shrink};
@@ -34,8 +34,8 @@ pub fn shrink(faults: Faults, mut fails: impl FnMut(&Faults) -> bool) -> Faults 
     }
 }
 
-/// The smallest number between `low` and `high` for which `fails` returns `true`, found by binary search. `None` if
-/// `fails(high)` is `false`.
+/// The smallest number between `low` and `high` for which `fails` returns `true`, found by binary
+/// search. `None` if `fails(high)` is `false`.
 ///
 /// The result always fails. It is the smallest one if all larger numbers fail too.
 ///
@@ -62,7 +62,8 @@ pub fn least(low: u64, high: u64, mut fails: impl FnMut(u64) -> bool) -> Option<
     Some(failing)
 }
 
-/// The greatest number between `low` and `high` for which `fails` returns `true`: [`least`] in the other direction.
+/// The greatest number between `low` and `high` for which `fails` returns `true`: [`least`] in the
+/// other direction.
 ///
 /// ```
 /// use quorate_sim::greatest;
@@ -100,21 +101,22 @@ struct Place<R> {
 /// The largest number of states to continue from. Further states are ignored.
 const MAX_STATES: usize = 4_096;
 
-/// Finds bugs that need several rare events in a row. It continues runs from states that were rarely reached, instead
-/// of starting each run from the beginning.
+/// Finds bugs that need several rare events in a row. It continues runs from states that were
+/// rarely reached, instead of starting each run from the beginning.
 ///
-/// If three events each happen in one run of a hundred, a million independent runs find them together once. Continuing
-/// from each event takes some hundred runs.
+/// If three events each happen in one run of a hundred, a million independent runs find them
+/// together once. Continuing from each event takes some hundred runs.
 ///
 /// A run is a [`World`], together with its clients and checks if it has any.
 ///
 /// * `branch` copies a run and continues it in another way for each number. Use [`World::branch`].
-/// * `advance` continues a run for a while. It returns `false` when the run is over. Take random choices from
-///   [`World::draws`], otherwise they are equal in all branches.
-/// * `state` describes the state of a run. Use few different values, so that most are reached by many runs.
+/// * `advance` continues a run for a while. It returns `false` when the run is over. Take random
+///   choices from [`World::draws`], otherwise they are equal in all branches.
+/// * `state` describes the state of a run. Use few different values, so that most are reached by
+///   many runs.
 ///
-/// The next run continues from the state from which the fewest runs have continued. Among those it takes the one seen
-/// least (after Ecoffet et al., "First return, then explore", Nature 2021).
+/// The next run continues from the state from which the fewest runs have continued. Among those it
+/// takes the one seen least (after Ecoffet et al., "First return, then explore", Nature 2021).
 ///
 /// # Errors
 ///
@@ -159,11 +161,11 @@ pub fn explore<R: Clone, K: Ord>(
     Ok(explored)
 }
 
-/// Checks that a simulation is deterministic: runs the same world twice and compares the runs. Returns their
-/// [hash](World::trace_hash).
+/// Checks that a simulation is deterministic: runs the same world twice and compares the runs.
+/// Returns their [hash](World::trace_hash).
 ///
-/// A run cannot be reproduced if the machine reads a real clock, a random number or a global variable, or depends on
-/// the order of a hash map. `build` creates the world and `run` runs it.
+/// A run cannot be reproduced if the machine reads a real clock, a random number or a global
+/// variable, or depends on the order of a hash map. `build` creates the world and `run` runs it.
 ///
 /// ```
 /// # use quorate_clocks::Instant;

@@ -4,8 +4,8 @@ use core::fmt;
 
 macro_rules! stats {
     ($($(#[doc = $doc:expr])* $name:ident,)*) => {
-        /// Counts of everything that happened in a [`World`](crate::World). Check them: a fault that never happened was
-        /// not tested.
+        /// Counts of everything that happened in a [`World`](crate::World). Check them: a fault
+        /// that never happened was not tested.
         ///
         /// ```
         /// use quorate_sim::Stats;
@@ -145,8 +145,8 @@ stats! {
 }
 
 impl Stats {
-    /// Whether this count belongs to an [opt-in fault](crate::Fault::is_opt_in), so that it is 0 unless the fault was
-    /// switched on.
+    /// Whether this count belongs to an [opt-in fault](crate::Fault::is_opt_in), so that it is 0
+    /// unless the fault was switched on.
     ///
     /// ```
     /// use quorate_sim::Stats;

@@ -16,7 +16,8 @@ const LAST_LINES: usize = 60;
 /// Longer lines are cut.
 const LINE_CHARS: usize = 220;
 
-/// An event of the trace. The order of the variants and the texts of `Harmed` are part of the hash, so they must stay.
+/// An event of the trace. The order of the variants and the texts of `Harmed` are part of the hash,
+/// so they must stay.
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Happening<M> {
     Started(NodeId, u64),

@@ -5,7 +5,8 @@ use core::time::Duration;
 /// The largest chunk that any setting allows: 16 MiB.
 pub const CHUNK_LIMIT_BYTES: u32 = 16 << 20;
 
-/// The largest window that any setting allows. An acknowledgement has one bit for each chunk of the window.
+/// The largest window that any setting allows. An acknowledgement has one bit for each chunk of the
+/// window.
 pub const WINDOW_LIMIT_CHUNKS: u8 = 64;
 
 /// The limits of bulk transfers.
@@ -20,25 +21,26 @@ pub const WINDOW_LIMIT_CHUNKS: u8 = 64;
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct BulkConfig {
-    /// The size of the chunks that this node sends: 64 KiB by default. From 1 to [`CHUNK_LIMIT_BYTES`]. At most the
-    /// `max_chunk_bytes` of the receivers and the largest message of the transport.
+    /// The size of the chunks that this node sends: 64 KiB by default. From 1 to
+    /// [`CHUNK_LIMIT_BYTES`]. At most the `max_chunk_bytes` of the receivers and the largest
+    /// message of the transport.
     pub chunk_bytes: u32,
     /// The largest chunk that this node accepts: 1 MiB by default. From 1 to [`CHUNK_LIMIT_BYTES`].
     pub max_chunk_bytes: u32,
-    /// For each incoming transfer, how many chunks may be in flight or not yet durable: 32 by default. From 1 to
-    /// [`WINDOW_LIMIT_CHUNKS`].
+    /// For each incoming transfer, how many chunks may be in flight or not yet durable: 32 by
+    /// default. From 1 to [`WINDOW_LIMIT_CHUNKS`].
     pub window_chunks: u8,
     /// The longest transfer that this node accepts, in bytes: 1 TiB by default.
     pub max_length_bytes: u64,
     /// How many transfers this node sends at once: 16 by default. From 1 to 4,096.
     pub max_outgoing: usize,
-    /// How many transfers this node receives at once: 8 by default. From 1 to 4,096. Further offers get no answer, so
-    /// their senders retry.
+    /// How many transfers this node receives at once: 8 by default. From 1 to 4,096. Further offers
+    /// get no answer, so their senders retry.
     pub max_incoming: usize,
     /// How many transfers this node receives from one peer at once: 4 by default. From 1 to 4,096.
     pub max_incoming_per_peer: usize,
-    /// How long a sender waits for an acknowledgement before it offers the transfer again: 200 ms by default. More than
-    /// zero. Doubles with each offer that gets no answer.
+    /// How long a sender waits for an acknowledgement before it offers the transfer again: 200 ms
+    /// by default. More than zero. Doubles with each offer that gets no answer.
     pub retry_base: Duration,
     /// The longest wait between two offers: 5 s by default. At least `retry_base`.
     pub retry_cap: Duration,

@@ -18,8 +18,9 @@ use super::{Manifest, TransferId};
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum BulkEvent {
-    /// The sender needs `length` bytes from `offset` on. Pass them to [`Bulk::supply`](super::Bulk::supply), or call
-    /// [`Bulk::cancel`](super::Bulk::cancel) if they no longer exist.
+    /// The sender needs `length` bytes from `offset` on. Pass them to
+    /// [`Bulk::supply`](super::Bulk::supply), or call [`Bulk::cancel`](super::Bulk::cancel) if they
+    /// no longer exist.
     Wanted {
         to: NodeId,
         id: TransferId,
@@ -39,8 +40,8 @@ pub enum BulkEvent {
     Offered { from: NodeId, manifest: Manifest },
     /// All bytes have arrived here and are durable.
     Received { from: NodeId, id: TransferId },
-    /// The receiver gave up, because the sender was silent for too long. Keep the bytes: if the sender offers the
-    /// transfer again, it can continue from there.
+    /// The receiver gave up, because the sender was silent for too long. Keep the bytes: if the
+    /// sender offers the transfer again, it can continue from there.
     Abandoned {
         from: NodeId,
         id: TransferId,
@@ -92,7 +93,8 @@ pub struct BulkCounts {
     pub unknown_chunks: u64,
     /// Dropped chunks that arrived while too many writes were pending.
     pub held_back: u64,
-    /// Refused offers: the transfer is too long, its chunks are too large, or it differs from the offer before.
+    /// Refused offers: the transfer is too long, its chunks are too large, or it differs from the
+    /// offer before.
     pub bad_offers: u64,
     /// Dropped offers that arrived while this node received as many transfers as it may.
     pub busy_offers: u64,
@@ -112,8 +114,8 @@ pub struct BulkCounts {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SendFailure {
-    /// The receiver's application refused the transfer, or it exceeds the receiver's `max_length_bytes` or
-    /// `max_chunk_bytes`.
+    /// The receiver's application refused the transfer, or it exceeds the receiver's
+    /// `max_length_bytes` or `max_chunk_bytes`.
     #[error("the receiver refused the transfer")]
     Refused,
     /// There was no progress within [`BulkConfig::patience`](super::BulkConfig::patience).

@@ -39,7 +39,8 @@ enum Stage {
     Receiving,
     /// Everything is durable, and the event `Received` is due.
     Complete,
-    /// The application knows. The transfer is kept to answer a sender that missed the last acknowledgement.
+    /// The application knows. The transfer is kept to answer a sender that missed the last
+    /// acknowledgement.
     Done,
     /// Given up, and the event `Abandoned` is due.
     Abandoned,
@@ -207,7 +208,8 @@ impl Incoming {
         if self.deadline().is_none_or(|deadline| deadline > now) {
             return false;
         }
-        // The application does not know of the offer, or is done with the transfer. So it needs no event.
+        // The application does not know of the offer, or is done with the transfer. So it needs no
+        // event.
         if matches!(self.stage, Stage::New | Stage::Done) {
             return true;
         }

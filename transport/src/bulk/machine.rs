@@ -21,8 +21,8 @@ const REFUSALS: usize = 64;
 
 /// Sends and receives large data: see [the module](super).
 ///
-/// It keeps the contract of a [`Machine`]. Chunks and offers travel in [`Lane::Bulk`], acknowledgements in
-/// [`Lane::Urgent`].
+/// It keeps the contract of a [`Machine`]. Chunks and offers travel in [`Lane::Bulk`],
+/// acknowledgements in [`Lane::Urgent`].
 ///
 /// ```
 /// use quorate_clocks::{Instant, NodeId};
@@ -49,7 +49,8 @@ pub struct Bulk {
     receipt: Receipt,
     /// Writes that are not durable yet.
     unwritten: VecDeque<Unwritten>,
-    /// The number of incoming transfers that have begun. Numbers them, so that late writes of an earlier one are ignored.
+    /// The number of incoming transfers that have begun. Numbers them, so that late writes of an
+    /// earlier one are ignored.
     generation: u64,
     counts: BulkCounts,
 }
@@ -65,8 +66,8 @@ struct Unwritten {
 }
 
 impl Bulk {
-    /// Starts without transfers. Mix the node's id into `seed`, so that nodes which lost the same peer do not retry at
-    /// the same time.
+    /// Starts without transfers. Mix the node's id into `seed`, so that nodes which lost the same
+    /// peer do not retry at the same time.
     ///
     /// # Errors
     ///
@@ -119,7 +120,8 @@ impl Bulk {
     ///
     /// # Errors
     ///
-    /// The bytes are no longer needed, which is normal, or have the wrong length. The error returns them.
+    /// The bytes are no longer needed, which is normal, or have the wrong length. The error returns
+    /// them.
     pub fn supply(
         &mut self,
         to: NodeId,
@@ -147,14 +149,14 @@ impl Bulk {
         })
     }
 
-    /// Stops sending, without an event. The receiver gives up after a while. Returns `false` if there is no such
-    /// transfer.
+    /// Stops sending, without an event. The receiver gives up after a while. Returns `false` if
+    /// there is no such transfer.
     pub fn cancel(&mut self, to: NodeId, id: TransferId) -> bool {
         self.outgoing.remove(&(to, id)).is_some()
     }
 
-    /// Accepts an offer ([`BulkEvent::Offered`]). `have` is the number of bytes from the start that are durable from an
-    /// earlier attempt. The rest of the last chunk may arrive again.
+    /// Accepts an offer ([`BulkEvent::Offered`]). `have` is the number of bytes from the start that
+    /// are durable from an earlier attempt. The rest of the last chunk may arrive again.
     ///
     /// # Errors
     ///
@@ -181,8 +183,8 @@ impl Bulk {
         Ok(())
     }
 
-    /// Refuses an offer, or stops receiving, without an event. The sender is told. Returns `false` if there is no such
-    /// transfer.
+    /// Refuses an offer, or stops receiving, without an event. The sender is told. Returns `false`
+    /// if there is no such transfer.
     pub fn refuse(&mut self, from: NodeId, id: TransferId) -> bool {
         let Some(incoming) = self.incoming.remove(&(from, id)) else {
             return false;
@@ -435,7 +437,8 @@ impl Bulk {
         self.push_refusal(from, manifest.id, attempt);
     }
 
-    /// Returns whether `from` may start one more transfer. Forgets a finished one if that makes room.
+    /// Returns whether `from` may start one more transfer. Forgets a finished one if that makes
+    /// room.
     fn make_room(&mut self, from: NodeId) -> bool {
         let of_peer = self.incoming.keys().filter(|(peer, _)| *peer == from);
         let peer_full = of_peer.count() >= self.config.max_incoming_per_peer;

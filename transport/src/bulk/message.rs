@@ -8,8 +8,8 @@ use crate::{Pieces, Wire, WireError};
 
 /// The number of a transfer, such as the index of a snapshot. The sender chooses it.
 ///
-/// A sender must never use a number for other data: a later transfer with the same number continues the earlier one.
-/// Different senders may use the same numbers.
+/// A sender must never use a number for other data: a later transfer with the same number continues
+/// the earlier one. Different senders may use the same numbers.
 ///
 /// ```
 /// use quorate_transport::bulk::TransferId;
@@ -39,7 +39,8 @@ pub struct Manifest {
     pub id: TransferId,
     /// The length in bytes. May be zero.
     pub length: u64,
-    /// For the application, such as a checksum of all data. Compare it before you continue an earlier transfer.
+    /// For the application, such as a checksum of all data. Compare it before you continue an
+    /// earlier transfer.
     pub tag: u64,
 }
 
@@ -52,8 +53,8 @@ pub struct Manifest {
 /// | 3 | chunk | id 8, offset 8, checksum 4, the bytes |
 /// | 4 | refusal | id 8, attempt 8 |
 ///
-/// The checksum is CRC-32 (IEEE 802.3) over the id, the offset and the bytes. So a chunk cannot be written at the
-/// wrong offset or to the wrong transfer.
+/// The checksum is CRC-32 (IEEE 802.3) over the id, the offset and the bytes. So a chunk cannot be
+/// written at the wrong offset or to the wrong transfer.
 ///
 /// ```
 /// use bytes::{Bytes, BytesMut};

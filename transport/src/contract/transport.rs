@@ -14,15 +14,17 @@ use run::Run;
 /// Tests whether a transport keeps the contract of [`Transport`], and the promises of its
 /// [type](Transport::GUARANTEES) and of the [`TransportPlan`].
 ///
-/// `build` makes one connected endpoint for each id, in order. `message` makes a different message for each number.
+/// `build` makes one connected endpoint for each id, in order. `message` makes a different message
+/// for each number.
 ///
 /// * A message arrives unchanged, at its receiver, with its true sender.
-/// * A refused message is returned unchanged. Messages to unknown nodes and to the sender itself are refused.
+/// * A refused message is returned unchanged. Messages to unknown nodes and to the sender itself
+///   are refused.
 /// * A message wakes the task that waits for it.
 /// * A closed transport neither accepts nor delivers messages.
 ///
-/// Use it for transports inside one process that need no background tasks. If the transport panics, the test fails with
-/// that panic.
+/// Use it for transports inside one process that need no background tasks. If the transport panics,
+/// the test fails with that panic.
 ///
 /// # Errors
 ///

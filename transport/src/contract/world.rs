@@ -29,7 +29,8 @@ pub(super) struct World<'a, M: Machine, A> {
     plan: &'a Plan,
     application: &'a A,
     random: SplitMix64,
-    /// Decides when to replace a machine by its clone. Separate from `random`, so that both runs make the same calls.
+    /// Decides when to replace a machine by its clone. Separate from `random`, so that both runs
+    /// make the same calls.
     branching: Option<SplitMix64>,
     step: u64,
     now: Instant,
@@ -106,8 +107,8 @@ where
         Ok(self.report)
     }
 
-    /// Replaces the machine by its clone. Then calls the original some more: if they share state, the results will
-    /// differ from the first run.
+    /// Replaces the machine by its clone. Then calls the original some more: if they share state,
+    /// the results will differ from the first run.
     fn branch(&mut self, at: usize) {
         let (Some(random), Some(node)) = (&mut self.branching, self.nodes.get_mut(at)) else {
             return;

@@ -8,25 +8,26 @@ use crate::Lane;
 /// The free space for each read, unless a frame needs more.
 const READ_BYTES: usize = 64 << 10;
 
-/// The free space for each read after a frame of at least half of [`READ_BYTES`]. Eight frames of 64 KiB fit with their headers,
-/// or two of 256 KiB. After a frame that does not fit, [`READ_BYTES`] applies.
+/// The free space for each read after a frame of at least half of [`READ_BYTES`]. Eight frames of
+/// 64 KiB fit with their headers, or two of 256 KiB. After a frame that does not fit,
+/// [`READ_BYTES`] applies.
 const LARGE_READ_BYTES: usize = 520 << 10;
 
 /// With less free space than this, [`FrameDecoder::read_buffer`] allocates.
 const READ_BYTES_MIN: usize = 4 << 10;
 
-/// Shorter bodies are copied out of the read buffer. Otherwise a small message that is kept would keep the whole
-/// buffer.
+/// Shorter bodies are copied out of the read buffer. Otherwise a small message that is kept would
+/// keep the whole buffer.
 ///
-/// Consecutive small frames are copied together, up to this length, because one allocation for each would cost more
-/// than the rest of the decoding.
+/// Consecutive small frames are copied together, up to this length, because one allocation for each
+/// would cost more than the rest of the decoding.
 const COPY_BYTES: usize = 8 << 10;
 
 /// Finds the frames in a stream of bytes.
 ///
-/// The length of a frame is checked before memory is allocated for it. After each [`push`](Self::push), call
-/// [`next_frame`](Self::next_frame) until it returns `None`. Then the buffer holds at most one incomplete frame and
-/// the bytes of the last read.
+/// The length of a frame is checked before memory is allocated for it. After each
+/// [`push`](Self::push), call [`next_frame`](Self::next_frame) until it returns `None`. Then the
+/// buffer holds at most one incomplete frame and the bytes of the last read.
 ///
 /// After an error, the rest of the stream cannot be trusted: close the connection.
 #[derive(Clone, Debug)]
@@ -38,8 +39,9 @@ pub struct FrameDecoder {
     /// A copy of the next complete frames.
     run: Bytes,
     sums: HeaderSums,
-    /// The free space for the next read. After a large frame, this is a multiple of its size: more of the same size usually
-    /// follow, and a frame that does not fit into the buffer must be moved to a larger one.
+    /// The free space for the next read. After a large frame, this is a multiple of its size: more
+    /// of the same size usually follow, and a frame that does not fit into the buffer must be moved
+    /// to a larger one.
     read_bytes: usize,
     failed: Option<FrameError>,
 }
@@ -58,7 +60,8 @@ impl FrameDecoder {
         }
     }
 
-    /// Adds the next bytes of the stream. This copies them; [`read_buffer`](Self::read_buffer) avoids the copy.
+    /// Adds the next bytes of the stream. This copies them; [`read_buffer`](Self::read_buffer)
+    /// avoids the copy.
     pub fn push(&mut self, chunk: &[u8]) {
         if self.failed.is_none() {
             self.release();
@@ -169,7 +172,8 @@ impl FrameDecoder {
         }))
     }
 
-    /// Copies the next frame, which ends at `end`, and the complete ones after it, up to [`COPY_BYTES`].
+    /// Copies the next frame, which ends at `end`, and the complete ones after it, up to
+    /// [`COPY_BYTES`].
     fn copy_run(&self, mut end: usize) -> Bytes {
         let most = self.buffer.len().min(self.start + COPY_BYTES);
         while let Some(length) = self.length_at(end)

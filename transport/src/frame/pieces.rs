@@ -9,14 +9,14 @@ use bytes::{Buf, Bytes, BytesMut};
 use super::{EncodeError, FRAME_HEADER_BYTES, HeaderSums, check_length, header};
 use crate::{Lane, Wire};
 
-/// Shorter payloads are copied, which costs less than one more slice in a vectored write. So a write of 64 KiB has at
-/// most 64 slices.
+/// Shorter payloads are copied, which costs less than one more slice in a vectored write. So a
+/// write of 64 KiB has at most 64 slices.
 const SHARE_BYTES: usize = 2 << 10;
 
 /// Frames to send, for vectored writes.
 ///
-/// Copying a large payload next to its header would cost more than everything else that sending needs. So `Pieces`
-/// copies small data into one buffer and shares large payloads. It is a [`Buf`]:
+/// Copying a large payload next to its header would cost more than everything else that sending
+/// needs. So `Pieces` copies small data into one buffer and shares large payloads. It is a [`Buf`]:
 /// [`chunks_vectored`](Buf::chunks_vectored) returns all slices in order.
 ///
 /// ```

@@ -27,12 +27,13 @@ use crate::socket;
 use crate::stats::count;
 use crate::stream::Stream;
 
-/// The pause when the system cannot accept connections, for example without free file descriptors. Retrying at once would
-/// spin, because the connection stays in the backlog.
+/// The pause when the system cannot accept connections, for example without free file descriptors.
+/// Retrying at once would spin, because the connection stays in the backlog.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// After a read of this size, there is usually more. On a single-threaded runtime, other tasks run first: the receiver then
-/// finds the messages in the processor's cache, and answers while the rest arrives.
+/// After a read of this size, there is usually more. On a single-threaded runtime, other tasks run
+/// first: the receiver then finds the messages in the processor's cache, and answers while the rest
+/// arrives.
 const TURN_BYTES: usize = 32 << 10;
 
 /// Listens, and runs one task for each incoming connection.
@@ -136,7 +137,8 @@ impl<M: Wire> Inbound<M> {
     /// Returns `None` for a connection for calls, which runs elsewhere.
     async fn greet(&self, stream: TcpStream) -> Result<Option<Greeted>, HandshakeError> {
         let setup = &*self.setup;
-        // This side sends nothing after its hello, so only the kernel can notice that a silent peer is gone.
+        // This side sends nothing after its hello, so only the kernel can notice that a silent peer
+        // is gone.
         socket::prepare(&stream, setup.write_timeout).map_err(HandshakeError::Io)?;
         let mut stream = setup.security.accept(stream).await?;
         let bytes = read_hello(&mut stream).await?;
@@ -193,7 +195,8 @@ impl<M: Wire> Inbound<M> {
         }
     }
 
-    /// Delivers messages until the connection ends or sends invalid data. Returns the reason for the end.
+    /// Delivers messages until the connection ends or sends invalid data. Returns the reason for
+    /// the end.
     async fn receive(
         &self,
         mut stream: Stream,
@@ -224,7 +227,8 @@ impl<M: Wire> Inbound<M> {
                     // The next read often brings as many messages.
                     let next = Vec::with_capacity(arrived.len());
                     let arrived = mem::replace(&mut arrived, next);
-                    // While this waits for room, the socket is not read, so TCP slows the peer down.
+                    // While this waits for room, the socket is not read, so TCP slows the peer
+                    // down.
                     if inbox.put(caller.id, arrived, allowance).await.is_err() {
                         return Ok("this node shuts down");
                     }
@@ -239,8 +243,8 @@ impl<M: Wire> Inbound<M> {
         }
     }
 
-    /// Decodes at most `most` messages, and returns whether there may be more. On an error, `arrived` has the messages before
-    /// it.
+    /// Decodes at most `most` messages, and returns whether there may be more. On an error,
+    /// `arrived` has the messages before it.
     fn take(
         &self,
         decoder: &mut FrameDecoder,
@@ -268,7 +272,8 @@ impl<M: Wire> Inbound<M> {
         Ok(true)
     }
 
-    /// Ignores a frame for a machine that this node does not have, because a newer peer may send it. Fails for all others.
+    /// Ignores a frame for a machine that this node does not have, because a newer peer may send
+    /// it. Fails for all others.
     #[cold]
     fn pass_over(
         &self,

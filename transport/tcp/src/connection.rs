@@ -39,10 +39,12 @@ pub(crate) enum End {
         "the peer sent data, but may only receive on it; check whether a Quorate node is there"
     )]
     Spoke,
-    /// The peer has connected with a newer incarnation, so this connection leads to the old process.
+    /// The peer has connected with a newer incarnation, so this connection leads to the old
+    /// process.
     #[error("the peer restarted")]
     Restarted,
-    /// The peer accepts no data. If it accepts data but does not acknowledge it, the kernel ends the connection.
+    /// The peer accepts no data. If it accepts data but does not acknowledge it, the kernel ends
+    /// the connection.
     #[error(
         "the peer accepted no data for {0:?}; check the network, and whether the peer is overloaded"
     )]
@@ -105,7 +107,8 @@ impl Connection {
             urgent.shrink();
             steady.shrink();
         }
-        // All accepted messages are written by now, because the loop checks the outbox before it checks for the close.
+        // All accepted messages are written by now, because the loop checks the outbox before it
+        // checks for the close.
         let _ = timeout(limit, stream.shutdown()).await;
         End::Closing
     }
@@ -186,7 +189,8 @@ async fn within<T>(
     done.unwrap_or(Err(End::Stuck(limit)))
 }
 
-/// Ready when the peer closes the connection or sends data. Only a read notices a close while there is nothing to write.
+/// Ready when the peer closes the connection or sends data. Only a read notices a close while there
+/// is nothing to write.
 fn poll_spoken(stream: &mut Stream, cx: &mut Context<'_>) -> Poll<End> {
     let mut byte = [0; 1];
     let mut buffer = ReadBuf::new(&mut byte);

@@ -32,7 +32,8 @@ pub(crate) struct Dialer {
 
 impl Dialer {
     pub(crate) fn new(setup: Arc<Setup>, peer: Arc<Peer>, group: LaneGroup) -> Self {
-        // Different for each pair of nodes and each group, so that they do not retry at the same time.
+        // Different for each pair of nodes and each group, so that they do not retry at the same
+        // time.
         let seed = setup
             .seed
             .rotate_left(32)
@@ -82,8 +83,9 @@ impl Dialer {
                     let end = connection
                         .carry(outbox, &self.setup, restarts, &mut closing)
                         .await;
-                    // A handshake alone is no success: it also works if two nodes share an id and replace each other's
-                    // connections, or if the peer refuses this node's messages.
+                    // A handshake alone is no success: it also works if two nodes share an id and
+                    // replace each other's connections, or if the peer refuses this node's
+                    // messages.
                     if since.elapsed() >= self.setup.redial_cap {
                         self.backoff.reset();
                     }
@@ -161,8 +163,8 @@ pub(crate) async fn open(
 
 /// Connects to one of the addresses of a host.
 ///
-/// Each attempt starts with the next address. If a firewall drops the packets to the first one, the attempt times out before
-/// it gets to another.
+/// Each attempt starts with the next address. If a firewall drops the packets to the first one, the
+/// attempt times out before it gets to another.
 async fn reach(mut addresses: Vec<SocketAddr>, attempts: u32) -> io::Result<TcpStream> {
     let first = attempts as usize % addresses.len().max(1);
     addresses.rotate_left(first);
@@ -236,7 +238,8 @@ mod tests {
 
     const CONNECTIONS: u32 = 8;
 
-    /// Connects to a peer that closes each connection after the handshake. Returns the number of delays without a reset.
+    /// Connects to a peer that closes each connection after the handshake. Returns the number of
+    /// delays without a reset.
     async fn waits_drawn(redial_cap: Duration) -> u32 {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();

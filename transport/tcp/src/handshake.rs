@@ -40,7 +40,8 @@ impl Identity {
         }
     }
 
-    /// For the dialing side. Checks that `peer` answers, and returns the common message version and the peer's incarnation.
+    /// For the dialing side. Checks that `peer` answers, and returns the common message version and
+    /// the peer's incarnation.
     pub(crate) async fn introduce(
         &self,
         stream: &mut Stream,
@@ -53,7 +54,8 @@ impl Identity {
         Ok((version, answer.incarnation))
     }
 
-    /// For the dialed side. Checks the hello of the dialing node. Call [`answer`](Self::answer) next.
+    /// For the dialed side. Checks the hello of the dialing node. Call [`answer`](Self::answer)
+    /// next.
     pub(crate) async fn check(
         &self,
         stream: &mut Stream,
@@ -180,8 +182,8 @@ pub(crate) async fn read_hello(stream: &mut Stream) -> Result<[u8; HELLO_BYTES],
         if filled >= 2 && TLS_RECORDS.iter().any(|record| bytes.starts_with(record)) {
             return Err(HandshakeError::SpeaksTls);
         }
-        // Another protocol may send less than a hello and then wait, so check the magic number as soon as it is there.
-        // The other errors mean nothing while bytes are missing.
+        // Another protocol may send less than a hello and then wait, so check the magic number as
+        // soon as it is there. The other errors mean nothing while bytes are missing.
         if filled >= 8
             && let Err(error @ HelloError::NotAHello { .. }) = Hello::decode(&bytes)
         {

@@ -10,7 +10,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::stats::{Counters, count};
 
-/// The most messages to queue at once. Waking the other task costs about as much as a few small messages.
+/// The most messages to queue at once. Waking the other task costs about as much as a few small
+/// messages.
 const TOGETHER: usize = 64;
 
 /// The receiving end of a queue.
@@ -89,7 +90,8 @@ impl<M> Inbox<M> {
     }
 
     fn take_batch(&mut self, cx: &mut Context<'_>) -> bool {
-        // `None` means that the runtime shuts down, since the acceptor keeps the queue open. So nothing will arrive.
+        // `None` means that the runtime shuts down, since the acceptor keeps the queue open. So
+        // nothing will arrive.
         let Poll::Ready(Some(batch)) = self.queue.poll_recv(cx) else {
             return false;
         };
@@ -106,8 +108,8 @@ impl<M> Arrivals<M> {
         self.together
     }
 
-    /// Queues messages from one node in order: all at once, or one by one if the node's allowance is too small for that.
-    /// Waits for room. Fails if the inbox was dropped.
+    /// Queues messages from one node in order: all at once, or one by one if the node's allowance
+    /// is too small for that. Waits for room. Fails if the inbox was dropped.
     pub(crate) async fn put(
         &self,
         from: NodeId,
@@ -153,8 +155,8 @@ async fn take(semaphore: &Arc<Semaphore>, permits: u32) -> Option<OwnedSemaphore
     semaphore.acquire_many_owned(permits).await.ok()
 }
 
-/// Limits the bytes of one node's messages in one inbox. It outlives the connections, so a node cannot get more by
-/// reconnecting.
+/// Limits the bytes of one node's messages in one inbox. It outlives the connections, so a node
+/// cannot get more by reconnecting.
 pub(crate) struct Allowance {
     bytes: Arc<Semaphore>,
     whole: u32,

@@ -1,4 +1,5 @@
-// The README links to files. These definitions come first, so the documentation links to items instead.
+// The README links to files. These definitions come first, so the documentation links to items
+// instead.
 //! [`TcpTransport`]: TcpTransport
 //! [`Transport`]: quorate_transport::Transport
 //! [`TcpCalls`]: TcpCalls

@@ -16,7 +16,8 @@ use crate::{Origin, TlsOptions};
 /// Stands for a node whose id is not known.
 pub(crate) const SOME_NODE: NodeId = NodeId(1);
 
-/// Whose certificate this is, or `None` if it has no name of the domain. Does not check the signature.
+/// Whose certificate this is, or `None` if it has no name of the domain. Does not check the
+/// signature.
 pub(crate) fn origin(options: &TlsOptions, certificate: &CertificateDer<'_>) -> Option<Origin> {
     if node_name(options, certificate).is_some() {
         return Some(Origin::Node);

@@ -32,72 +32,80 @@ use crate::peers::{self, PeerError};
 pub struct TcpOptions {
     /// This node.
     pub id: NodeId,
-    /// Grows with each start of this node: 0 by default. If it grows, the peers drop the connections of the earlier process
-    /// at once. If it is smaller than before, a peer refuses this node until it has dialed this node's address.
+    /// Grows with each start of this node: 0 by default. If it grows, the peers drop the
+    /// connections of the earlier process at once. If it is smaller than before, a peer refuses
+    /// this node until it has dialed this node's address.
     ///
-    /// Without TLS, anybody who reaches the port can claim a peer's id with the greatest incarnation. Then this node
-    /// refuses the real peer, until it has dialed the peer's address. So let only the nodes reach the port.
+    /// Without TLS, anybody who reaches the port can claim a peer's id with the greatest
+    /// incarnation. Then this node refuses the real peer, until it has dialed the peer's address.
+    /// So let only the nodes reach the port.
     pub incarnation: Incarnation,
     /// The cluster. Nodes of other clusters are refused. Not a secret.
     pub cluster: u128,
     /// The address to listen on. With port 0 the system chooses one:
     /// [`TcpTransport::local_addr`](crate::TcpTransport::local_addr) returns it.
     pub listen: SocketAddr,
-    /// A socket to use in place of [`listen`](Self::listen), for socket activation, and for tests that must know all ports
-    /// before they start a node. `None` by default.
+    /// A socket to use in place of [`listen`](Self::listen), for socket activation, and for tests
+    /// that must know all ports before they start a node. `None` by default.
     pub listener: Option<TcpListener>,
-    /// The address of each peer at the start, as `host:port`. The protocol can change them later, such as
-    /// `quorate-raft-node`, and so can you with [`TcpTransport::peers`](crate::TcpTransport::peers).
+    /// The address of each peer at the start, as `host:port`. The protocol can change them later,
+    /// such as `quorate-raft-node`, and so can you with
+    /// [`TcpTransport::peers`](crate::TcpTransport::peers).
     ///
-    /// All nodes may have the same table: the entry of this node is ignored. A host name is resolved for each connection,
-    /// and its addresses are tried in turn.
+    /// All nodes may have the same table: the entry of this node is ignored. A host name is
+    /// resolved for each connection, and its addresses are tried in turn.
     pub peers: BTreeMap<NodeId, String>,
-    /// The file that saves the changes made with [`TcpTransport::peers`](crate::TcpTransport::peers). `None` by default:
-    /// then a restarted node forgets them. Each node needs its own file, in a directory that exists.
+    /// The file that saves the changes made with
+    /// [`TcpTransport::peers`](crate::TcpTransport::peers). `None` by default: then a restarted
+    /// node forgets them. Each node needs its own file, in a directory that exists.
     ///
-    /// **The file overrides** [`peers`](Self::peers). If a peer was ever set or removed at run time, a new address in the
-    /// table has no effect: set the peer again.
+    /// **The file overrides** [`peers`](Self::peers). If a peer was ever set or removed at run
+    /// time, a new address in the table has no effect: set the peer again.
     ///
-    /// It is a text file with one line for each peer. Each change replaces it atomically and is durable when the call
-    /// returns.
+    /// It is a text file with one line for each peer. Each change replaces it atomically and is
+    /// durable when the call returns.
     pub peers_file: Option<PathBuf>,
-    /// The largest message in bytes: 16 MiB by default. From 1 to 1 GiB. Must be equal on all nodes, or a node may refuse
-    /// the messages of another.
+    /// The largest message in bytes: 16 MiB by default. From 1 to 1 GiB. Must be equal on all
+    /// nodes, or a node may refuse the messages of another.
     pub max_frame_bytes: usize,
     /// How many messages may wait to be sent, per peer and lane: 1,024 by default. At least 1.
     pub queue_frames: usize,
-    /// How many received messages may wait: 1,024 by default. At least 1. Counted separately for the bulk lane and for the
-    /// two other lanes.
+    /// How many received messages may wait: 1,024 by default. At least 1. Counted separately for
+    /// the bulk lane and for the two other lanes.
     pub receive_frames: usize,
-    /// How many bytes of received messages may wait, per peer: 32 MiB by default. From 1 byte to 4 GiB - 1. Counted
-    /// separately for the bulk lane and for the two other lanes. A larger message is accepted if no other one waits.
+    /// How many bytes of received messages may wait, per peer: 32 MiB by default. From 1 byte to 4
+    /// GiB - 1. Counted separately for the bulk lane and for the two other lanes. A larger message
+    /// is accepted if no other one waits.
     ///
     /// Each connection also buffers the message that is arriving. So a node needs at most
     /// `2 * (receive_bytes + 2 * max_frame_bytes)` per peer, and some memory for each read.
     pub receive_bytes: usize,
     /// The time limit to establish a connection, with its handshake: 3 s by default.
     pub handshake_timeout: Duration,
-    /// How many incoming connections may be in their handshake at once: 64 by default. At least 1. Others are refused.
+    /// How many incoming connections may be in their handshake at once: 64 by default. At least 1.
+    /// Others are refused.
     pub max_handshakes: usize,
     /// A connection ends after this time without a sign of life from the peer: 5 s by default.
     ///
-    /// The time starts when the peer stops accepting or acknowledging data. An idle connection is checked with TCP
-    /// keepalive, which counts in whole seconds and needs at least 2.
+    /// The time starts when the peer stops accepting or acknowledging data. An idle connection is
+    /// checked with TCP keepalive, which counts in whole seconds and needs at least 2.
     ///
-    /// Only Linux has a limit for missing acknowledgements. On other systems, it can take minutes to notice a broken link,
-    /// so your protocol needs its own timeouts.
+    /// Only Linux has a limit for missing acknowledgements. On other systems, it can take minutes
+    /// to notice a broken link, so your protocol needs its own timeouts.
     pub write_timeout: Duration,
-    /// The longest delay before the first retry of a failed connection: 20 ms by default. Doubles with each retry.
+    /// The longest delay before the first retry of a failed connection: 20 ms by default. Doubles
+    /// with each retry.
     pub redial_base: Duration,
-    /// The longest delay between two retries: 1 s by default. A connection that lasts this long counts as a success, and
-    /// makes the delays short again.
+    /// The longest delay between two retries: 1 s by default. A connection that lasts this long
+    /// counts as a success, and makes the delays short again.
     pub redial_cap: Duration,
-    /// How long [`close`](crate::TcpTransport::close) may take to write the queued messages: 1 s by default.
+    /// How long [`close`](crate::TcpTransport::close) may take to write the queued messages: 1 s by
+    /// default.
     pub close_timeout: Duration,
     /// The seed for the random delays between retries: the node's id by default.
     pub seed: u64,
-    /// The certificates for encryption and authentication. `None` by default: then anybody who reaches the port can read
-    /// all messages and can claim to be a peer.
+    /// The certificates for encryption and authentication. `None` by default: then anybody who
+    /// reaches the port can read all messages and can claim to be a peer.
     #[cfg(feature = "tls")]
     pub tls: Option<crate::TlsOptions>,
 }

@@ -12,17 +12,20 @@ use quorate_transport::{Lane, Pieces, Refused, Transmit, Wire};
 
 use crate::stats::{Counters, count};
 
-/// A batch with this many bytes is full. An urgent frame waits for at most one batch that is being written.
+/// A batch with this many bytes is full. An urgent frame waits for at most one batch that is being
+/// written.
 const BATCH_BYTES: usize = 512 << 10;
 
-/// When this many bytes wait for a task that cannot run yet, the sender writes them. The peer then works on the start of a burst
-/// while the rest is encoded.
+/// When this many bytes wait for a task that cannot run yet, the sender writes them. The peer then
+/// works on the start of a burst while the rest is encoded.
 const EARLY_BYTES: usize = 64 << 10;
 
-/// The bounded queues between [`Transport::send`](quorate_transport::Transport::send) and the task that writes to the socket.
+/// The bounded queues between [`Transport::send`](quorate_transport::Transport::send) and the task
+/// that writes to the socket.
 ///
-/// They accept messages only while a connection is open, and drop them when it breaks. Messages are encoded at once, because
-/// a buffer of adjacent frames needs less memory traffic than a queue of messages.
+/// They accept messages only while a connection is open, and drop them when it breaks. Messages are
+/// encoded at once, because a buffer of adjacent frames needs less memory traffic than a queue of
+/// messages.
 pub(crate) struct Outbox {
     capacity: usize,
     max_frame_bytes: usize,
@@ -42,9 +45,11 @@ struct Queues {
     idle: Option<Waker>,
     /// The socket for early writes, if the connection allows them. It never blocks.
     socket: Option<TcpStream>,
-    /// Whether `steady.last` is next in the stream: the task writes nothing, and no other batch has frames.
+    /// Whether `steady.last` is next in the stream: the task writes nothing, and no other batch has
+    /// frames.
     is_steady_next: bool,
-    /// The rest of an early write. It may start inside a frame, so it must be written before anything else.
+    /// The rest of an early write. It may start inside a frame, so it must be written before
+    /// anything else.
     begun: Batch,
 }
 
@@ -137,8 +142,8 @@ impl Outbox {
         Ok(())
     }
 
-    /// Replaces two batches that were written by the next ones. Write the urgent one first. If both are empty, the next
-    /// message wakes `cx`.
+    /// Replaces two batches that were written by the next ones. Write the urgent one first. If both
+    /// are empty, the next message wakes `cx`.
     pub(crate) fn poll_take(
         &self,
         cx: &mut Context<'_>,
@@ -161,7 +166,8 @@ impl Outbox {
         Poll::Ready(())
     }
 
-    /// Accepts messages for a new connection, and encodes them in `version`. With a `socket`, bursts are written early.
+    /// Accepts messages for a new connection, and encodes them in `version`. With a `socket`,
+    /// bursts are written early.
     pub(crate) fn open(&self, version: u8, socket: Option<TcpStream>) {
         let mut queues = self.lock();
         (queues.version, queues.socket) = (Some(version), socket);
@@ -171,7 +177,8 @@ impl Outbox {
         self.lock().version.is_some()
     }
 
-    /// Refuses messages, and drops the queued ones: they would be out of date on the next connection.
+    /// Refuses messages, and drops the queued ones: they would be out of date on the next
+    /// connection.
     pub(crate) fn shut(&self) {
         let mut queues = self.lock();
         (queues.version, queues.has_refused) = (None, false);
@@ -186,7 +193,8 @@ impl Outbox {
 
     #[inline]
     fn lock(&self) -> MutexGuard<'_, Queues> {
-        // If encoding a message panics, it leaves a partial frame. The peer detects it and closes the connection.
+        // If encoding a message panics, it leaves a partial frame. The peer detects it and closes
+        // the connection.
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -196,12 +204,14 @@ impl Queues {
     fn write_early(&mut self, counters: &Counters) {
         self.is_steady_next = false;
         let batch = &mut self.steady.last;
-        // Large payloads are not copied, so their bursts are encoded soon. More writes would only cost time.
+        // Large payloads are not copied, so their bursts are encoded soon. More writes would only
+        // cost time.
         let is_copied = batch.pieces.chunk().len() == batch.pieces.remaining();
         let Some(socket) = self.socket.as_mut().filter(|_| is_copied) else {
             return;
         };
-        // If the socket is full, the task waits for it. If it is broken, the task's write fails too.
+        // If the socket is full, the task waits for it. If it is broken, the task's write fails
+        // too.
         let Ok(written) = socket.write(batch.pieces.chunk()) else {
             return;
         };

@@ -10,13 +10,15 @@ use crate::caller::Caller;
 use crate::outbox::Outbox;
 use crate::setup::Setup;
 
-/// The state that all connections with one peer share. It lasts until the peer is removed or gets another address.
+/// The state that all connections with one peer share. It lasts until the peer is removed or gets
+/// another address.
 pub(crate) struct Peer {
     pub(crate) id: NodeId,
     /// `host:port`.
     pub(crate) address: String,
-    /// Another address to try in turn: the one from the options, if the protocol knows a different one. If all nodes
-    /// have moved, the protocol cannot learn the new addresses before they are connected.
+    /// Another address to try in turn: the one from the options, if the protocol knows a different
+    /// one. If all nodes have moved, the protocol cannot learn the new addresses before they are
+    /// connected.
     pub(crate) other_address: Option<String>,
     is_dismissed: watch::Sender<bool>,
     prompt: Outbox,

@@ -30,20 +30,23 @@ pub(crate) type Known = Arc<BTreeMap<NodeId, Arc<Peer>>>;
 
 /// Adds, moves and removes peers while the transport works. Cheap to clone.
 ///
-/// Two nodes can talk when each has the other among its peers. The address of a peer comes from one of three sources. The
-/// first one that has the peer wins:
+/// Two nodes can talk when each has the other among its peers. The address of a peer comes from one
+/// of three sources. The first one that has the peer wins:
 ///
-/// 1. [`set`](Self::set), called by you. A [`peers_file`](crate::TcpOptions::peers_file) saves these addresses.
+/// 1. [`set`](Self::set), called by you. A [`peers_file`](crate::TcpOptions::peers_file) saves
+///    these addresses.
 /// 2. [`Transport::connect`](quorate_transport::Transport::connect), called by the protocol.
-/// 3. [`TcpOptions::peers`](crate::TcpOptions::peers). If the protocol knows another address, both are tried in turn.
+/// 3. [`TcpOptions::peers`](crate::TcpOptions::peers). If the protocol knows another address, both
+///    are tried in turn.
 ///
-/// **With `quorate-raft-node`, the membership contains the addresses of the members**, and the node tells them to the
-/// transport. Call `set` only if the membership is wrong, and no leader can correct it. Once it can,
-/// [`remove`](Self::remove) the address again.
+/// **With `quorate-raft-node`, the membership contains the addresses of the members**, and the node
+/// tells them to the transport. Call `set` only if the membership is wrong, and no leader can
+/// correct it. Once it can, [`remove`](Self::remove) the address again.
 ///
-/// **With a protocol that does not know addresses**, call `set` for a new node on every running node, and then add the node
-/// to the protocol. To remove a node, remove it from the protocol first. Use a `peers_file`, because a restarted node knows
-/// only the peers in its options and in this file.
+/// **With a protocol that does not know addresses**, call `set` for a new node on every running
+/// node, and then add the node to the protocol. To remove a node, remove it from the protocol
+/// first. Use a `peers_file`, because a restarted node knows only the peers in its options and in
+/// this file.
 ///
 /// ```
 /// # use quorate_tcp::{TcpOptions, TcpTransport};
@@ -113,7 +116,8 @@ impl Addresses {
 }
 
 impl TcpPeers {
-    /// Starts to dial the peers from the options and the file. Must be called within a tokio runtime.
+    /// Starts to dial the peers from the options and the file. Must be called within a tokio
+    /// runtime.
     pub(crate) fn new(
         setup: Arc<Setup>,
         mut options: BTreeMap<NodeId, String>,
@@ -146,14 +150,17 @@ impl TcpPeers {
 
     /// Adds `peer`, or moves it to a new address. `address` is `host:port`.
     ///
-    /// The node dials the peer at once. If the address of a known peer changes, its old connections end and the messages on
-    /// them may be lost. This node itself is ignored, so you can pass the same list to all nodes.
+    /// The node dials the peer at once. If the address of a known peer changes, its old connections
+    /// end and the messages on them may be lost. This node itself is ignored, so you can pass the
+    /// same list to all nodes.
     ///
-    /// With a [`peers_file`](crate::TcpOptions::peers_file), this waits until the change is durable.
+    /// With a [`peers_file`](crate::TcpOptions::peers_file), this waits until the change is
+    /// durable.
     ///
     /// # Errors
     ///
-    /// The address is invalid, there are already 4,096 peers, or the file cannot be written. Then nothing changes.
+    /// The address is invalid, there are already 4,096 peers, or the file cannot be written. Then
+    /// nothing changes.
     pub fn set(&self, peer: NodeId, address: impl Into<String>) -> Result<(), PeerError> {
         let address = address.into();
         check(peer, &address)?;
@@ -175,16 +182,17 @@ impl TcpPeers {
 
     /// Removes `peer`. Returns `false` if it was unknown.
     ///
-    /// Its connections end, and messages that wait to be sent to it are lost. Messages that have arrived can still be
-    /// received. Removing a peer also forgets its [incarnation](crate::TcpOptions::incarnation).
+    /// Its connections end, and messages that wait to be sent to it are lost. Messages that have
+    /// arrived can still be received. Removing a peer also forgets its
+    /// [incarnation](crate::TcpOptions::incarnation).
     ///
-    /// If the protocol has [connected](quorate_transport::Transport::connect) the peer, this only removes the address that you
-    /// have [`set`](Self::set): the node dials the peer again, at the address from the protocol. Otherwise the peer is refused
-    /// from then on.
+    /// If the protocol has [connected](quorate_transport::Transport::connect) the peer, this only
+    /// removes the address that you have [`set`](Self::set): the node dials the peer again, at the
+    /// address from the protocol. Otherwise the peer is refused from then on.
     ///
-    /// With a [`peers_file`](crate::TcpOptions::peers_file), this waits until the change is durable. If the file cannot be
-    /// written, the log contains an error, and the next change writes the file again. A node that restarts before that knows
-    /// the peer again.
+    /// With a [`peers_file`](crate::TcpOptions::peers_file), this waits until the change is
+    /// durable. If the file cannot be written, the log contains an error, and the next change
+    /// writes the file again. A node that restarts before that knows the peer again.
     pub fn remove(&self, peer: NodeId) -> bool {
         let mut addresses = self.lock();
         let is_connected = addresses.connected.contains_key(&peer);
@@ -213,7 +221,8 @@ impl TcpPeers {
         true
     }
 
-    /// Adds or moves a peer for the protocol. The address has no effect while the peer has one from [`set`](Self::set).
+    /// Adds or moves a peer for the protocol. The address has no effect while the peer has one from
+    /// [`set`](Self::set).
     pub(crate) fn connect(&self, peer: NodeId, address: &str) -> Result<(), PeerError> {
         check(peer, address)?;
         if peer == self.0.setup.id() {
@@ -260,7 +269,8 @@ impl TcpPeers {
         }
     }
 
-    /// Forgets the state of `peer`, and begins anew if there is an address. Returns whether the peer was known.
+    /// Forgets the state of `peer`, and begins anew if there is an address. Returns whether the
+    /// peer was known.
     fn replace(&self, peer: NodeId, addresses: &Addresses) -> bool {
         let new = addresses.of(peer).map(|address| {
             let other = addresses.other_than(peer, address).cloned();

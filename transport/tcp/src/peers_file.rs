@@ -26,7 +26,8 @@ pub(crate) struct PeersFile {
 }
 
 impl PeersFile {
-    /// Reads the file. Creates it if it does not exist, to find out at the start whether it can be written.
+    /// Reads the file. Creates it if it does not exist, to find out at the start whether it can be
+    /// written.
     pub(crate) fn open(path: PathBuf) -> Result<Self, PeersFileError> {
         let text = match read(&path) {
             Ok(text) => Some(text),
@@ -87,7 +88,8 @@ impl PeersFile {
         self.write()
     }
 
-    /// Forgets the change of a peer, so that the options decide again. If that fails, the next change saves it too.
+    /// Forgets the change of a peer, so that the options decide again. If that fails, the next
+    /// change saves it too.
     pub(crate) fn forget(&mut self, peer: NodeId) -> io::Result<()> {
         self.changes.remove(&peer);
         self.write()

@@ -39,8 +39,8 @@ pub(crate) struct Restarts(watch::Receiver<Incarnation>);
 impl Restarts {
     /// Returns when the peer connects with a newer incarnation than `known`.
     ///
-    /// Ignores what the peer announced before this value was made: if it still answers with an older incarnation, dialing it
-    /// again does not help.
+    /// Ignores what the peer announced before this value was made: if it still answers with an
+    /// older incarnation, dialing it again does not help.
     pub(crate) async fn newer_than(&mut self, known: Incarnation) {
         while self.0.changed().await.is_ok() {
             if *self.0.borrow_and_update() > known {

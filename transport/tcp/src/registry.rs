@@ -9,11 +9,12 @@ use tokio::sync::oneshot;
 
 /// Keeps one incoming connection of a node for each lane group.
 ///
-/// If a host crashes, its old connections look alive. So a new connection replaces the old one of its group, and a newer
-/// incarnation replaces all of them. An older incarnation is refused.
+/// If a host crashes, its old connections look alive. So a new connection replaces the old one of
+/// its group, and a newer incarnation replaces all of them. An older incarnation is refused.
 ///
-/// A process with a newer incarnation may be the wrong one: a removed node that still runs, while a new node has its id. So
-/// the process that answers at the peer's address is right, whatever its incarnation.
+/// A process with a newer incarnation may be the wrong one: a removed node that still runs, while a
+/// new node has its id. So the process that answers at the peer's address is right, whatever its
+/// incarnation.
 #[derive(Default)]
 pub(crate) struct Registry(Mutex<State>);
 
@@ -84,8 +85,8 @@ impl Registry {
         })
     }
 
-    /// A process with that incarnation answered at the peer's address. Ends the connections of another process with a newer
-    /// one, and refuses it until it answers there.
+    /// A process with that incarnation answered at the peer's address. Ends the connections of
+    /// another process with a newer one, and refuses it until it answers there.
     pub(crate) fn answered(&self, incarnation: Incarnation) {
         let mut state = self.lock();
         if incarnation < state.incarnation {

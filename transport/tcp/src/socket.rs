@@ -14,11 +14,13 @@ use tokio::net::TcpStream;
 /// The longest keepalive time that Linux accepts.
 const KEEPALIVE_SECS_MAX: u64 = 32_767;
 
-/// Lets the kernel end the connection after about `limit` without a sign of life. Also disables Nagle's algorithm.
+/// Lets the kernel end the connection after about `limit` without a sign of life. Also disables
+/// Nagle's algorithm.
 ///
-/// A host without power or network does not close its connections. The kernel then retransmits for about 15 minutes, and a
-/// timeout around the writes only works once the send buffer is full. So this sets a limit for unacknowledged data (RFC
-/// 5482, only on Linux and Android) and enables keepalive for idle connections.
+/// A host without power or network does not close its connections. The kernel then retransmits for
+/// about 15 minutes, and a timeout around the writes only works once the send buffer is full. So
+/// this sets a limit for unacknowledged data (RFC 5482, only on Linux and Android) and enables
+/// keepalive for idle connections.
 pub(crate) fn prepare(stream: &TcpStream, limit: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     #[cfg(any(target_os = "linux", target_os = "android"))]
@@ -48,7 +50,8 @@ fn user_timeout_ms(limit: Duration) -> u32 {
     u32::try_from(ms).unwrap_or(i32::MAX as u32)
 }
 
-/// An idle connection is probed after `idle`, then every `interval`, and ends after `count` probes without answer.
+/// An idle connection is probed after `idle`, then every `interval`, and ends after `count` probes
+/// without answer.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 struct Keepalive {
     idle: Duration,
@@ -57,8 +60,8 @@ struct Keepalive {
 }
 
 impl Keepalive {
-    /// Waits for half of the limit, then probes up to three times, because one packet may get lost. The kernel counts whole
-    /// seconds, so the minimum is 2.
+    /// Waits for half of the limit, then probes up to three times, because one packet may get lost.
+    /// The kernel counts whole seconds, so the minimum is 2.
     fn within(limit: Duration) -> Self {
         let secs = limit.as_millis().div_ceil(1_000);
         let secs = u64::try_from(secs).unwrap_or(u64::MAX);

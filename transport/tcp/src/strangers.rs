@@ -13,13 +13,14 @@ use crate::peers::Known;
 /// More than join a cluster at once.
 const MAX_STRANGERS: usize = 64;
 
-/// The limit for the waiting messages of a stranger, per lane group, and for each message. Introductions are small.
+/// The limit for the waiting messages of a stranger, per lane group, and for each message.
+/// Introductions are small.
 const STRANGER_BYTES: usize = 512 << 10;
 
 /// The strangers that are connected, or whose messages wait to be received.
 ///
-/// The state of a stranger is never used for a peer. So a node that was removed, or that only claims an id, leaves no
-/// incarnation behind that would lock out a later peer with this id.
+/// The state of a stranger is never used for a peer. So a node that was removed, or that only
+/// claims an id, leaves no incarnation behind that would lock out a later peer with this id.
 #[derive(Default)]
 pub(crate) struct Strangers(Mutex<State>);
 

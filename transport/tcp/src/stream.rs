@@ -32,7 +32,8 @@ impl Stream {
         Ok(())
     }
 
-    /// Returns a second handle to the socket. `None` with TLS, or if the process has too many open files.
+    /// Returns a second handle to the socket. `None` with TLS, or if the process has too many open
+    /// files.
     pub(crate) fn plain_socket(&self) -> Option<std::net::TcpStream> {
         match self {
             Self::Plain(socket) => duplicate(socket).ok(),

@@ -25,11 +25,13 @@ use crate::handshake::HandshakeError;
 use crate::names::{self, AnyNode, SOME_NODE};
 use crate::stream::Stream;
 
-/// The certificates of a node, as PEM files. Set them in [`TcpOptions::tls`](crate::TcpOptions::tls).
+/// The certificates of a node, as PEM files. Set them in
+/// [`TcpOptions::tls`](crate::TcpOptions::tls).
 ///
-/// Every connection uses TLS 1.3, and each node checks the certificate of the other. In the domain `prod.example`, node 7
-/// needs a certificate for the DNS name `node-7.prod.example`. The name need not exist in any DNS. A process that
-/// only makes [calls](crate::TcpCalls) needs one for `client.prod.example`.
+/// Every connection uses TLS 1.3, and each node checks the certificate of the other. In the domain
+/// `prod.example`, node 7 needs a certificate for the DNS name `node-7.prod.example`. The name need
+/// not exist in any DNS. A process that only makes [calls](crate::TcpCalls) needs one for
+/// `client.prod.example`.
 ///
 /// The [crate's front page](crate#certificates) shows how to make them.
 ///
@@ -47,8 +49,8 @@ use crate::stream::Stream;
 /// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct TlsOptions {
-    /// The end of the names of all nodes: a DNS name. Clusters that share an authority need different domains, or a node of
-    /// one cluster could pose as a node of the other.
+    /// The end of the names of all nodes: a DNS name. Clusters that share an authority need
+    /// different domains, or a node of one cluster could pose as a node of the other.
     pub domain: String,
     /// This node's certificate, followed by intermediate ones, if any.
     pub certificate: PathBuf,
@@ -64,7 +66,8 @@ impl TlsOptions {
         format!("node-{}.{}", node.0, self.domain)
     }
 
-    /// Checks whether `node` can use the files. [`TcpTransport::bind`](crate::TcpTransport::bind) does the same.
+    /// Checks whether `node` can use the files. [`TcpTransport::bind`](crate::TcpTransport::bind)
+    /// does the same.
     ///
     /// # Errors
     ///
@@ -391,7 +394,8 @@ fn unreadable(what: &'static str, path: &Path, error: &pem::Error) -> TlsError {
     }
 }
 
-/// Explains a connection that ends during the TLS handshake, for example because the peer does not use TLS.
+/// Explains a connection that ends during the TLS handshake, for example because the peer does not
+/// use TLS.
 fn cut_short(error: io::Error) -> HandshakeError {
     match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => HandshakeError::TlsClosed,

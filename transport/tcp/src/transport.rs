@@ -37,16 +37,19 @@ const PROMPT_RUN: u32 = 32;
 
 /// A [`Transport`] over TCP. The [crate's front page](crate) has an example.
 ///
-/// [`send`](Transport::send) never waits and works outside of a runtime: a background task writes the messages. On a
-/// single-threaded runtime without TLS, `send` also passes each 64 KiB of copied messages to the socket. It fails with
+/// [`send`](Transport::send) never waits and works outside of a runtime: a background task writes
+/// the messages. On a single-threaded runtime without TLS, `send` also passes each 64 KiB of copied
+/// messages to the socket. It fails with
 ///
 /// * [`Refused::Unreachable`] while there is no connection to the peer,
 /// * [`Refused::Full`] if the queue of that lane is full,
 /// * [`Refused::TooLarge`] above [`TcpOptions::max_frame_bytes`],
 /// * [`Refused::Unsupported`] if the peer runs an older version, which does not know the message,
-/// * [`Refused::UnknownPeer`] if the node is not one of the [`peers`](Self::peers), or is this node.
+/// * [`Refused::UnknownPeer`] if the node is not one of the [`peers`](Self::peers), or is this
+///   node.
 ///
-/// [`close`](Self::close) writes the queued messages first. Dropping the transport stops it at once.
+/// [`close`](Self::close) writes the queued messages first. Dropping the transport stops it at
+/// once.
 pub struct TcpTransport<M> {
     local_addr: SocketAddr,
     setup: Arc<Setup>,
@@ -211,14 +214,14 @@ impl<M> TcpTransport<M> {
         self.peers.clone()
     }
 
-    /// Returns a handle that calls other nodes, and answers calls on this port. Keep it when the transport moves into its
-    /// driver.
+    /// Returns a handle that calls other nodes, and answers calls on this port. Keep it when the
+    /// transport moves into its driver.
     pub fn calls(&self) -> TcpCalls {
         self.calls.clone()
     }
 
-    /// Returns a handle to the certificates, or `None` without [`TcpOptions::tls`]. Keep it when the transport moves into
-    /// its driver.
+    /// Returns a handle to the certificates, or `None` without [`TcpOptions::tls`]. Keep it when
+    /// the transport moves into its driver.
     #[cfg(feature = "tls")]
     pub fn certificates(&self) -> Option<Certificates> {
         self.setup.security.tls.clone().map(Certificates)
@@ -295,8 +298,8 @@ impl<M: Wire + Send + 'static> Transport for TcpTransport<M> {
 
     /// Dials the peer at once. `address` is `host:port`. The host is looked up for each connection.
     ///
-    /// An address from [`TcpPeers::set`] wins over this one, and this one wins over [`TcpOptions::peers`]. It is not saved. An
-    /// invalid address is logged and changes nothing.
+    /// An address from [`TcpPeers::set`] wins over this one, and this one wins over
+    /// [`TcpOptions::peers`]. It is not saved. An invalid address is logged and changes nothing.
     fn connect(&mut self, peer: NodeId, address: &str) {
         let Err(error) = self.peers.connect(peer, address) else {
             return;
@@ -314,8 +317,8 @@ impl<M: Wire + Send + 'static> Transport for TcpTransport<M> {
 
     /// Accepts up to 64 strangers at once. With TLS, each must prove its id.
     ///
-    /// Up to 512 KiB of received messages may wait for each stranger, counted separately for the bulk lane and for the two
-    /// other lanes. A larger message ends the connection.
+    /// Up to 512 KiB of received messages may wait for each stranger, counted separately for the
+    /// bulk lane and for the two other lanes. A larger message ends the connection.
     ///
     /// When a stranger becomes a peer, its connections end, and it connects again.
     fn accept_strangers(&mut self) {

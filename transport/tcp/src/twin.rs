@@ -13,7 +13,8 @@ use crate::TcpOptions;
 use crate::security::Security;
 
 impl TcpOptions {
-    /// The incarnation of the node at `address`, if it has this id and this cluster, and answers within the handshake timeout.
+    /// The incarnation of the node at `address`, if it has this id and this cluster, and answers
+    /// within the handshake timeout.
     #[doc(hidden)]
     pub async fn twin_at(&self, address: &str) -> Option<Incarnation> {
         let hello = Hello {

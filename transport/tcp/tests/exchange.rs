@@ -82,8 +82,8 @@ async fn messages_of_many_sizes_arrive_whole() {
     }
 }
 
-/// The receiver reads nothing, so all queues fill up. When it reads again, all accepted messages arrive, and an urgent one
-/// overtakes the queued log messages.
+/// The receiver reads nothing, so all queues fill up. When it reads again, all accepted messages
+/// arrive, and an urgent one overtakes the queued log messages.
 #[tokio::test]
 async fn a_full_queue_refuses_and_urgent_overtakes_it() {
     let mut ports = Ports::new(2);

@@ -9,7 +9,8 @@ use quorate_transport::{Lane, Mux, Received, Tagged, Transport};
 
 use crate::common::*;
 
-/// The newer node has one more machine. Its messages do not disturb the machines that both nodes have.
+/// The newer node has one more machine. Its messages do not disturb the machines that both nodes
+/// have.
 #[tokio::test]
 async fn a_machine_that_the_peer_lacks_does_not_disturb_others() {
     let mut ports = Ports::new(2);
@@ -24,7 +25,8 @@ async fn a_machine_that_the_peer_lacks_does_not_disturb_others() {
     let mut of_one: Vec<_> = (0..3).map(|it| one.port(it, 64).unwrap()).collect();
     let mut of_two: Vec<_> = (0..2).map(|it| two.port(it, 64).unwrap()).collect();
     for number in 0..50 {
-        // First the machine that the peer lacks, so that its messages have arrived when the others have.
+        // First the machine that the peer lacks, so that its messages have arrived when the others
+        // have.
         for port in of_one.iter_mut().rev() {
             let number = number * 10 + u64::from(port.channel());
             port.send(note(2, Lane::Log, number)).unwrap();

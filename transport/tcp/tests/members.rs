@@ -257,7 +257,8 @@ async fn the_messages_of_a_stranger_are_limited() {
     .await;
 }
 
-/// For example, a node was removed and still runs, and a new node has its id. Its incarnation starts again at 0.
+/// For example, a node was removed and still runs, and a new node has its id. Its incarnation
+/// starts again at 0.
 #[tokio::test]
 async fn a_removed_node_does_not_lock_out_a_peer_with_its_id() {
     let log = Log::capture();

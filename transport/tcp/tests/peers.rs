@@ -91,7 +91,8 @@ async fn a_removed_peer_is_turned_away_and_what_waited_for_it_is_lost() {
     let two = bind(options).await;
     connected(&one, &[2, 3]).await;
     connected(&two, &[1, 3]).await;
-    // Nothing is received: one message arrives, one waits behind it, and the third is too large for the kernel's buffers.
+    // Nothing is received: one message arrives, one waits behind it, and the third is too large for
+    // the kernel's buffers.
     const LONG: usize = 12 << 20;
     for number in 0..3 {
         one.send(filled(2, Lane::Log, number, LONG)).unwrap();
@@ -126,7 +127,8 @@ async fn a_removed_peer_is_turned_away_and_what_waited_for_it_is_lost() {
     assert!(answer.is_some(), "node 1 admits an older incarnation");
     let mut two = ports.node(2).await;
     connected(&one, &[2, 3]).await;
-    // Node 3 remembers incarnation 5. It admits the older one when that has answered at the address of node 2.
+    // Node 3 remembers incarnation 5. It admits the older one when that has answered at the address
+    // of node 2.
     connected(&two, &[1, 3]).await;
     exchange((1, &mut one), (2, &mut two)).await;
 }

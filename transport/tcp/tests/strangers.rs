@@ -244,7 +244,8 @@ async fn a_bad_frame_closes_its_connection_only() {
     for (bad, count) in bad_frames.into_iter().zip(1..) {
         let (mut three, answer) = knock(one.local_addr(), &hello(3, 1, 0)).await;
         assert!(answer.is_some());
-        // Valid messages before the bad frame arrive. Those for an unknown machine do not count as bad.
+        // Valid messages before the bad frame arrive. Those for an unknown machine do not count as
+        // bad.
         let of_another_machine = Frame {
             channel: 1,
             ..good.clone()
@@ -303,7 +304,8 @@ async fn a_new_life_of_a_peer_replaces_the_old_one_and_a_ghost_is_refused() {
     closed(&mut new).await;
 }
 
-/// A crashed host does not close its connections, so they look alive. The first hello after its restart replaces them.
+/// A crashed host does not close its connections, so they look alive. The first hello after its
+/// restart replaces them.
 #[tokio::test]
 async fn a_new_life_of_a_peer_is_dialed_at_once() {
     let mut ports = Ports::new(2);
@@ -328,7 +330,8 @@ async fn a_new_life_of_a_peer_is_dialed_at_once() {
     assert_eq!(one.stats().counts().connections_opened, 4);
 }
 
-/// A stopped process keeps its sockets open, and the kernel accepts bytes until its buffers are full.
+/// A stopped process keeps its sockets open, and the kernel accepts bytes until its buffers are
+/// full.
 #[tokio::test]
 async fn a_peer_that_stops_reading_is_given_up() {
     let mut ports = Ports::new(2);
@@ -361,7 +364,8 @@ async fn a_peer_that_acknowledges_nothing_is_given_up_even_if_little_is_written(
 
     let mut ports = Ports::new(2);
     let stopped = ports.listener(2);
-    // The smallest buffer, so that the peer's window closes long before the writer's buffer is full.
+    // The smallest buffer, so that the peer's window closes long before the writer's buffer is
+    // full.
     sockopt::set_socket_recv_buffer_size(&stopped, 1).unwrap();
     let stopped = Puppet::new(stopped);
     let mut options = ports.options(1);
@@ -394,7 +398,8 @@ async fn an_idle_connection_is_watched_by_both_sides() {
     connected(&two, &[1]).await;
     let listening = [one.local_addr(), two.local_addr()];
     let watched = || {
-        // Each row has a number, both addresses, the state, the queues, and the timer. Timer 02 is keepalive.
+        // Each row has a number, both addresses, the state, the queues, and the timer. Timer 02 is
+        // keepalive.
         let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
         let address = |text: &str| {
             let (ip, port) = text.split_once(':').unwrap();

@@ -10,7 +10,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::common::log::Log;
 use crate::common::*;
 
-/// A message of a release whose newest version is `NEWEST`. Only version 2 has a tag, and can send [`NEEDS_TAG`].
+/// A message of a release whose newest version is `NEWEST`. Only version 2 has a tag, and can send
+/// [`NEEDS_TAG`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 struct Memo<const NEWEST: u8> {
     number: u64,
@@ -67,8 +68,8 @@ const MEMO: Memo<2> = Memo { number: 7, tag: 5 };
 /// The tag of a message that makes no sense without it.
 const NEEDS_TAG: u32 = 99;
 
-// The bytes that the first release sends, and that the second one sends to it. The checksums were computed with Python's
-// `zlib.crc32`. A change here breaks running clusters.
+// The bytes that the first release sends, and that the second one sends to it. The checksums were
+// computed with Python's `zlib.crc32`. A change here breaks running clusters.
 
 /// From node 2 to node 1 in cluster 77, for the prompt lanes, with versions 1 to 1.
 const HELLO_OF_OLD: &str = "71756f726174650a010101004d00000000000000000000000000000002000000000000000100000000000000000000000000000068cb7001";
@@ -114,7 +115,8 @@ async fn a_new_node_talks_to_one_of_the_first_release() {
     let without_tag = Memo { number: 7, tag: 0 };
     assert_eq!((received.from, received.message), (NodeId(2), without_tag));
 
-    // The old node is dialed, and gets messages in its version. The bulk lane has its own connection.
+    // The old node is dialed, and gets messages in its version. The bulk lane has its own
+    // connection.
     let mut held = Vec::new();
     for _ in 0..2 {
         let (mut stream, _) = old.accept().await.unwrap();

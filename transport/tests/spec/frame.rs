@@ -9,8 +9,8 @@ use quorate_transport::{
 
 const MAX_BODY_BYTES: usize = 2_048;
 
-/// Frames of every released version. A change here breaks running clusters. Computed with Python's `zlib.crc32`, not with the
-/// code under test.
+/// Frames of every released version. A change here breaks running clusters. Computed with Python's
+/// `zlib.crc32`, not with the code under test.
 #[test]
 fn the_golden_frame() {
     let frame = Frame {
@@ -52,7 +52,8 @@ fn a_message_of_the_maximum_fits_and_one_byte_more_does_not() {
     assert_eq!(out, before);
 }
 
-/// `encoded_len` is the length in the newest version. An older version that is longer must be checked too.
+/// `encoded_len` is the length in the newest version. An older version that is longer must be
+/// checked too.
 #[test]
 fn an_older_version_that_is_longer_is_checked_against_the_maximum() {
     let blob = Blob(vec![1; MAX_BODY_BYTES - 1]);

@@ -119,8 +119,8 @@ fn a_port_of_a_mux_keeps_the_contract() {
         };
         let roomy = check_transport(&strict(seed), |ids| ports(ids, 5_000), |number| number);
         assert!(roomy.unwrap().taken > 500);
-        // The transport is often full, so messages wait and continue in order. At the end, no call of a port sends the
-        // last ones.
+        // The transport is often full, so messages wait and continue in order. At the end, no call
+        // of a port sends the last ones.
         let plan = TransportPlan::new(seed).once().ordered();
         let tight = check_transport(&plan, |ids| ports(ids, 3), |number| number).unwrap();
         tried(&tight);

@@ -1,5 +1,5 @@
-//! Compares idempotency keys and leases in databases with what people write by hand or use today. Each store is a private
-//! server on this machine.
+//! Compares idempotency keys and leases in databases with what people write by hand or use today.
+//! Each store is a private server on this machine.
 #![allow(clippy::disallowed_methods, reason = "measures time")]
 
 mod etcd;
@@ -31,8 +31,8 @@ struct Arguments {
     json: bool,
 }
 
-// In a server, requests and connections are tasks of one runtime. With worker threads, this caller would be outside of it, and each
-// call of a store would cross threads twice.
+// In a server, requests and connections are tasks of one runtime. With worker threads, this caller
+// would be outside of it, and each call of a store would cross threads twice.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result {
     let Arguments {

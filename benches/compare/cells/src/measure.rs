@@ -30,8 +30,8 @@ impl Table {
         self
     }
 
-    /// Prints the median of all runs, and the times of the fastest and the slowest run. As JSON, it is a result for the report of
-    /// `quorate-compare`.
+    /// Prints the median of all runs, and the times of the fastest and the slowest run. As JSON, it
+    /// is a result for the report of `quorate-compare`.
     pub(crate) async fn report(mut self, runs: usize, span: Duration, as_json: bool) {
         let mut times = vec![Vec::new(); self.systems.len()];
         for _ in 0..runs {

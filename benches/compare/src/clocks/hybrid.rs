@@ -22,7 +22,8 @@ fn uhlc_now() -> NTP64 {
     NTP64::from(Duration::from_millis(MILLIS))
 }
 
-/// The bound on how far the clock may run ahead of the wall clock is so large that no run reaches it.
+/// The bound on how far the clock may run ahead of the wall clock is so large that no run reaches
+/// it.
 fn uhlc() -> HLC {
     HLCBuilder::new()
         .with_clock(uhlc_now)
@@ -118,7 +119,8 @@ fn hlc_gen_stamps() -> System<'static> {
     hlc_gen_system(HlcGenerator::next_timestamp)
 }
 
-/// hlc-gen fails after four million stamps in a millisecond, so its wall clock moves on before each step.
+/// hlc-gen fails after four million stamps in a millisecond, so its wall clock moves on before each
+/// step.
 fn hlc_gen_system<R>(
     operation: impl Fn(&HlcGenerator<ManualClock>) -> R + Copy + 'static,
 ) -> System<'static> {

@@ -8,8 +8,9 @@ use super::schedule::{MEMBERS, Step};
 
 pub(super) const ELECTION_TIMEOUT_TICKS: u64 = 10;
 
-/// After this many heartbeat intervals, the cluster is idle: leaders without a quorum have stepped down, followers have
-/// given up leaders that are gone, and connected followers have the leader's log.
+/// After this many heartbeat intervals, the cluster is idle: leaders without a quorum have stepped
+/// down, followers have given up leaders that are gone, and connected followers have the leader's
+/// log.
 const IDLE_TICKS: u64 = 3 * ELECTION_TIMEOUT_TICKS;
 
 /// Term and command of an entry. The command is empty in the first entry of a leader.
@@ -29,7 +30,8 @@ pub(super) trait Core {
     fn add_member(&mut self, id: u64);
     fn remove_member(&mut self, id: u64);
     fn receive(&mut self, from: u64, message: Self::Message);
-    /// Completes all writes and applies all entries. Returns the messages to send, with their receivers.
+    /// Completes all writes and applies all entries. Returns the messages to send, with their
+    /// receivers.
     fn process(&mut self) -> Vec<(u64, Self::Message)>;
     /// Reports that a message was lost.
     fn lost(&mut self, to: u64, message: &Self::Message);
@@ -69,7 +71,8 @@ pub(super) struct Cluster<C: Core> {
 }
 
 impl<C: Core> Cluster<C> {
-    /// The seed decides the order of messages and which are lost. The state of an idle cluster must not depend on it.
+    /// The seed decides the order of messages and which are lost. The state of an idle cluster must
+    /// not depend on it.
     pub(super) fn new(seed: u64) -> Self {
         Self {
             members: (1..=MEMBERS).map(|id| (id, C::new(id))).collect(),
@@ -161,7 +164,8 @@ impl<C: Core> Cluster<C> {
         }
     }
 
-    /// Lets a member campaign until it leads, at most three times. A failed attempt can teach it a newer term.
+    /// Lets a member campaign until it leads, at most three times. A failed attempt can teach it a
+    /// newer term.
     fn elect(&mut self, id: u64) -> Result<(), String> {
         for _ in 0..3 {
             if !self.views().contains_key(&id) || self.leaders().contains(&id) {
@@ -182,7 +186,8 @@ impl<C: Core> Cluster<C> {
         self.wait_until_idle()
     }
 
-    /// Removes a member, or adds it again. Does nothing if there is no leader, the member leads, or another is removed.
+    /// Removes a member, or adds it again. Does nothing if there is no leader, the member leads, or
+    /// another is removed.
     fn change_membership(&mut self, id: u64) -> Result<(), String> {
         self.restart_and_connect_all()?;
         let leaders = self.leaders();

@@ -1,11 +1,14 @@
-//! Checks that Quorate's Raft core and raft-rs decide the same in the same schedules of commands and faults.
+//! Checks that Quorate's Raft core and raft-rs decide the same in the same schedules of commands
+//! and faults.
 //!
-//! Their messages differ and cannot be compared. So both clusters become idle after each step, and then the comparison
-//! checks what Raft determines:
+//! Their messages differ and cannot be compared. So both clusters become idle after each step, and
+//! then the comparison checks what Raft determines:
 //!
 //! - The committed entries are equal, with their terms.
-//! - A member with a leader has the same leader, term, commit index, voters and uncommitted entries in both clusters.
-//! - A member without a leader has none in either cluster. Its log is the same, but Quorate may know a newer term.
+//! - A member with a leader has the same leader, term, commit index, voters and uncommitted entries
+//!   in both clusters.
+//! - A member without a leader has none in either cluster. Its log is the same, but Quorate may
+//!   know a newer term.
 //!
 //! # Accepted differences
 //!

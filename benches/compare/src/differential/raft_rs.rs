@@ -44,8 +44,8 @@ fn entry(entry: &RaftEntry) -> Entry {
     (entry.term, command)
 }
 
-/// Reads a membership change from the context of its entry: 1 to add or 0 to remove, and the id. This avoids a decoder
-/// for protocol buffers.
+/// Reads a membership change from the context of its entry: 1 to add or 0 to remove, and the id.
+/// This avoids a decoder for protocol buffers.
 fn membership_change(context: &[u8]) -> ConfChange {
     let mut change = ConfChange::default();
     if let [is_added, id] = *context {

@@ -8,8 +8,8 @@ pub(super) const MEMBERS: u64 = 5;
 /// Something that happens to a cluster. The cluster becomes idle before the next step.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) enum Step {
-    /// Every leader gets these commands. A lossy network loses, duplicates and reorders messages until the cluster is
-    /// idle.
+    /// Every leader gets these commands. A lossy network loses, duplicates and reorders messages
+    /// until the cluster is idle.
     Propose {
         commands: u64,
         is_lossy: bool,
@@ -27,7 +27,8 @@ pub(super) enum Step {
     Crash {
         member: u64,
     },
-    /// Every leader sends a command to its followers, and crashes before its own disk has the command.
+    /// Every leader sends a command to its followers, and crashes before its own disk has the
+    /// command.
     CrashLeaderBeforeWrite,
     Restart {
         member: u64,
@@ -36,7 +37,8 @@ pub(super) enum Step {
     Compact {
         member: u64,
     },
-    /// All members are restarted and connected. Then one that does not lead is removed, or added again.
+    /// All members are restarted and connected. Then one that does not lead is removed, or added
+    /// again.
     ChangeMembership {
         member: u64,
     },

@@ -5,10 +5,11 @@ use quorate_consistency::{Operation, Outcome, RegisterInput, RegisterOutput};
 
 use super::{Access, Numbers};
 
-/// A history in which each operation takes effect at a random moment between its call and its return.
+/// A history in which each operation takes effect at a random moment between its call and its
+/// return.
 ///
-/// Writes use `values` different values; with `u64::MAX`, every write has its own. If `is_valid` is false, the history
-/// ends with a stale read.
+/// Writes use `values` different values; with `u64::MAX`, every write has its own. If `is_valid` is
+/// false, the history ends with a stale read.
 pub(super) fn history(operations: u64, clients: u64, values: u64, is_valid: bool) -> Numbers {
     let mut random = SplitMix64::new(operations ^ values);
     let mut next_call = vec![0; clients as usize];

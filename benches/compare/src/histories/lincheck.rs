@@ -1,7 +1,7 @@
 //! Converts histories for `lincheck`.
 //!
-//! lincheck accepts only what its own recorder has seen. So one thread per client replays the operations, and all
-//! calls and returns happen in the order of the history.
+//! lincheck accepts only what its own recorder has seen. So one thread per client replays the
+//! operations, and all calls and returns happen in the order of the history.
 
 use std::collections::BTreeMap;
 use std::sync::{Condvar, Mutex};

@@ -1,4 +1,5 @@
-//! Recorded histories of etcd and of Porcupine's tests, in the folder that `QUORATE_HISTORIES` names.
+//! Recorded histories of etcd and of Porcupine's tests, in the folder that `QUORATE_HISTORIES`
+//! names.
 
 use std::error::Error;
 use std::fs::File;
@@ -19,7 +20,8 @@ use crate::output::{Output, Row};
 /// Runs of each measurement.
 const RUNS: usize = 5;
 
-/// Key-value history of ten clients. The published times of Porcupine are for this one, checked as one object.
+/// Key-value history of ten clients. The published times of Porcupine are for this one, checked as
+/// one object.
 const LARGEST: &str = "c10-ok.txt";
 
 pub(super) fn report(output: Output) {
@@ -139,7 +141,8 @@ fn read_history<M: EventModel>(
 fn holds<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> bool {
     let mut checker = Checker::new(model, history);
     loop {
-        // Small slices of fuel keep Quorate from minimizing a violation, which the others do not do either.
+        // Small slices of fuel keep Quorate from minimizing a violation, which the others do not do
+        // either.
         match checker.run(&mut Fuel::new(10_000)) {
             None => {}
             Some(Verdict::Holds(_)) => return true,

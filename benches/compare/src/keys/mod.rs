@@ -1,8 +1,10 @@
-//! How fast idempotency stores with a million keys run a new key, and replay the response of a known one.
+//! How fast idempotency stores with a million keys run a new key, and replay the response of a
+//! known one.
 //!
-//! To run a key, a store claims it, completes it with a response, and removes the oldest key. `DashMap` and moka have
-//! no claims. There, a request inserts an entry that says "running" if the key is new, and then replaces it with the
-//! response. Unlike Quorate, that does not fence off slow attempts, and runs a request again if its key was evicted.
+//! To run a key, a store claims it, completes it with a response, and removes the oldest key.
+//! `DashMap` and moka have no claims. There, a request inserts an entry that says "running" if the
+//! key is new, and then replaces it with the response. Unlike Quorate, that does not fence off slow
+//! attempts, and runs a request again if its key was evicted.
 
 #[cfg(feature = "idempotent")]
 mod idempotent;

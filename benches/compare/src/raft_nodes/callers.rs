@@ -25,8 +25,9 @@ pub(super) fn runtime() -> Runtime {
 
 /// Runs all calls at once, and returns the greatest result.
 ///
-/// Each call has its own waker, like a task. The calls share one task, so they are exempt from tokio's budget of 128 steps for each
-/// task. With that budget, a thousand calls would be polled many times in vain.
+/// Each call has its own waker, like a task. The calls share one task, so they are exempt from
+/// tokio's budget of 128 steps for each task. With that budget, a thousand calls would be polled
+/// many times in vain.
 pub(super) async fn greatest<T: Ord>(
     calls: impl Iterator<Item = impl Future<Output = T>>,
 ) -> Option<T> {
@@ -38,7 +39,8 @@ pub(super) async fn greatest<T: Ord>(
     greatest
 }
 
-/// No Raft: a task that answers each command at once. It shows how much of a result is the callers' own work.
+/// No Raft: a task that answers each command at once. It shows how much of a result is the callers'
+/// own work.
 pub(super) struct Floor {
     runtime: Runtime,
     commands: mpsc::UnboundedSender<(Bytes, oneshot::Sender<()>)>,

@@ -1,4 +1,5 @@
-//! How fast Raft nodes replicate entries, with an asynchronous runtime and a log: Quorate's node and openraft.
+//! How fast Raft nodes replicate entries, with an asynchronous runtime and a log: Quorate's node
+//! and openraft.
 
 mod callers;
 mod disk;

@@ -59,7 +59,8 @@ impl RaftNetworkV2<Types> for Link {
         self.member()?.append_entries(request).await.map_err(failed)
     }
 
-    /// Sends requests without waiting for the answers to earlier ones, which is openraft's fastest way.
+    /// Sends requests without waiting for the answers to earlier ones, which is openraft's fastest
+    /// way.
     fn stream_append<'s, S>(
         &'s mut self,
         requests: S,

@@ -14,8 +14,8 @@ use super::network::Network;
 use super::store::{Command, State, Store, Tally, Types};
 use super::{HEARTBEAT_INTERVAL, Logs, MEMBERS};
 
-/// A leader of openraft refuses commands if it had no answer from a majority for this time. The members stand still while other
-/// systems are measured, so it is longer than that.
+/// A leader of openraft refuses commands if it had no answer from a majority for this time. The
+/// members stand still while other systems are measured, so it is longer than that.
 const ELECTION_TIMEOUT_MS: u64 = 60_000;
 
 /// All members run on one thread.
@@ -38,7 +38,8 @@ impl OpenRaftCluster {
             election_timeout_min: ELECTION_TIMEOUT_MS,
             election_timeout_max: 2 * ELECTION_TIMEOUT_MS,
             max_payload_entries: COMPACT_EVERY,
-            // openraft compacts only entries that a snapshot contains. Snapshots are cheap here: two numbers.
+            // openraft compacts only entries that a snapshot contains. Snapshots are cheap here:
+            // two numbers.
             snapshot_policy: SnapshotPolicy::LogsSinceLast(COMPACT_EVERY),
             max_in_snapshot_log_to_keep: COMPACT_EVERY,
             purge_batch_size: COMPACT_EVERY,

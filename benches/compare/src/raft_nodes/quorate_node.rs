@@ -57,7 +57,8 @@ impl NodeCluster {
             };
             let mesh = Memory::mesh(ids.clone(), 1_024);
             let nodes: Vec<_> = ids.clone().zip(mesh).map(start).collect();
-            // Saves the wait for an election timeout. If the campaign fails, that timeout elects a leader.
+            // Saves the wait for an election timeout. If the campaign fails, that timeout elects a
+            // leader.
             tokio::time::sleep(INTRODUCTIONS).await;
             let _ = nodes[0].campaign().await;
             let leader = nodes[0].leader().await.expect("a leader is elected");

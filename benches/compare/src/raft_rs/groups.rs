@@ -5,14 +5,16 @@ use raft::{Config, StateRole};
 
 use super::Member;
 
-/// Groups of three members in one thread. Each is driven separately, because groups of raft-rs share nothing.
+/// Groups of three members in one thread. Each is driven separately, because groups of raft-rs
+/// share nothing.
 pub(crate) struct RaftRsGroups {
     groups: Vec<[Member; 3]>,
     network: Vec<Message>,
 }
 
 impl RaftRsGroups {
-    /// Starts `groups` groups and waits until they are idle. A third of them is led by each of the three members.
+    /// Starts `groups` groups and waits until they are idle. A third of them is led by each of the
+    /// three members.
     pub(crate) fn new(groups: u64) -> Self {
         let member = |id| {
             let config = Config {
@@ -46,7 +48,8 @@ impl RaftRsGroups {
         groups
     }
 
-    /// Proposes `count` copies of `template` to the leader of `group`, at once. All members apply them.
+    /// Proposes `count` copies of `template` to the leader of `group`, at once. All members apply
+    /// them.
     pub(crate) fn commit(&mut self, group: u64, count: usize, template: &[u8]) {
         let members = &mut self.groups[group as usize];
         let leader = &mut members[(group % 3) as usize];

@@ -1,5 +1,5 @@
-//! A cluster of raft-rs 0.7 in one thread, whose network and disks take no time. This is its fastest configuration:
-//! `RawNode` and a log without a lock.
+//! A cluster of raft-rs 0.7 in one thread, whose network and disks take no time. This is its
+//! fastest configuration: `RawNode` and a log without a lock.
 
 mod groups;
 mod storage;
@@ -101,7 +101,8 @@ impl RaftRsCluster {
         self.deliver_all();
     }
 
-    /// Does a linearizable read on the leader. An application can let several of its reads share one.
+    /// Does a linearizable read on the leader. An application can let several of its reads share
+    /// one.
     pub(crate) fn read(&mut self) {
         let leader = &mut self.members[self.leader];
         let goal = leader.confirmed_reads + 1;
@@ -110,7 +111,8 @@ impl RaftRsCluster {
         assert_eq!(self.members[self.leader].confirmed_reads, goal);
     }
 
-    /// Disconnects the leader. The other members elect a new one, which commits the first entry of its term.
+    /// Disconnects the leader. The other members elect a new one, which commits the first entry of
+    /// its term.
     pub(crate) fn elect(&mut self) {
         let old = self.leader;
         self.leader = loop {

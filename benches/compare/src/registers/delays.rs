@@ -69,7 +69,8 @@ impl<M: Writer> Cluster<M> {
         )
     }
 
-    /// Begins an operation and delivers all messages. Returns how many delays it took until the operation ended.
+    /// Begins an operation and delivers all messages. Returns how many delays it took until the
+    /// operation ended.
     fn delays(
         &mut self,
         at: usize,

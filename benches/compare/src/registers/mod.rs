@@ -1,5 +1,5 @@
-//! Paxos registers beside logs: the messages, the instructions and the time of each operation, and the delay when several nodes
-//! write at the same time.
+//! Paxos registers beside logs: the messages, the instructions and the time of each operation, and
+//! the delay when several nodes write at the same time.
 
 mod contention;
 mod delays;

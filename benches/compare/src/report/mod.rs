@@ -38,7 +38,8 @@ pub(crate) struct Arguments {
     /// Also write all results to `results.json`
     #[arg(long)]
     json: bool,
-    /// Take the results from this `results.json`, and measure only the comparisons of `--only` again
+    /// Take the results from this `results.json`, and measure only the comparisons of `--only`
+    /// again
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
     /// Where to write the report

@@ -9,14 +9,17 @@ use serde::Deserialize;
 use super::sections::Section;
 use crate::output::Row;
 
-/// The options of cargo for all programs with the default profile. They are the same for any choice of comparisons, so that the programs
-/// share their dependencies, and nothing is built twice. `idempotent` asks for a newer Rust than it needs.
+/// The options of cargo for all programs with the default profile. They are the same for any choice
+/// of comparisons, so that the programs share their dependencies, and nothing is built twice.
+/// `idempotent` asks for a newer Rust than it needs.
 const UNTUNED: &str = "--profile untuned -p quorate-compare -p quorate-compare-cells --features idempotent,logs,openraft --ignore-rust-version";
 
-/// The options of the command that starts the report, which has built most of this. Large rivals would take minutes with fat LTO.
+/// The options of the command that starts the report, which has built most of this. Large rivals
+/// would take minutes with fat LTO.
 const TUNED: &str = "--profile bench -p quorate-compare";
 
-/// The service is built alone. The comparisons enable features that it does not have for its users, and one of them removes its logging.
+/// The service is built alone. The comparisons enable features that it does not have for its users,
+/// and one of them removes its logging.
 const SERVICE: &str = "--profile untuned -p quorate";
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -25,7 +28,8 @@ pub(super) enum Program {
     RaftCores,
     /// `quorate-compare` with the rivals that take long to build. Only [`Build::Untuned`] has them.
     LargeRivals,
-    /// `quorate-compare`, which starts the program `quorate` beside it. Only for [`Build::Untuned`].
+    /// `quorate-compare`, which starts the program `quorate` beside it. Only for
+    /// [`Build::Untuned`].
     Services,
     /// Only for [`Build::Untuned`].
     Cells,
@@ -75,7 +79,8 @@ impl Target {
 pub(super) struct Programs(BTreeMap<Target, Result<PathBuf, String>>);
 
 impl Programs {
-    /// Builds what the sections need, with one call of cargo for each set of options. Tells `begin` about each call.
+    /// Builds what the sections need, with one call of cargo for each set of options. Tells `begin`
+    /// about each call.
     pub(super) fn build(sections: &[&Section], begin: impl Fn(String)) -> Self {
         let mut wanted = BTreeMap::<_, BTreeSet<_>>::new();
         for section in sections {
@@ -89,7 +94,8 @@ impl Programs {
         let mut programs = BTreeMap::new();
         for (options, names) in wanted {
             let names = Vec::from_iter(names);
-            // A program that cannot be built, for example without `protoc`, must not stop the others.
+            // A program that cannot be built, for example without `protoc`, must not stop the
+            // others.
             let arguments = format!(
                 "build --keep-going {options} --bin {}",
                 names.join(" --bin ")
@@ -175,7 +181,8 @@ fn executable(cargo: &Output, name: &str) -> Option<PathBuf> {
 /// Runs cargo in this workspace.
 fn cargo(arguments: &str) -> Result<Output, String> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // `cargo run` has described this package in these variables. Some build scripts run again whenever they change.
+    // `cargo run` has described this package in these variables. Some build scripts run again
+    // whenever they change.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {

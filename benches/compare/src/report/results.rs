@@ -6,7 +6,8 @@ use super::machine::Machine;
 use super::sections::{HEADLINES, SECTIONS, Section};
 use crate::output::{Row, number, times};
 
-/// A rival counts as ahead if it is this many times better. Smaller differences change from run to run.
+/// A rival counts as ahead if it is this many times better. Smaller differences change from run to
+/// run.
 const AHEAD: f64 = 1.05;
 
 /// The content of `results.json`.

@@ -17,7 +17,8 @@ pub(super) struct Section {
     /// More arguments for `--quick`.
     pub(super) quick: &'static str,
     pub(super) builds: &'static [Build],
-    /// The Markdown shows the rows whose title contains one of these texts. The page shows all rows.
+    /// The Markdown shows the rows whose title contains one of these texts. The page shows all
+    /// rows.
     pub(super) in_markdown: &'static [&'static str],
     /// What changes along its curves, if it has any.
     pub(super) axis: &'static str,

@@ -80,7 +80,8 @@ impl Client {
     }
 }
 
-/// A `PutRequest` of etcd with the frame of gRPC: not compressed, the length, and the fields 1 (key) and 2 (value).
+/// A `PutRequest` of etcd with the frame of gRPC: not compressed, the length, and the fields 1
+/// (key) and 2 (value).
 fn put_request(key: &[u8], value: &[u8]) -> Bytes {
     let mut message = BytesMut::with_capacity(key.len() + value.len() + 16);
     message.put_bytes(0, 5);

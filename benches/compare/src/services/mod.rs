@@ -1,7 +1,8 @@
 //! How fast clients write to three nodes of `quorate serve`, and to three of etcd.
 //!
-//! All nodes run on this machine and sync every write. Clients talk to the leader, and each has one write at a time. They use the
-//! fastest protocol of each service: HTTP/1.1 for Quorate, gRPC for etcd.
+//! All nodes run on this machine and sync every write. Clients talk to the leader, and each has one
+//! write at a time. They use the fastest protocol of each service: HTTP/1.1 for Quorate, gRPC for
+//! etcd.
 
 mod client;
 mod cluster;
@@ -37,7 +38,8 @@ pub(crate) struct Arguments {
     /// Duration of each run
     #[arg(long, default_value_t = 2)]
     seconds: u64,
-    /// The program `quorate`. Default: beside this one, after `cargo build --profile bench -p quorate`
+    /// The program `quorate`. Default: beside this one, after
+    /// `cargo build --profile bench -p quorate`
     #[arg(long, value_name = "FILE")]
     quorate: Option<PathBuf>,
     /// The program `etcd`, from Debian's package etcd-server

@@ -101,7 +101,8 @@ impl Echo for WritePerRound {
     }
 }
 
-/// Messages whose length both sides know, through buffers. If `SUMMED`, each message ends with a CRC-32.
+/// Messages whose length both sides know, through buffers. If `SUMMED`, each message ends with a
+/// CRC-32.
 pub(super) struct Messages<const SUMMED: bool> {
     stream: Buffered,
     message: Vec<u8>,

@@ -1,8 +1,8 @@
 //! How fast messages travel to another thread and back over loopback TCP.
 //!
-//! Each side has its own thread and runtime. A round sends some messages and waits until all have come back. The
-//! rivals are echo programs on tokio. They do less than Quorate's transport, which also has lanes, bounded queues,
-//! handshakes and more than one peer.
+//! Each side has its own thread and runtime. A round sends some messages and waits until all have
+//! come back. The rivals are echo programs on tokio. They do less than Quorate's transport, which
+//! also has lanes, bounded queues, handshakes and more than one peer.
 
 mod echoes;
 mod quorate;
@@ -24,7 +24,8 @@ pub(crate) struct Arguments {
     /// Runs of each system
     #[arg(long, default_value_t = 41)]
     runs: usize,
-    /// Approximate duration of each run, in milliseconds. Other load on the machine seldom disturbs short runs
+    /// Approximate duration of each run, in milliseconds. Other load on the machine seldom disturbs
+    /// short runs
     #[arg(long, default_value_t = 12)]
     millis: u64,
     /// Measure only the tables whose title contains this text
@@ -98,7 +99,8 @@ trait Echo: Sized + 'static {
     fn round(&mut self, messages: usize) -> impl Future<Output = ()>;
 }
 
-/// The thread that sends messages back, and the runtime of the other side. Dropping it stops the thread.
+/// The thread that sends messages back, and the runtime of the other side. Dropping it stops the
+/// thread.
 struct Responder {
     stop: Option<oneshot::Sender<()>>,
     thread: Option<thread::JoinHandle<()>>,

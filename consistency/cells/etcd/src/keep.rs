@@ -10,17 +10,19 @@ use tokio::sync::Mutex;
 /// About 136 years. etcd refuses much longer leases.
 const LONGEST_SECONDS: u64 = 1 << 32;
 
-/// The most writes that share a lease. etcd deletes all keys of a lease in one transaction, and all other writes wait for it.
+/// The most writes that share a lease. etcd deletes all keys of a lease in one transaction, and all
+/// other writes wait for it.
 const MAX_WRITES: u32 = 1_000;
 
 /// The current lease for each power of two in seconds, shared by the cells with about this time.
 ///
-/// A lease for each write would double the number of writes, and etcd would keep millions of them. Instead a lease lasts
-/// longer than its power of two, and takes new cells during the extra time. So each cell is kept long enough, and its lease
-/// lasts at most four times as long.
+/// A lease for each write would double the number of writes, and etcd would keep millions of them.
+/// Instead a lease lasts longer than its power of two, and takes new cells during the extra time.
+/// So each cell is kept long enough, and its lease lasts at most four times as long.
 pub(crate) struct Leases {
     clock: SystemClock,
-    /// Indexed by the exponent. A lock is held during a grant, so that concurrent writes share the new lease.
+    /// Indexed by the exponent. A lock is held during a grant, so that concurrent writes share the
+    /// new lease.
     current: [Mutex<Option<Lease>>; LONGEST_SECONDS.ilog2() as usize + 1],
 }
 
@@ -52,7 +54,8 @@ impl Leases {
             lease.writes += 1;
             return Ok(lease.id);
         }
-        // A new leader of etcd restarts all leases at once. Random times keep them from ending together.
+        // A new leader of etcd restarts all leases at once. Random times keep them from ending
+        // together.
         let extra = seconds - WriteId::random().0 as u64 % (seconds / 2 + 1);
         let mut client = client.lease_client();
         let id = client.grant((seconds + extra) as i64, None).await?.id();

@@ -25,7 +25,8 @@ const ABSENT: i64 = 0;
 const IMPOSSIBLE: i64 = -1;
 /// The lease of a key that is kept forever.
 const NO_LEASE: i64 = 0;
-/// The most cells of a page. etcd cannot limit the bytes of an answer, and reads the values of all keys that it returns.
+/// The most cells of a page. etcd cannot limit the bytes of an answer, and reads the values of all
+/// keys that it returns.
 const PAGE_CELLS: i64 = 250;
 /// The client refuses a larger page before it has received it.
 const PAGE_BYTES: usize = 4 << 20;
@@ -45,8 +46,8 @@ impl EtcdCells {
 
     /// Cells under keys that begin with `prefix`, which must not be empty.
     ///
-    /// If the client has a password, the cells log in again when its token has expired. They cannot replace a silent
-    /// connection: give the client a keep-alive, as the [example](crate) does.
+    /// If the client has a password, the cells log in again when its token has expired. They cannot
+    /// replace a silent connection: give the client a keep-alive, as the [example](crate) does.
     pub fn new(client: Client, prefix: &str) -> Self {
         Self {
             client,
@@ -209,9 +210,11 @@ fn entry(found: &KeyValue) -> Result<Entry, CellError> {
     })
 }
 
-/// Only these answers say that the server refused the request. All others may hide that it was done.
+/// Only these answers say that the server refused the request. All others may hide that it was
+/// done.
 ///
-/// `ResourceExhausted` is not among them, because a full server can apply a write and still answer with this code.
+/// `ResourceExhausted` is not among them, because a full server can apply a write and still answer
+/// with this code.
 fn fate(error: Error) -> CellError {
     let refused = match &error {
         Error::GRpcStatus(status) => matches!(

@@ -195,7 +195,8 @@ async fn a_write_does_not_wait_for_the_grant_of_another_duration() {
     done(settle(&cells, &swap, PATIENCE).await);
 }
 
-/// etcd checks its quota twice. The second check comes too late to stop the write, and gives the same error.
+/// etcd checks its quota twice. The second check comes too late to stop the write, and gives the
+/// same error.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_to_a_full_server_is_unknown() {
     let Some(server) = Etcd::start_with(&["--quota-backend-bytes", "500000"]) else {

@@ -28,10 +28,12 @@ pub struct KubeCells {
 }
 
 impl KubeCells {
-    /// The largest value of a cell. All annotations of an object have at most 256 KiB, and the value is stored in base64.
+    /// The largest value of a cell. All annotations of an object have at most 256 KiB, and the
+    /// value is stored in base64.
     pub const MAX_VALUE_BYTES: usize = 128 << 10;
 
-    /// Cells in `namespace`, which must exist. All programs that use this namespace share the names of their leases.
+    /// Cells in `namespace`, which must exist. All programs that use this namespace share the names
+    /// of their leases.
     pub fn new(client: Client, namespace: &str) -> Self {
         let api = Api::namespaced(client, namespace);
         Self { api }
@@ -52,7 +54,8 @@ impl KubeCells {
         let new = object::encode(swap);
         let answer = match swap.expected {
             None => self.api.create(&PostParams::default(), &new).await,
-            // A `PUT` would create a deleted object again, whatever its version, and remove the labels of others.
+            // A `PUT` would create a deleted object again, whatever its version, and remove the
+            // labels of others.
             Some(version) if object::is_possible(version) => {
                 let patch = merge_patch(&new, version);
                 self.api.patch(&name, &PatchParams::default(), &patch).await
@@ -63,7 +66,8 @@ impl KubeCells {
             Ok(written) => Ok(done(object::version(&written)?)),
             Err(Error::Api(status)) if status.code == 409 || is_absent(&status, &name) => {
                 let found = self.get(&swap.key).await?;
-                // The refusal had another reason, or the object was deleted after it. The caller sends the write again.
+                // The refusal had another reason, or the object was deleted after it. The caller
+                // sends the write again.
                 if found.as_ref().map(|cell| cell.entry.version) == swap.expected {
                     return Err(Error::Api(status).into());
                 }
@@ -111,7 +115,8 @@ impl CellStore for KubeCells {
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
         Box::pin(async move {
             swap.check(Self::MAX_VALUE_BYTES)?;
-            // kube repeats a request after 429, 503 and 504. So even a refusal can follow a copy that was done.
+            // kube repeats a request after 429, 503 and 504. So even a refusal can follow a copy
+            // that was done.
             self.write(swap).await.map_err(CellError::Unknown)
         })
     }
@@ -144,13 +149,15 @@ fn merge_patch(new: &Lease, version: Version) -> Patch<Value> {
     Patch::Merge(patch)
 }
 
-/// Whether the API server says that this object does not exist. A proxy or a wrong path also answers 404.
+/// Whether the API server says that this object does not exist. A proxy or a wrong path also
+/// answers 404.
 fn is_absent(status: &Status, name: &str) -> bool {
     let details = status.details.as_ref();
     status.is_not_found() && details.is_some_and(|details| details.name == name)
 }
 
-/// A cursor expires when etcd compacts its history. The server then offers one that continues in the newest state.
+/// A cursor expires when etcd compacts its history. The server then offers one that continues in
+/// the newest state.
 fn continuation(error: &Error) -> Option<Bytes> {
     let Error::Api(status) = error else {
         return None;
@@ -159,7 +166,8 @@ fn continuation(error: &Error) -> Option<Bytes> {
     (status.code == 410 && !token.is_empty()).then(|| token.into())
 }
 
-/// The answer to a write that found another version than it expected. An earlier copy of the write may have made that version.
+/// The answer to a write that found another version than it expected. An earlier copy of the write
+/// may have made that version.
 fn refused(swap: &Swap, found: Option<Cell>) -> Swapped {
     match found {
         Some(cell) if cell.write == swap.write => done(cell.entry.version),

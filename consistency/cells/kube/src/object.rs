@@ -1,7 +1,7 @@
 //! A cell as a `Lease` object.
 //!
-//! Annotations contain the format, the key, the write id and the value. The version is the object's `resourceVersion`.
-//! `spec.holderIdentity` is a copy for people, and is never read.
+//! Annotations contain the format, the key, the write id and the value. The version is the object's
+//! `resourceVersion`. `spec.holderIdentity` is a copy for people, and is never read.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,8 @@ pub(crate) struct Cell {
     pub(crate) entry: Entry,
 }
 
-/// `quorate-SLUG-HASH`. The slug has the letters and digits of the key, and the hash keeps similar keys apart.
+/// `quorate-SLUG-HASH`. The slug has the letters and digits of the key, and the hash keeps similar
+/// keys apart.
 pub(crate) fn name(key: &[u8]) -> String {
     let mut name = String::from("quorate-");
     for byte in key
@@ -133,7 +134,8 @@ pub(crate) fn version(object: &Lease) -> Result<Version, String> {
     }
 }
 
-/// Whether an object can have this version. The server refuses larger numbers, and takes 0 as "write in any case".
+/// Whether an object can have this version. The server refuses larger numbers, and takes 0 as
+/// "write in any case".
 pub(crate) fn is_possible(version: Version) -> bool {
     matches!(u64::try_from(version.0), Ok(1..))
 }

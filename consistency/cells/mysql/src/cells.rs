@@ -8,11 +8,12 @@ use sqlx::{Connection, MySqlConnection, MySqlPool};
 use crate::CREATE_TABLES;
 use crate::connection::{Lent, NO_SUCH_SAVEPOINT, fetch, literal, number, only, transact};
 
-/// When the statement began, in microseconds since 1970. It ignores the time zone. A write may wait for a lock, so the time of
-/// its answer comes from a statement after it.
+/// When the statement began, in microseconds since 1970. It ignores the time zone. A write may wait
+/// for a lock, so the time of its answer comes from a statement after it.
 const NOW: &str = "timestampdiff(microsecond, '1970-01-01', utc_timestamp(6))";
 
-/// Larger values are compared with `max_allowed_packet` first, because the server closes a connection that exceeds it.
+/// Larger values are compared with `max_allowed_packet` first, because the server closes a
+/// connection that exceeds it.
 const SMALL_VALUE_BYTES: usize = 16 << 10;
 /// The most bytes that a write sends beside its value.
 const STATEMENT_BYTES: usize = 8 << 10;
@@ -20,13 +21,14 @@ const STATEMENT_BYTES: usize = 8 << 10;
 const BATCH: usize = 500;
 
 const DUPLICATE_KEY: u16 = 1062;
-/// Errors that undo or prevent a write: a changed row, a missing database, right or table, a lock timeout, a deadlock, and three
-/// kinds of read-only mode.
+/// Errors that undo or prevent a write: a changed row, a missing database, right or table, a lock
+/// timeout, a deadlock, and three kinds of read-only mode.
 const REFUSALS: [u16; 9] = [1020, 1046, 1142, 1146, 1205, 1213, 1290, 1792, 1836];
 
 /// Cells in a MySQL or MariaDB database. Clones share the pool.
 ///
-/// The pool must lead to the primary. A call closes its connection if it fails, is cancelled, or finds a read-only server.
+/// The pool must lead to the primary. A call closes its connection if it fails, is cancelled, or
+/// finds a read-only server.
 #[derive(Clone, Debug)]
 pub struct MySqlCells {
     pub(crate) pool: MySqlPool,
@@ -41,24 +43,27 @@ impl MySqlCells {
         Self { pool }
     }
 
-    /// Creates the tables if they do not exist. Instances that start at the same time may all call it. If you have your own
-    /// migrations, add [`CREATE_TABLES`] to them instead.
+    /// Creates the tables if they do not exist. Instances that start at the same time may all call
+    /// it. If you have your own migrations, add [`CREATE_TABLES`] to them instead.
     ///
     /// # Errors
     ///
-    /// Fails if the database does not answer. Also fails without the right `create`, even if the tables exist.
+    /// Fails if the database does not answer. Also fails without the right `create`, even if the
+    /// tables exist.
     pub async fn create_tables(&self) -> sqlx::Result<()> {
         let statements = CREATE_TABLES.trim_end_matches(';');
         transact::<()>(&self.pool, statements).await.map(drop)
     }
 
-    /// Deletes the expired cells, and returns their number. Call it every few minutes. Several instances may do so at the same time.
+    /// Deletes the expired cells, and returns their number. Call it every few minutes. Several
+    /// instances may do so at the same time.
     ///
     /// # Errors
     ///
     /// Fails if the database does not answer.
     pub async fn delete_expired(&self) -> sqlx::Result<u64> {
-        // Deleting by a range of `keep_until` would lock cells that have not expired, and the gaps between them.
+        // Deleting by a range of `keep_until` would lock cells that have not expired, and the gaps
+        // between them.
         let find =
             format!("select cell_key from quorate_cell where keep_until < {NOW} limit {BATCH}");
         let mut deleted = 0;
@@ -93,8 +98,8 @@ impl CellStore for MySqlCells {
             swap.check(Self::MAX_VALUE_BYTES)?;
             let mut lent = Lent::from(&self.pool).await.map_err(not_done)?;
             check_packet(&mut lent.connection, swap).await?;
-            // The error of a duplicate would skip the commit. The count of rows is the same for new and existing keys, so the
-            // write id in the cell decides.
+            // The error of a duplicate would skip the commit. The count of rows is the same for new
+            // and existing keys, so the write id in the cell decides.
             let on_duplicate = match swap.expected {
                 None => "on duplicate key update write_id = write_id",
                 Some(_) => "",
@@ -108,8 +113,9 @@ impl CellStore for MySqlCells {
     }
 }
 
-/// Fails with [`CellError::NotDone`] unless sqlx has begun a transaction on the connection. With `autocommit = 1`, it also
-/// fails if the server has ended that transaction. With `autocommit = 0`, as in a fenced transaction, it writes in a new one.
+/// Fails with [`CellError::NotDone`] unless sqlx has begun a transaction on the connection. With
+/// `autocommit = 1`, it also fails if the server has ended that transaction. With `autocommit = 0`,
+/// as in a fenced transaction, it writes in a new one.
 impl SwapIn<MySqlConnection> for MySqlCells {
     fn swap_in<'a>(
         &'a self,
@@ -122,7 +128,8 @@ impl SwapIn<MySqlConnection> for MySqlCells {
                 return Err(no_transaction());
             }
             check_packet(connection, swap).await?;
-            // sqlx does not notice when the server ends a transaction. With `autocommit = 1`, the release then fails before the write.
+            // sqlx does not notice when the server ends a transaction. With `autocommit = 1`, the
+            // release then fails before the write.
             let statements = format!(
                 "savepoint quorate; release savepoint quorate; {}; select row_count(), {NOW}",
                 write(swap)
@@ -214,7 +221,8 @@ fn not_done(error: sqlx::Error) -> CellError {
     CellError::NotDone(error.into())
 }
 
-/// Whether a write that failed may have been done. Any error that is not a known refusal may come after the commit.
+/// Whether a write that failed may have been done. Any error that is not a known refusal may come
+/// after the commit.
 fn fate(error: sqlx::Error) -> CellError {
     let is_replica = matches!(error, sqlx::Error::Configuration(_));
     if is_replica || number(&error).is_some_and(|number| REFUSALS.contains(&number)) {

@@ -1,6 +1,8 @@
-//! Sends statements so that their effect does not depend on the state or the settings of a connection.
+//! Sends statements so that their effect does not depend on the state or the settings of a
+//! connection.
 //!
-//! All statements of a call travel as one text. So a client that freezes during a call holds no lock.
+//! All statements of a call travel as one text. So a client that freezes during a call holds no
+//! lock.
 
 use sqlx::mysql::{MySqlDatabaseError, MySqlRow};
 use sqlx::pool::PoolConnection;
@@ -9,8 +11,9 @@ use sqlx::{AssertSqlSafe, FromRow, MySql, MySqlConnection, MySqlPool, raw_sql};
 /// Ends a transaction whatever `completion_type` says.
 const COMMIT: &str = "commit and no chain no release";
 
-/// Fails with [`SEVERAL_ROWS`] on a read-only server, so that the statements after it do not run. The server itself would
-/// answer reads, and let an administrator write. MariaDB shows these settings as words, and MySQL as numbers.
+/// Fails with [`SEVERAL_ROWS`] on a read-only server, so that the statements after it do not run.
+/// The server itself would answer reads, and let an administrator write. MariaDB shows these
+/// settings as words, and MySQL as numbers.
 const REFUSE_REPLICA: &str = "set @quorate = (select 1 union all select 2 from dual \
     where concat(@@read_only) not in ('0', 'OFF') or concat(@@innodb_read_only) not in ('0', 'OFF'))";
 const SEVERAL_ROWS: u16 = 1242;
@@ -18,8 +21,8 @@ pub(crate) const NO_SUCH_SAVEPOINT: u16 = 1305;
 
 /// A connection of the pool that is closed unless it is [given back](Self::give_back).
 ///
-/// After an error or a cancelled call, a transaction may be open, and sqlx may have read half of a packet. Closing also lets the
-/// pool leave a server that is silent or has become a replica.
+/// After an error or a cancelled call, a transaction may be open, and sqlx may have read half of a
+/// packet. Closing also lets the pool leave a server that is silent or has become a replica.
 #[derive(Debug)]
 pub(crate) struct Lent {
     pub(crate) connection: PoolConnection<MySql>,
@@ -40,7 +43,8 @@ impl Lent {
 
     /// Runs `statements` in a transaction of their own, and returns their rows after the commit.
     pub(crate) async fn transact<R: Row>(mut self, statements: &str) -> sqlx::Result<Vec<R>> {
-        // The first commit ends a transaction that was left open in the pool, as `begin` would. Its snapshot may be old.
+        // The first commit ends a transaction that was left open in the pool, as `begin` would. Its
+        // snapshot may be old.
         let text = format!(
             "{COMMIT}; set transaction isolation level repeatable read; start transaction; {statements}; {COMMIT}"
         );

@@ -8,8 +8,9 @@ use sqlx_core::transaction::TransactionManager;
 use crate::MySqlCells;
 use crate::connection::{Lent, NO_SUCH_SAVEPOINT, fetch, literal, number, transact};
 
-/// After a deadlock, the server ends the transaction and frees the fence. Without `autocommit = 0`, it would then commit each
-/// further statement. The savepoint exists for as long as the transaction that has checked the fence.
+/// After a deadlock, the server ends the transaction and frees the fence. Without `autocommit = 0`,
+/// it would then commit each further statement. The savepoint exists for as long as the transaction
+/// that has checked the fence.
 const BEGIN: &str = "set @quorate_autocommit = @@autocommit; set autocommit = 0; start transaction; savepoint quorate_fence";
 const CHECK_STILL_OPEN: &str = "release savepoint quorate_fence";
 const RESTORE_AUTOCOMMIT: &str = "set autocommit = @quorate_autocommit";
@@ -18,15 +19,17 @@ const RESTORE_AUTOCOMMIT: &str = "set autocommit = @quorate_autocommit";
 pub type FenceError = rows::FenceError<sqlx::Error>;
 
 impl MySqlCells {
-    /// Refuses all other holders of `resource` whose tokens are not larger. Call it when you got the lease, before you read or
-    /// write what it protects. `token` and `grant` are those of the lease's `Term`.
+    /// Refuses all other holders of `resource` whose tokens are not larger. Call it when you got
+    /// the lease, before you read or write what it protects. `token` and `grant` are those of the
+    /// lease's `Term`.
     ///
-    /// Waits for the open transactions of earlier holders, for at most `innodb_lock_wait_timeout`. Transactions that begin later
-    /// queue behind it. Repeating it is harmless, and does not wait.
+    /// Waits for the open transactions of earlier holders, for at most `innodb_lock_wait_timeout`.
+    /// Transactions that begin later queue behind it. Repeating it is harmless, and does not wait.
     ///
     /// # Errors
     ///
-    /// [`FenceError::Stale`] if a larger token was raised before, or the same token for another grant. Release the lease.
+    /// [`FenceError::Stale`] if a larger token was raised before, or the same token for another
+    /// grant. Release the lease.
     pub async fn raise_fence_for(
         &self,
         resource: &str,
@@ -59,14 +62,16 @@ pub struct MySqlFence {
 }
 
 impl MySqlFence {
-    /// Begins a transaction in which the token is the newest. No successor can raise the fence before it has ended.
+    /// Begins a transaction in which the token is the newest. No successor can raise the fence
+    /// before it has ended.
     ///
-    /// Transactions may overlap, but one must not wait for another to begin: the second one queues behind a successor that waits
-    /// for the first one.
+    /// Transactions may overlap, but one must not wait for another to begin: the second one queues
+    /// behind a successor that waits for the first one.
     ///
     /// # Errors
     ///
-    /// [`FenceError::Stale`] if a successor has raised the fence, or if the fence went back. Release the lease.
+    /// [`FenceError::Stale`] if a successor has raised the fence, or if the fence went back.
+    /// Release the lease.
     pub async fn begin(&self) -> Result<FencedTransaction, FenceError> {
         let mut lent = Lent::from(&self.pool).await?;
         let begin = Some(SqlStr::from_static(BEGIN));
@@ -85,10 +90,11 @@ fn select(holder: &Holder) -> String {
 
 /// A transaction that only the newest lease holder can have. Use it like a [`MySqlConnection`].
 ///
-/// Never run DDL such as `create table` or `truncate` in it. DDL commits and frees the fence. Further DDL then commits the
-/// statements in between without the fence.
+/// Never run DDL such as `create table` or `truncate` in it. DDL commits and frees the fence.
+/// Further DDL then commits the statements in between without the fence.
 ///
-/// Dropping it closes its connection, which rolls it back. [`rollback`](Self::rollback) keeps the connection.
+/// Dropping it closes its connection, which rolls it back. [`rollback`](Self::rollback) keeps the
+/// connection.
 #[derive(Debug)]
 pub struct FencedTransaction(Lent);
 
@@ -97,8 +103,9 @@ impl FencedTransaction {
     ///
     /// # Errors
     ///
-    /// Fails if the server has ended the transaction before, as it does after a deadlock. Uncommitted statements are
-    /// rolled back, because the fence did not protect them. After a lost connection, the transaction may be committed.
+    /// Fails if the server has ended the transaction before, as it does after a deadlock.
+    /// Uncommitted statements are rolled back, because the fence did not protect them. After a lost
+    /// connection, the transaction may be committed.
     pub async fn commit(mut self) -> sqlx::Result<()> {
         match raw_sql(CHECK_STILL_OPEN).execute(&mut *self).await {
             Err(error) if number(&error) == Some(NO_SUCH_SAVEPOINT) => {

@@ -7,7 +7,8 @@ mod fence;
 pub use cells::MySqlCells;
 pub use fence::{FenceError, FencedTransaction, MySqlFence};
 
-/// Creates the tables `quorate_cell` and `quorate_fence` unless they exist, for your own migrations.
+/// Creates the tables `quorate_cell` and `quorate_fence` unless they exist, for your own
+/// migrations.
 ///
 /// Each of the two statements commits an open transaction.
 pub const CREATE_TABLES: &str = "\

@@ -10,7 +10,8 @@ use sqlx::{PgPool, Row as _, raw_sql};
 
 use crate::until_true;
 
-/// The job has more nights to catch up with than it can pay during a test. Each takes long enough to be interrupted.
+/// The job has more nights to catch up with than it can pay during a test. Each takes long enough
+/// to be interrupted.
 const TABLES: &str = "
     create table account (cents bigint, nightly_interest bigint);
     insert into account values (0, 5);

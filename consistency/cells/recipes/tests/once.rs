@@ -1,4 +1,5 @@
-//! The three programs on `Once`. Two of them are killed after each of their requests to the database.
+//! The three programs on `Once`. Two of them are killed after each of their requests to the
+//! database.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -48,7 +49,8 @@ fn lines(mut process: Process) -> Vec<String> {
     lines
 }
 
-/// Passes `steps` requests of a program to the database, and then kills the program. Returns whether it had printed a line.
+/// Passes `steps` requests of a program to the database, and then kills the program. Returns
+/// whether it had printed a line.
 async fn kill_after(steps: usize, postgres: &Postgres, program: &str, input: &str) -> bool {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let [own, server] = [listener.local_addr().unwrap().port(), postgres.port()];

@@ -31,7 +31,8 @@ impl Server {
         }
     }
 
-    /// Sends a request with a token, if there is one. Returns the status, the new token and the text.
+    /// Sends a request with a token, if there is one. Returns the status, the new token and the
+    /// text.
     async fn request(&self, method: &str, token: &str, name: &str) -> (u16, String, String) {
         let mut request = Request::builder()
             .method(method)

@@ -13,7 +13,8 @@ use crate::tables;
 /// redb's default is 1 GiB, and the check of a large file would fill it.
 const CACHE_BYTES: usize = 64 << 20;
 
-/// After an I/O error, redb refuses all work until the file is opened again. The next user of this type does that.
+/// After an I/O error, redb refuses all work until the file is opened again. The next user of this
+/// type does that.
 pub(crate) struct CellFile {
     path: PathBuf,
     /// `None` if the file could not be opened again.
@@ -84,20 +85,22 @@ fn explain(error: redb::DatabaseError) -> Error {
     }
 }
 
-/// Unlike `Path::exists`, this counts a symbolic link without a target. A rename would replace the link.
+/// Unlike `Path::exists`, this counts a symbolic link without a target. A rename would replace the
+/// link.
 fn is_taken(path: &Path) -> bool {
     path.symlink_metadata().is_ok()
 }
 
-/// redb cannot open a file whose creation was interrupted. So a new file has another name until it is complete.
+/// redb cannot open a file whose creation was interrupted. So a new file has another name until it
+/// is complete.
 fn create(path: &Path) -> Result<(), Error> {
     let [lock_path, unfinished] = [".creating", ".unfinished"].map(|ending| {
         let mut name = path.as_os_str().to_owned();
         name.push(ending);
         name
     });
-    // The lock keeps the rename from replacing the file of another process that was faster. A hard link would do that without a
-    // lock, but some file systems have none.
+    // The lock keeps the rename from replacing the file of another process that was faster. A hard
+    // link would do that without a lock, but some file systems have none.
     let lock = File::create(&lock_path)?;
     lock.lock().or_else(ignore_unsupported)?;
     if !is_taken(path) {

@@ -33,7 +33,8 @@ const MAX_WAITING: usize = 1_024;
 
 /// Cells in a file of this machine. Clones share the file.
 ///
-/// A write is on the disk before it is reported as done. Writes that come together share one flush of the disk.
+/// A write is on the disk before it is reported as done. Writes that come together share one flush
+/// of the disk.
 #[derive(Clone)]
 pub struct RedbCells {
     file: Arc<OpenFile>,
@@ -49,12 +50,13 @@ impl RedbCells {
     /// The largest value of a cell.
     pub const MAX_VALUE_BYTES: usize = 4 << 20;
 
-    /// Opens the file at `path`, or creates it. Reads the whole file to check it, and blocks meanwhile.
+    /// Opens the file at `path`, or creates it. Reads the whole file to check it, and blocks
+    /// meanwhile.
     ///
     /// # Errors
     ///
-    /// Fails if the file is already open, in this process or in another one, if it is damaged, or if it is something else than a
-    /// file of cells.
+    /// Fails if the file is already open, in this process or in another one, if it is damaged, or
+    /// if it is something else than a file of cells.
     pub fn open(path: impl AsRef<Path>) -> io::Result<Self> {
         let path = path.as_ref();
         let database = CellFile::open(path).map_err(|error| {

@@ -6,8 +6,8 @@
 //! | `expiry` | `keep_until` (8 bytes), the key | nothing |
 //! | `about` | `format` | 1 |
 //!
-//! Times are nanoseconds since 1970. All numbers are big-endian, so that keys are sorted by time. Cells that are kept forever
-//! have the largest `keep_until`, and are not in `expiry`.
+//! Times are nanoseconds since 1970. All numbers are big-endian, so that keys are sorted by time.
+//! Cells that are kept forever have the largest `keep_until`, and are not in `expiry`.
 
 use std::io;
 
@@ -68,7 +68,8 @@ pub(crate) fn load(
     Ok(cell.is_kept(now).then(|| cell.entry()))
 }
 
-/// One page of the cells whose keys are in `from..below`. Expired cells count for the size of the page, so each call is short.
+/// One page of the cells whose keys are in `from..below`. Expired cells count for the size of the
+/// page, so each call is short.
 pub(crate) fn list(
     transaction: &ReadTransaction,
     from: &[u8],

@@ -51,7 +51,8 @@ fn write(file: &CellFile, clock: Clock, batch: &[Request]) -> Result<Vec<Swapped
         drop(tables);
         let is_conflict = |answer: &Swapped| matches!(answer, Swapped::Conflict(_));
         if answers.iter().all(is_conflict) {
-            // Nothing was written, so the disk need not be flushed. A failed abort changes nothing, either.
+            // Nothing was written, so the disk need not be flushed. A failed abort changes nothing,
+            // either.
             let _ = transaction.abort();
         } else {
             may_be_done = true;

@@ -1,4 +1,5 @@
-//! Files of each format keep opening. The names and bytes here never change: a later format gets a test of its own.
+//! Files of each format keep opening. The names and bytes here never change: a later format gets a
+//! test of its own.
 #![allow(clippy::disallowed_methods, reason = "writes a file")]
 
 use std::fs;

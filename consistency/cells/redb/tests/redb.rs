@@ -52,7 +52,8 @@ async fn a_listing_keeps_the_contract_and_hides_expired_cells() {
     checked.unwrap_or_else(|violation| panic!("{violation}"));
 }
 
-/// Runs in a process of its own, which the next test kills. It prints the number of each cell that is on the disk.
+/// Runs in a process of its own, which the next test kills. It prints the number of each cell that
+/// is on the disk.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "waits to be killed"]
 async fn write_until_killed() {
@@ -130,7 +131,8 @@ async fn a_changed_bit_is_refused_or_harmless() {
     let good = fs::read(&path).unwrap();
     let value = good.windows(9).position(|found| found == b"the value");
     let value = value.unwrap();
-    // The flags in redb's header, which choose the newest commit; and the cell, from its key to its value.
+    // The flags in redb's header, which choose the newest commit; and the cell, from its key to its
+    // value.
     let flags = (0..8).map(|bit| (9, bit));
     for (at, bit) in flags.chain((value - 27..value + 9).map(|at| (at, 0))) {
         let mut damaged = good.clone();

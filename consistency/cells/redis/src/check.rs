@@ -1,4 +1,5 @@
-//! Finds servers that take writes and may lose them. Their settings and roles can change at any time.
+//! Finds servers that take writes and may lose them. Their settings and roles can change at any
+//! time.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -89,7 +90,8 @@ impl Check {
                 Err(error) => return Err(CellError::NotDone(error.into())),
             }
         } else if self.start_if_due() {
-            // Both share one round trip. So the call is sent before the verdict is known, and may have written.
+            // Both share one round trip. So the call is sent before the verdict is known, and may
+            // have written.
             let (verdict, answer) = join(ask(connection), call).await;
             let Ok(Some(unfit)) = verdict else {
                 return answer;

@@ -9,15 +9,17 @@ use quorate_clocks::WallTime;
 use redis::aio::ConnectionLike;
 use redis::{Pipeline, RedisError, RedisResult, Script};
 
-/// The value under a key is the write id in 16 bytes, and then the value of the cell. `GETEX` without options reads like
-/// `GET`, but replicas refuse it.
+/// The value under a key is the write id in 16 bytes, and then the value of the cell. `GETEX`
+/// without options reads like `GET`, but replicas refuse it.
 static LOAD: LazyLock<Script> =
     LazyLock::new(|| Script::new("return {redis.call('TIME'), redis.call('GETEX', KEYS[1])}"));
 
-/// Takes the expected write id or nothing, the new content, and the options of `SET`. Returns one string, which is faster to
-/// parse than a list: the time, and then `y` if it has written, or `n` and the content that it has found.
+/// Takes the expected write id or nothing, the new content, and the options of `SET`. Returns one
+/// string, which is faster to parse than a list: the time, and then `y` if it has written, or `n`
+/// and the content that it has found.
 ///
-/// Only calls `GETEX` if it writes nothing, because Redis lets a script exceed `maxmemory` after that.
+/// Only calls `GETEX` if it writes nothing, because Redis lets a script exceed `maxmemory` after
+/// that.
 static SWAP: LazyLock<Script> = LazyLock::new(|| {
     Script::new(
         "local time = redis.call('TIME')
@@ -85,7 +87,8 @@ pub(crate) async fn swap(
 
 /// Creates a cell without a script, which would cost the server more than the rest of the call.
 ///
-/// Returns `None` if the server refuses the command: Redis 6.2 does not know it, and a full server refuses it even if the cell exists.
+/// Returns `None` if the server refuses the command: Redis 6.2 does not know it, and a full server
+/// refuses it even if the cell exists.
 async fn create(
     connection: &mut impl ConnectionLike,
     key: &[u8],
@@ -126,7 +129,8 @@ fn done(swap: &Swap, time: Time) -> Swapped {
     }
 }
 
-/// The answer to a write that has found another version. An earlier copy of the same write may have left it.
+/// The answer to a write that has found another version. An earlier copy of the same write may have
+/// left it.
 fn refused(swap: &Swap, time: Time, found: Content) -> Result<Swapped, CellError> {
     let seen = seen(time, found)?;
     Ok(match &seen.entry {
@@ -158,8 +162,9 @@ fn wall_time((seconds, micros): Time) -> WallTime {
     WallTime::from_nanos(0).saturating_add(since_1970)
 }
 
-/// The scripts write with their last command, so a script that fails has done nothing. The commands of a pipeline return their
-/// own errors, which do not come here. All this holds only for a command that was sent once.
+/// The scripts write with their last command, so a script that fails has done nothing. The commands
+/// of a pipeline return their own errors, which do not come here. All this holds only for a command
+/// that was sent once.
 pub(crate) fn fate(error: RedisError) -> CellError {
     if error.code().is_some() || error.is_connection_refusal() {
         CellError::NotDone(error.into())

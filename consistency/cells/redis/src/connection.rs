@@ -16,7 +16,8 @@ use crate::check::Unfit;
 /// The connection's own timeout is not enough, because callers may drop their calls earlier.
 const SILENCE: Duration = Duration::from_secs(1);
 
-/// A server that answers but cannot write is left at most once in this time. Its name may still point at it.
+/// A server that answers but cannot write is left at most once in this time. Its name may still
+/// point at it.
 const LEAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
@@ -30,7 +31,8 @@ pub(crate) enum Connection<C> {
 
 pub(crate) struct Slot<C> {
     connect: Box<dyn Fn() -> BoxFuture<'static, RedisResult<C>> + Send>,
-    /// All calls wait for the same attempt to connect. If they are dropped, later calls continue it.
+    /// All calls wait for the same attempt to connect. If they are dropped, later calls continue
+    /// it.
     current: Option<Attempt<C>>,
     /// Counts the attempts, so that a late failure of an old connection leaves the new one alone.
     number: u64,
@@ -66,7 +68,8 @@ impl<C: ConnectionLike + Clone> Connection<C> {
         })))
     }
 
-    /// Returns the connection for one call, and its number for [`answered`](Self::answered) or [`failed`](Self::failed).
+    /// Returns the connection for one call, and its number for [`answered`](Self::answered) or
+    /// [`failed`](Self::failed).
     pub(crate) async fn begin(&self) -> RedisResult<(C, u64)> {
         let slot = match self {
             Self::Given(connection) | Self::Managed(connection, _) => {
@@ -101,7 +104,8 @@ impl<C: ConnectionLike + Clone> Connection<C> {
         match self {
             Self::Replaced(slot) => lock(slot).end_call(number, trouble),
             Self::Managed(manager, leaving) if is_replica && lock(leaving).start_if_due() => {
-                // The server never answers `PING` after `QUIT`. That failure makes the manager reconnect before the next call.
+                // The server never answers `PING` after `QUIT`. That failure makes the manager
+                // reconnect before the next call.
                 let mut commands = redis::pipe();
                 commands.cmd("QUIT").cmd("PING");
                 let _ = commands.exec_async(&mut manager.clone()).await;

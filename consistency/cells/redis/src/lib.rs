@@ -24,17 +24,19 @@ pub struct RedisCells<C> {
     connection: Connection<C>,
     prefix: Arc<[u8]>,
     check: Option<Arc<Check>>,
-    /// Whether the connection may send a command twice, and return only the error of the second copy.
+    /// Whether the connection may send a command twice, and return only the error of the second
+    /// copy.
     may_resend: bool,
 }
 
 impl RedisCells<MultiplexedConnection> {
     /// Cells under keys that begin with `prefix`, on whichever server is the primary.
     ///
-    /// `connect` must open a new connection to the current primary, or fail within a limited time. The cells call it again
-    /// after the connection breaks, times out or is silent for a second, and after the server turns out to be a replica or
-    /// to lack the replicas that it needs. The call that notices this fails, and the next call uses the new connection.
-    /// A connection whose server still answers is replaced at most once a second.
+    /// `connect` must open a new connection to the current primary, or fail within a limited time.
+    /// The cells call it again after the connection breaks, times out or is silent for a second,
+    /// and after the server turns out to be a replica or to lack the replicas that it needs. The
+    /// call that notices this fails, and the next call uses the new connection. A connection whose
+    /// server still answers is replaced at most once a second.
     ///
     /// # Errors
     ///
@@ -49,7 +51,8 @@ impl RedisCells<MultiplexedConnection> {
         Self::connect_without_check(connect, prefix).checked().await
     }
 
-    /// Like [`connect`](Self::connect), for services that deny `INFO`. The first call opens the connection.
+    /// Like [`connect`](Self::connect), for services that deny `INFO`. The first call opens the
+    /// connection.
     ///
     /// You must ensure that `maxmemory-policy` is `noeviction`, and that replicas are read-only.
     pub fn connect_without_check<F>(connect: impl Fn() -> F + Send + 'static, prefix: &str) -> Self
@@ -69,17 +72,19 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
     /// The largest value of a cell.
     pub const MAX_VALUE_BYTES: usize = 4 << 20;
 
-    /// Cells under keys that begin with `prefix`, on a connection to one server. The connection must send each command
-    /// once, as `ConnectionManager` and `MultiplexedConnection` do.
+    /// Cells under keys that begin with `prefix`, on a connection to one server. The connection
+    /// must send each command once, as `ConnectionManager` and `MultiplexedConnection` do.
     ///
-    /// If the server of a `ConnectionManager` has become a replica, the cells send `QUIT`, at most once a second. The manager
-    /// then reconnects to its address, and commands that its other users send at that moment can fail. The manager stays with
-    /// a server that is silent. Any other connection, also a wrapper around a manager, stays with a replica too. To follow
-    /// these failovers, use [`connect`](RedisCells::connect).
+    /// If the server of a `ConnectionManager` has become a replica, the cells send `QUIT`, at most
+    /// once a second. The manager then reconnects to its address, and commands that its other users
+    /// send at that moment can fail. The manager stays with a server that is silent. Any other
+    /// connection, also a wrapper around a manager, stays with a replica too. To follow these
+    /// failovers, use [`connect`](RedisCells::connect).
     ///
     /// # Errors
     ///
-    /// Fails if the server may delete cells when its memory is full, or does not answer `INFO memory`.
+    /// Fails if the server may delete cells when its memory is full, or does not answer
+    /// `INFO memory`.
     pub async fn new(connection: C, prefix: &str) -> Result<Self, SetupError> {
         let cells = Self {
             may_resend: false,
@@ -88,12 +93,13 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
         cells.checked().await
     }
 
-    /// Like [`new`](Self::new), for clusters and for services that deny `INFO`. You must ensure that `maxmemory-policy` is
-    /// `noeviction`, and that replicas are read-only.
+    /// Like [`new`](Self::new), for clusters and for services that deny `INFO`. You must ensure
+    /// that `maxmemory-policy` is `noeviction`, and that replicas are read-only.
     ///
-    /// The connection may send commands again, as `ClusterConnection` does. So each write that fails on it is
-    /// [`CellError::Unknown`]. And a [`Swapped::Conflict`] has two possible reasons: another write came first, or the first
-    /// copy of this write was done and then overwritten. The value must tell them apart, as with [`quorate_cells::settle`].
+    /// The connection may send commands again, as `ClusterConnection` does. So each write that
+    /// fails on it is [`CellError::Unknown`]. And a [`Swapped::Conflict`] has two possible reasons:
+    /// another write came first, or the first copy of this write was done and then overwritten. The
+    /// value must tell them apart, as with [`quorate_cells::settle`].
     pub fn without_check(connection: C, prefix: &str) -> Self {
         Self {
             connection: Connection::given(connection),
@@ -195,7 +201,8 @@ fn explain_denial(error: RedisError) -> RedisError {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SetupError {
-    /// The server deletes keys when its memory is full. A deleted idempotency key runs its request again.
+    /// The server deletes keys when its memory is full. A deleted idempotency key runs its request
+    /// again.
     #[error(
         "maxmemory-policy is {policy}, so the server may delete cells; set it to noeviction, or use `without_check` if the service hides it"
     )]

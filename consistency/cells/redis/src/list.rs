@@ -9,16 +9,17 @@ use redis::{ErrorKind, Script, ServerErrorKind};
 
 use crate::commands::fate;
 
-/// How many keys one `SCAN` looks at. It stops after the bucket of its hash table in which it reaches this number, so it can return a
-/// few more.
+/// How many keys one `SCAN` looks at. It stops after the bucket of its hash table in which it
+/// reaches this number, so it can return a few more.
 const COUNT: usize = Page::MAX_CELLS / 2;
 const WRITE_ID_BYTES: usize = 16;
 
-/// Takes a cursor, a pattern, a count and the last offset to read of each value. Returns the next cursor, and pairs of a key and the
-/// start of its content.
+/// Takes a cursor, a pattern, a count and the last offset to read of each value. Returns the next
+/// cursor, and pairs of a key and the start of its content.
 ///
-/// The cursor of `SCAN` means nothing to another server, or after a restart. So ours also has the id of the server's run, and the
-/// listing starts again if that has changed. `GETEX` makes replicas refuse the script.
+/// The cursor of `SCAN` means nothing to another server, or after a restart. So ours also has the
+/// id of the server's run, and the listing starts again if that has changed. `GETEX` makes replicas
+/// refuse the script.
 static LIST: LazyLock<Script> = LazyLock::new(|| {
     Script::new(
         "redis.call('GETEX', KEYS[1])
@@ -50,8 +51,9 @@ pub(crate) async fn page(
         .collect();
     pattern.push(b'*');
     let mut script = LIST.prepare_invoke();
-    // `SCAN` sees one node of a cluster. These two keys have the same slot only if the prefix has a hash tag, which puts all cells
-    // into that slot. So a cluster either runs the script where all cells are, or refuses it.
+    // `SCAN` sees one node of a cluster. These two keys have the same slot only if the prefix has a
+    // hash tag, which puts all cells into that slot. So a cluster either runs the script where all
+    // cells are, or refuses it.
     script
         .key([own_prefix, b"\0list a"].concat())
         .key([own_prefix, b"\0list b"].concat())
@@ -72,7 +74,8 @@ pub(crate) async fn page(
         );
         return Err(CellError::NotDone(message.into()));
     }
-    // A value that was cut is one byte too long for a page, which leaves it out. Content without a write id is no cell.
+    // A value that was cut is one byte too long for a page, which leaves it out. Content without a
+    // write id is no cell.
     let cells = found.into_iter().filter_map(|(key, content)| {
         let key = Bytes::copy_from_slice(key.strip_prefix(own_prefix)?);
         let value = Bytes::copy_from_slice(content.get(WRITE_ID_BYTES..)?);

@@ -25,7 +25,8 @@ impl Kubernetes {
 
     /// Starts an empty cluster, with more flags for `kube-apiserver`.
     ///
-    /// Returns when the server listens. The caller must then wait for `/readyz`, because this crate has no TLS client.
+    /// Returns when the server listens. The caller must then wait for `/readyz`, because this crate
+    /// has no TLS client.
     pub fn start_with(flags: &[&str]) -> Option<Self> {
         let program = find("kube-apiserver")?;
         let etcd = Etcd::start()?;

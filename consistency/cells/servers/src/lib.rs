@@ -1,7 +1,7 @@
 //! Private database servers for tests and comparisons.
 //!
-//! Each server listens on a reserved port of 127.0.0.1, keeps its data in a temporary directory, and ends when its value is
-//! dropped or when the process ends, also if the process is killed.
+//! Each server listens on a reserved port of 127.0.0.1, keeps its data in a temporary directory,
+//! and ends when its value is dropped or when the process ends, also if the process is killed.
 //!
 //! ```no_run
 //! use quorate_test_servers::Postgres;
@@ -10,8 +10,8 @@
 //! println!("connect to {}", postgres.url());
 //! ```
 //!
-//! `start` returns `None` if the program of the server is not installed. It then says on stderr that the test did not
-//! run. If the environment variable `CI` is set, it panics instead.
+//! `start` returns `None` if the program of the server is not installed. It then says on stderr
+//! that the test did not run. If the environment variable `CI` is set, it panics instead.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,

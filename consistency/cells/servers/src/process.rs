@@ -12,8 +12,8 @@ use std::process::{Command, Stdio};
 use quorate_test_kit::{Process, block_until};
 use tempfile::TempDir;
 
-/// Runs a server until its own stdin ends, then stops the server and deletes the directory. The kernel closes the other
-/// end of stdin when this process ends, whatever ends it.
+/// Runs a server until its own stdin ends, then stops the server and deletes the directory. The
+/// kernel closes the other end of stdin when this process ends, whatever ends it.
 const WATCH: &str = r#"
 directory=$1 signal=$2
 shift 2
@@ -108,7 +108,8 @@ impl Home {
         );
     }
 
-    /// Starts a server, and waits until it is `ready`. `signal` stops it without waiting for clients.
+    /// Starts a server, and waits until it is `ready`. `signal` stops it without waiting for
+    /// clients.
     pub(crate) fn serve(
         self,
         signal: &str,
@@ -122,7 +123,8 @@ impl Home {
         shell.args(watch).args(arguments).stdin(Stdio::piped());
         // Ctrl-C in a terminal reaches this process only, which then ends the server.
         shell.process_group(0);
-        // The shell deletes the directory of a server that has failed. An open file can still be read.
+        // The shell deletes the directory of a server that has failed. An open file can still be
+        // read.
         let log = File::open(self.path().join("log")).expect("the command has created the log");
         let mut server = Server {
             shell: Process::start(&mut shell),

@@ -23,7 +23,8 @@ impl Redis {
         Self::start_in(Home::new(), free_address().port(), &[])
     }
 
-    /// Starts a cluster whose only node has all slots. It refuses calls for about two more seconds. Needs Redis 7.
+    /// Starts a cluster whose only node has all slots. It refuses calls for about two more seconds.
+    /// Needs Redis 7.
     pub fn cluster_of_one() -> Option<Self> {
         let bus = free_address().port().to_string();
         let cluster = ["--cluster-enabled", "yes", "--cluster-port", &bus];

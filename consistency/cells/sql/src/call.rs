@@ -1,11 +1,13 @@
-//! The statements that create, read and write cells. `quorate-cells-sqlx` uses this module, which is no part of the public API.
+//! The statements that create, read and write cells. `quorate-cells-sqlx` uses this module, which
+//! is no part of the public API.
 //!
-//! PostgreSQL needs about 70 µs to plan a read or a write. So they are also in a PL/pgSQL function, whose plans the server keeps.
-//! Prepared statements cannot do that job: a client of a pool does not know whether its server connection has them, and the server
-//! logs each wrong guess as an error, with the key and the value.
+//! PostgreSQL needs about 70 µs to plan a read or a write. So they are also in a PL/pgSQL function,
+//! whose plans the server keeps. Prepared statements cannot do that job: a client of a pool does
+//! not know whether its server connection has them, and the server logs each wrong guess as an
+//! error, with the key and the value.
 //!
-//! In the texts, `$0` is the prefix that names the schema. `$1` to `$5` are the key, the id of the write, the value, the seconds to
-//! keep the cell, and the expected version.
+//! In the texts, `$0` is the prefix that names the schema. `$1` to `$5` are the key, the id of the
+//! write, the value, the seconds to keep the cell, and the expected version.
 
 use std::time::Duration;
 
@@ -13,16 +15,17 @@ use quorate_cells::{Swap, Version};
 
 use crate::{Schema, bytes, uuid};
 
-/// What the clock of the server shows while it runs the statement, in microseconds since 1970. Unlike `now()`, it moves
-/// within a transaction.
+/// What the clock of the server shows while it runs the statement, in microseconds since 1970.
+/// Unlike `now()`, it moves within a transaction.
 macro_rules! clock {
     () => {
         "(date_part('epoch', clock_timestamp()) * 1000000)::bigint::text"
     };
 }
 
-/// When a cell expires that must be kept for `$4` seconds. It gets 2 % more, so that a write soon after can leave this time as it is.
-/// Then no indexed column changes, and PostgreSQL needs no new index entries.
+/// When a cell expires that must be kept for `$4` seconds. It gets 2 % more, so that a write soon
+/// after can leave this time as it is. Then no indexed column changes, and PostgreSQL needs no new
+/// index entries.
 macro_rules! expiry {
     () => {
         "clock_timestamp() + $4::float8 * interval '1.02 s'"
@@ -75,9 +78,11 @@ macro_rules! serializable {
     };
 }
 
-/// Like `replace`, if `$condition` holds. At SERIALIZABLE an update takes a predicate lock on other keys, too, and an insert takes none.
+/// Like `replace`, if `$condition` holds. At SERIALIZABLE an update takes a predicate lock on other
+/// keys, too, and an insert takes none.
 ///
-/// If the cell is missing, this inserts a placeholder that expires at `-infinity`. The caller must delete it.
+/// If the cell is missing, this inserts a placeholder that expires at `-infinity`. The caller must
+/// delete it.
 #[rustfmt::skip]
 macro_rules! replace_by_insert {
     ($schema:literal, $condition:expr) => {
@@ -89,13 +94,16 @@ macro_rules! replace_by_insert {
     };
 }
 
-/// The function is in the schema of `quorate_cell` and has the same owner. So the role that ran this statement can be dropped.
+/// The function is in the schema of `quorate_cell` and has the same owner. So the role that ran
+/// this statement can be dropped.
 ///
-/// The function writes if it gets the id of a write. It returns the time if the write is done, and otherwise [`SEEN`] and the cell.
-/// Each PL/pgSQL expression costs about a microsecond, so the frequent writes come first. `$6` says whether the pool's
-/// transactions are serializable, because reading that setting would cost 6 µs. A wrong `$6` risks a conflict, never a wrong write.
+/// The function writes if it gets the id of a write. It returns the time if the write is done, and
+/// otherwise [`SEEN`] and the cell. Each PL/pgSQL expression costs about a microsecond, so the
+/// frequent writes come first. `$6` says whether the pool's transactions are serializable, because
+/// reading that setting would cost 6 µs. A wrong `$6` risks a conflict, never a wrong write.
 ///
-/// Programs with other versions of this crate share the function. Change its name when its text changes.
+/// Programs with other versions of this crate share the function. Change its name when its text
+/// changes.
 #[rustfmt::skip]
 macro_rules! create_tables {
     ($schema:literal, $function:literal) => {
@@ -189,8 +197,9 @@ pub const CLOCK: &str = clock!();
 const LOAD: &str = concat!("select ", load!("$0"));
 const CREATE: &str = concat!(create!("$0"), " returning ", clock!());
 const REPLACE: &str = concat!(replace!("$0"), " returning ", clock!());
-/// Like [`REPLACE`], for any isolation level. Only one of the two writes runs. The answer is `missing` if there is a placeholder, and
-/// the setting skips the `delete` and its predicate lock otherwise.
+/// Like [`REPLACE`], for any isolation level. Only one of the two writes runs. The answer is
+/// `missing` if there is a placeholder, and the setting skips the `delete` and its predicate lock
+/// otherwise.
 #[rustfmt::skip]
 const REPLACE_IN_TRANSACTION: &str = concat!(
     replace!("$0"), " and not ", serializable!(), " returning ", clock!(), "; ",
@@ -236,8 +245,8 @@ impl Call {
         self.fill(self.text, schema)
     }
 
-    /// Like [`statement`](Self::statement), without conflicts between unrelated keys at SERIALIZABLE. After a conflict, the answer has
-    /// no row or is [`MISSING`].
+    /// Like [`statement`](Self::statement), without conflicts between unrelated keys at
+    /// SERIALIZABLE. After a conflict, the answer has no row or is [`MISSING`].
     pub(crate) fn in_transaction(&self, schema: &Schema) -> String {
         if self.text == REPLACE {
             self.fill(REPLACE_IN_TRANSACTION, schema)
@@ -273,10 +282,12 @@ impl Call {
     }
 }
 
-/// A statement that answers with the qualified name of the function and its `$6`, if the role may call it and can trust it.
+/// A statement that answers with the qualified name of the function and its `$6`, if the role may
+/// call it and can trust it.
 ///
-/// The function runs with the rights of its caller. So its owner must be a superuser or own the table, who could also run code in a
-/// trigger. That holds for every function with this name, because a call has no types and may choose any of them.
+/// The function runs with the rights of its caller. So its owner must be a superuser or own the
+/// table, who could also run code in a trigger. That holds for every function with this name,
+/// because a call has no types and may choose any of them.
 pub fn find_function(schema: &Schema) -> String {
     let (prefix, function) = (schema.prefix(), schema.function());
     let serializable = serializable!();

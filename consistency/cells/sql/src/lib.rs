@@ -11,16 +11,19 @@ use thiserror::Error;
 
 pub use crate::schema::{Schema, SchemaError};
 
-/// Creates the tables `quorate_cell` and `quorate_fence`, unless the `search_path` finds them. It is a single `do` statement.
-/// Several clients may run it at the same time, and again later. It never locks or alters a table that exists.
+/// Creates the tables `quorate_cell` and `quorate_fence`, unless the `search_path` finds them. It
+/// is a single `do` statement. Several clients may run it at the same time, and again later. It
+/// never locks or alters a table that exists.
 ///
-/// If the role owns `quorate_cell` or is a member of its owner, it also creates the function `quorate_cell_1` for that owner. The
-/// function makes `quorate-cells-sqlx` faster.
+/// If the role owns `quorate_cell` or is a member of its owner, it also creates the function
+/// `quorate_cell_1` for that owner. The function makes `quorate-cells-sqlx` faster.
 pub const CREATE_TABLES: &str = call::CREATE_TABLES;
 
-/// Adds the columns that [`raise_fence_for`] needs to a table that lacks them. Clients that raise fences without grants keep working.
+/// Adds the columns that [`raise_fence_for`] needs to a table that lacks them. Clients that raise
+/// fences without grants keep working.
 ///
-/// It waits for all open fenced transactions and blocks new ones meanwhile, so set a `lock_timeout`.
+/// It waits for all open fenced transactions and blocks new ones meanwhile, so set a
+/// `lock_timeout`.
 pub const ADD_GRANT_COLUMNS: &str = "\
 alter table quorate_fence add column if not exists grant_id uuid, add column if not exists grant_token bigint";
 
@@ -36,44 +39,51 @@ pub fn load(key: &[u8]) -> String {
     Schema::default().load(key)
 }
 
-/// Writes a cell if it has the expected version. The answer has one row if the write is done, and none after a conflict.
+/// Writes a cell if it has the expected version. The answer has one row if the write is done, and
+/// none after a conflict.
 ///
-/// Outside of a transaction of your own, load the cell if there is no row, and call [`after_conflict`].
+/// Outside of a transaction of your own, load the cell if there is no row, and call
+/// [`after_conflict`].
 pub fn swap(swap: &Swap) -> String {
     Schema::default().swap(swap)
 }
 
-/// The answer to a write for which [`swap`] had no row. `seen` was loaded after that, in a statement of its own: within one
-/// statement, PostgreSQL shows the cell as it was before the other writer.
+/// The answer to a write for which [`swap`] had no row. `seen` was loaded after that, in a
+/// statement of its own: within one statement, PostgreSQL shows the cell as it was before the other
+/// writer.
 pub fn after_conflict(swap: &Swap, seen: Seen) -> Swapped {
     quorate_cells::rows::outcome(swap, seen)
 }
 
-/// Like [`swap`], in a transaction of your own. It fails with SQLSTATE 25P01 if no transaction is open. At SERIALIZABLE, it does
-/// not conflict with writes of other keys. Pass the first row of the answer to [`parse_swap_in`].
+/// Like [`swap`], in a transaction of your own. It fails with SQLSTATE 25P01 if no transaction is
+/// open. At SERIALIZABLE, it does not conflict with writes of other keys. Pass the first row of the
+/// answer to [`parse_swap_in`].
 pub fn swap_in(swap: &Swap) -> String {
     Schema::default().swap_in(swap)
 }
 
-/// Reads one page of the cells whose keys begin with `prefix`. Pass all rows of the answer to [`parse_page`].
+/// Reads one page of the cells whose keys begin with `prefix`. Pass all rows of the answer to
+/// [`parse_page`].
 pub fn list(prefix: &[u8], cursor: Option<&[u8]>) -> String {
     Schema::default().list(prefix, cursor)
 }
 
-/// Refuses all older tokens from now on, and waits until their transactions have ended. Run it outside of a transaction. The
-/// answer has one row, with the newest token. If that is not `token`, the token is too old.
+/// Refuses all older tokens from now on, and waits until their transactions have ended. Run it
+/// outside of a transaction. The answer has one row, with the newest token. If that is not `token`,
+/// the token is too old.
 pub fn raise_fence(resource: &str, token: u64) -> String {
     Schema::default().raise_fence(resource, token)
 }
 
-/// Like [`raise_fence`], and also refuses other grants with the same token. The answer has one row if the fence belongs to this
-/// grant, and none if it refuses the grant.
+/// Like [`raise_fence`], and also refuses other grants with the same token. The answer has one row
+/// if the fence belongs to this grant, and none if it refuses the grant.
 pub fn raise_fence_for(resource: &str, token: u64, grant: u128) -> String {
     Schema::default().raise_fence_for(resource, token, grant)
 }
 
-/// Checks a token in the transaction that it protects, before any other statement. The answer has one row if the token is the
-/// newest. If it has none, roll back. A newer token can only be raised when the transaction has ended.
+/// Checks a token in the transaction that it protects, before any other statement. The answer has
+/// one row if the token is the newest. If it has none, roll back. A newer token can only be raised
+/// when the transaction has ended.
 pub fn check_fence(resource: &str, token: u64) -> String {
     Schema::default().check_fence(resource, token)
 }
@@ -171,7 +181,8 @@ pub(crate) fn bytes(bytes: &[u8]) -> String {
     [r"E'\\x", digits, "'"].concat()
 }
 
-/// The result of `convert_from` has the collation "C", with which a comparison cannot use the index of a column.
+/// The result of `convert_from` has the collation "C", with which a comparison cannot use the index
+/// of a column.
 pub(crate) fn text(text: &str) -> String {
     let bytes = bytes(text.as_bytes());
     format!("convert_from({bytes}, 'UTF8') collate \"default\"")

@@ -54,7 +54,8 @@ impl Schema {
         }
         Ok(Self {
             prefix: format!("\"{name}\".").into(),
-            // The text of the function names the schema. After a schema was renamed, its old function must not be found.
+            // The text of the function names the schema. After a schema was renamed, its old
+            // function must not be found.
             function: format!("{}_{name}", call::FUNCTION).into(),
         })
     }
@@ -113,7 +114,8 @@ impl Schema {
 
     /// See [`raise_fence_for`](crate::raise_fence_for).
     pub fn raise_fence_for(&self, resource: &str, token: u64, grant: u128) -> String {
-        // A raise without a grant leaves the id of an earlier holder in the row. So the id only counts for `grant_token`.
+        // A raise without a grant leaves the id of an earlier holder in the row. So the id only
+        // counts for `grant_token`.
         let changes = format!(
             "fence.newest < {token} or fence.newest = {token} and fence.grant_token is distinct from {token}"
         );
@@ -133,7 +135,8 @@ impl Schema {
         self.check(resource, &is_grant(token, grant))
     }
 
-    /// Sets `columns` to `values` if the fence is missing or `changes` is true. Only then does it wait for transactions.
+    /// Sets `columns` to `values` if the fence is missing or `changes` is true. Only then does it
+    /// wait for transactions.
     fn raise(&self, resource: &str, columns: &str, values: &str, changes: &str) -> String {
         let (table, lock) = (self.fences(), self.lock_key(resource));
         let select = self.select_fence("", resource);
@@ -145,8 +148,9 @@ impl Schema {
         )
     }
 
-    /// The lock on the row protects the transaction. But new transactions get that lock before a raise that waits for it, and
-    /// could starve the raise. The advisory lock comes first, and has a fair queue.
+    /// The lock on the row protects the transaction. But new transactions get that lock before a
+    /// raise that waits for it, and could starve the raise. The advisory lock comes first, and has
+    /// a fair queue.
     fn check(&self, resource: &str, passes: &str) -> String {
         let select = self.select_fence("newest::text", resource);
         let lock = self.lock_key(resource);

@@ -8,7 +8,8 @@ use sqlx_sqlite::{Sqlite, SqliteConnection, SqlitePool};
 
 use crate::CREATE_TABLES;
 
-/// A statement with the time between its two parts, in microseconds since 1970. The clock ticks in milliseconds.
+/// A statement with the time between its two parts, in microseconds since 1970. The clock ticks in
+/// milliseconds.
 macro_rules! now_between {
     ($before:expr, $after:expr) => {
         concat!(
@@ -39,7 +40,8 @@ const LIST: &str = "select cell_key, iif(length(value) <= ?3, value, null) from 
     where cell_key >= ?1 and cell_key < ?2 order by cell_key limit ?4";
 
 const SQLITE_ERROR: u32 = 1;
-/// Errors that undo or prevent a write: a bad statement, `SQLITE_BUSY`, `SQLITE_LOCKED` and `SQLITE_READONLY`.
+/// Errors that undo or prevent a write: a bad statement, `SQLITE_BUSY`, `SQLITE_LOCKED` and
+/// `SQLITE_READONLY`.
 const REFUSALS: [u32; 4] = [SQLITE_ERROR, 5, 6, 8];
 
 /// Cells in an SQLite database. Clones share the pool.
@@ -57,8 +59,8 @@ impl SqliteCells {
         Self { pool }
     }
 
-    /// Creates the tables if they do not exist. Processes that start at the same time may all call it. If you have your own
-    /// migrations, add [`CREATE_TABLES`] to them instead.
+    /// Creates the tables if they do not exist. Processes that start at the same time may all call
+    /// it. If you have your own migrations, add [`CREATE_TABLES`] to them instead.
     ///
     /// # Errors
     ///
@@ -90,7 +92,8 @@ impl SqliteCells {
 
     /// A connection without a transaction, so that reads are current and writes commit.
     ///
-    /// A task that is cancelled after a raw `begin` leaves its transaction open in the pool, and sqlx does not notice.
+    /// A task that is cancelled after a raw `begin` leaves its transaction open in the pool, and
+    /// sqlx does not notice.
     pub(crate) async fn acquire(&self) -> sqlx::Result<PoolConnection<Sqlite>> {
         let mut connection = self.pool.acquire().await?;
         // Without a transaction, `rollback` fails with `SQLITE_ERROR`.
@@ -114,7 +117,8 @@ impl CellStore for SqliteCells {
         Box::pin(async move {
             swap.check(Self::MAX_VALUE_BYTES)?;
             let mut connection = self.acquire().await.map_err(not_done)?;
-            // Each duplicate of a request tries to create its cell. A read refuses it without waiting for the write lock.
+            // Each duplicate of a request tries to create its cell. A read refuses it without
+            // waiting for the write lock.
             if swap.expected.is_none() {
                 let seen = load(&mut connection, &swap.key).await.map_err(not_done)?;
                 if seen.entry.is_some() {
@@ -132,7 +136,8 @@ impl CellStore for SqliteCells {
     }
 }
 
-/// Fails with [`CellError::NotDone`] unless sqlx has begun a transaction on the connection, and SQLite still has it.
+/// Fails with [`CellError::NotDone`] unless sqlx has begun a transaction on the connection, and
+/// SQLite still has it.
 impl SwapIn<SqliteConnection> for SqliteCells {
     fn swap_in<'a>(
         &'a self,
@@ -192,12 +197,14 @@ async fn write(
     if let Some(Version(expected)) = swap.expected {
         write = write.bind(expected.to_be_bytes().to_vec());
     }
-    // The row arrives before the commit, which can still fail. Only `fetch_all` waits for the commit.
+    // The row arrives before the commit, which can still fail. Only `fetch_all` waits for the
+    // commit.
     let mut times = write.fetch_all(connection).await.map_err(fate)?;
     Ok(times.pop().map(|micros| rows::done(swap, micros)))
 }
 
-/// sqlx does not notice when SQLite rolls a transaction back after an error. But `begin` only fails within a transaction.
+/// sqlx does not notice when SQLite rolls a transaction back after an error. But `begin` only fails
+/// within a transaction.
 async fn has_transaction(connection: &mut SqliteConnection) -> sqlx::Result<bool> {
     if !connection.is_in_transaction() {
         return Ok(false);
@@ -218,7 +225,8 @@ fn not_done(error: sqlx::Error) -> CellError {
     CellError::NotDone(error.into())
 }
 
-/// Whether a write that failed may have been done. After an error of the disk, the commit may be in the file.
+/// Whether a write that failed may have been done. After an error of the disk, the commit may be in
+/// the file.
 fn fate(error: sqlx::Error) -> CellError {
     if code(&error).is_some_and(|code| REFUSALS.contains(&code)) {
         not_done(error)

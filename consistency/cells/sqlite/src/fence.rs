@@ -14,15 +14,17 @@ const RAISE: &str = "insert into quorate_fence (resource, newest, grant_id) valu
 pub type FenceError = rows::FenceError<sqlx::Error>;
 
 impl SqliteCells {
-    /// Refuses all other holders of `resource` whose tokens are not larger. Call it when you got the lease, before you read or
-    /// write what it protects. `token` and `grant` are those of the lease's `Term`.
+    /// Refuses all other holders of `resource` whose tokens are not larger. Call it when you got
+    /// the lease, before you read or write what it protects. `token` and `grant` are those of the
+    /// lease's `Term`.
     ///
-    /// Waits for the open write transaction of the file, for at most the pool's `busy_timeout`. Repeating it is harmless, and
-    /// does not write.
+    /// Waits for the open write transaction of the file, for at most the pool's `busy_timeout`.
+    /// Repeating it is harmless, and does not write.
     ///
     /// # Errors
     ///
-    /// [`FenceError::Stale`] if a larger token was raised before, or the same token for another grant. Release the lease.
+    /// [`FenceError::Stale`] if a larger token was raised before, or the same token for another
+    /// grant. Release the lease.
     pub async fn raise_fence_for(
         &self,
         resource: &str,
@@ -54,12 +56,13 @@ pub struct SqliteFence {
 }
 
 impl SqliteFence {
-    /// Begins a transaction in which the token is the newest. It has the write lock of the file, so no successor can raise the
-    /// fence before it has ended.
+    /// Begins a transaction in which the token is the newest. It has the write lock of the file, so
+    /// no successor can raise the fence before it has ended.
     ///
     /// # Errors
     ///
-    /// [`FenceError::Stale`] if a successor has raised the fence, or if the fence went back. Release the lease.
+    /// [`FenceError::Stale`] if a successor has raised the fence, or if the fence went back.
+    /// Release the lease.
     pub async fn begin(&self) -> Result<FencedTransaction, FenceError> {
         let mut transaction = self.pool.begin_with("begin immediate").await?;
         let fence = select(&mut transaction, &self.holder).await?;
@@ -76,9 +79,11 @@ async fn select(
     select.fetch_optional(connection).await
 }
 
-/// A transaction that only the newest lease holder can have. Use it like an [`SqliteConnection`]. Dropping it rolls it back.
+/// A transaction that only the newest lease holder can have. Use it like an [`SqliteConnection`].
+/// Dropping it rolls it back.
 ///
-/// Drop it after an error. SQLite may have rolled it back, and then commits each further statement without the fence.
+/// Drop it after an error. SQLite may have rolled it back, and then commits each further statement
+/// without the fence.
 #[derive(Debug)]
 pub struct FencedTransaction(Transaction<'static, Sqlite>);
 

@@ -6,7 +6,8 @@ mod fence;
 pub use cells::SqliteCells;
 pub use fence::{FenceError, FencedTransaction, SqliteFence};
 
-/// Creates the tables `quorate_cell` and `quorate_fence` unless they exist, for your own migrations.
+/// Creates the tables `quorate_cell` and `quorate_fence` unless they exist, for your own
+/// migrations.
 pub const CREATE_TABLES: &str = "\
 create table if not exists quorate_cell (
     cell_key blob primary key,

@@ -14,8 +14,9 @@ use crate::sql::{self, ParseError, Schema, SchemaError};
 
 /// Cells in a PostgreSQL database. Clones share the pool.
 ///
-/// The pool must lead to the primary. A call closes its connection if it finds a standby, or if the server is read-only and refuses a
-/// write. The pool also replaces connections to a silent server, within [a limit](crate#set-up-your-database) that clones share.
+/// The pool must lead to the primary. A call closes its connection if it finds a standby, or if the
+/// server is read-only and refuses a write. The pool also replaces connections to a silent server,
+/// within [a limit](crate#set-up-your-database) that clones share.
 #[derive(Clone, Debug)]
 pub struct PgCells {
     pub(crate) connections: Connections,
@@ -28,8 +29,9 @@ pub struct PgCells {
 enum Function {
     #[default]
     Unknown,
-    /// The answer to [`call::find_function`]. The name includes the schema, so all connections call the function that was checked. Without a named schema, the function
-    /// uses the table on the `search_path` of its caller.
+    /// The answer to [`call::find_function`]. The name includes the schema, so all connections call
+    /// the function that was checked. Without a named schema, the function uses the table on the
+    /// `search_path` of its caller.
     Present(Arc<str>),
     Absent,
 }
@@ -42,7 +44,8 @@ impl PgCells {
     /// The largest value of a cell.
     pub const MAX_VALUE_BYTES: usize = 4 << 20;
 
-    /// Cells in the tables that [`create_tables`](Self::create_tables) made. The `search_path` of each connection finds them.
+    /// Cells in the tables that [`create_tables`](Self::create_tables) made. The `search_path` of
+    /// each connection finds them.
     pub fn new(pool: PgPool) -> Self {
         Self {
             connections: Connections::new(pool),
@@ -51,8 +54,8 @@ impl PgCells {
         }
     }
 
-    /// Uses the tables of this schema for cells, fences and [`swap_in`](SwapIn::swap_in), whatever the `search_path` is. The schema
-    /// must exist, and its name is case-sensitive.
+    /// Uses the tables of this schema for cells, fences and [`swap_in`](SwapIn::swap_in), whatever
+    /// the `search_path` is. The schema must exist, and its name is case-sensitive.
     ///
     /// # Errors
     ///
@@ -65,18 +68,20 @@ impl PgCells {
         })
     }
 
-    /// Creates the tables if they do not exist. Instances that start at the same time may all call it. If you have your own
-    /// migrations, add [`sql::CREATE_TABLES`] to them instead.
+    /// Creates the tables if they do not exist. Instances that start at the same time may all call
+    /// it. If you have your own migrations, add [`sql::CREATE_TABLES`] to them instead.
     ///
     /// It never locks or alters a table that exists, and then needs no right to create anything.
     ///
-    /// A table exists if any schema on the `search_path` has it. With the path `tenant, public` and tables in `public`, the tenant
-    /// shares those tables. To give it tables of its own, use [`with_schema`](Self::with_schema).
+    /// A table exists if any schema on the `search_path` has it. With the path `tenant, public` and
+    /// tables in `public`, the tenant shares those tables. To give it tables of its own, use
+    /// [`with_schema`](Self::with_schema).
     ///
     /// # Errors
     ///
-    /// Fails if the database does not answer. If a table is missing, it also fails if the role may not create it, or if it waits
-    /// for another client for longer than `lock_timeout`, by default 5 s.
+    /// Fails if the database does not answer. If a table is missing, it also fails if the role may
+    /// not create it, or if it waits for another client for longer than `lock_timeout`, by default
+    /// 5 s.
     pub async fn create_tables(&self) -> sqlx::Result<()> {
         let mut connection = self.connections.acquire().await?;
         connection.first_text(self.schema.create_tables()).await?;
@@ -84,8 +89,8 @@ impl PgCells {
         Ok(())
     }
 
-    /// Deletes the expired cells, and returns their number. Call it every few minutes. Several instances may do
-    /// so at the same time.
+    /// Deletes the expired cells, and returns their number. Call it every few minutes. Several
+    /// instances may do so at the same time.
     ///
     /// # Errors
     ///
@@ -124,7 +129,8 @@ impl PgCells {
     async fn swap_cell(&self, swap: &Swap) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
         let mut connection = self.connections.acquire().await.map_err(not_done)?;
-        // After a conflict, an error is `Unknown`, because an earlier copy of this write may have been done.
+        // After a conflict, an error is `Unknown`, because an earlier copy of this write may have
+        // been done.
         let seen = match self.run(&mut connection, &Call::swap(swap)).await? {
             Some(answer) => match answer.strip_prefix(call::SEEN) {
                 Some(cell) => sql::parse(cell).map_err(|error| CellError::Unknown(error.into()))?,
@@ -144,7 +150,8 @@ impl PgCells {
         swap: &Swap,
     ) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
-        // An error would abort the caller's transaction, whose role and `search_path` are unknown. So the function is not used.
+        // An error would abort the caller's transaction, whose role and `search_path` are unknown.
+        // So the function is not used.
         match first_text(connection, self.schema.swap_in(swap)).await {
             Ok(row) => sql::parse_swap_in(swap, row.as_deref()).map_err(|error| CellError::Unknown(error.into())),
             Err(error) if has_code(&error, NO_ACTIVE_SQL_TRANSACTION) => Err(CellError::NotDone(
@@ -263,8 +270,8 @@ fn not_done(error: sqlx::Error) -> CellError {
 
 /// Whether a statement that failed may have been done.
 ///
-/// An `ERROR` of the server rolls the statement back. Everything else ends the connection, and may hide that the statement
-/// was committed before.
+/// An `ERROR` of the server rolls the statement back. Everything else ends the connection, and may
+/// hide that the statement was committed before.
 fn fate(error: sqlx::Error) -> CellError {
     /// The server says itself that it does not know.
     const STATEMENT_COMPLETION_UNKNOWN: &str = "40003";

@@ -11,13 +11,15 @@ use tokio::select;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-/// How long the server may take to answer after a call has ended or was dropped. Then the pool may replace its connection.
+/// How long the server may take to answer after a call has ended or was dropped. Then the pool may
+/// replace its connection.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// How long an abandoned connection stays open without an answer.
 const LONGEST_DRAIN: Duration = Duration::from_secs(5 * 60);
 
-/// A pool, and the limit for the connections that were taken out of it while they waited for an answer.
+/// A pool, and the limit for the connections that were taken out of it while they waited for an
+/// answer.
 #[derive(Clone, Debug)]
 pub(crate) struct Connections {
     pool: PgPool,
@@ -54,12 +56,14 @@ pub(crate) struct Pooled {
 }
 
 impl Pooled {
-    /// Records that the server has answered every statement, which saves a ping when the connection is dropped.
+    /// Records that the server has answered every statement, which saves a ping when the connection
+    /// is dropped.
     pub(crate) fn set_answered(&mut self) {
         self.answered = true;
     }
 
-    /// Closes the connection instead of returning it. The pool then resolves the name of the server again.
+    /// Closes the connection instead of returning it. The pool then resolves the name of the server
+    /// again.
     pub(crate) fn discard(&mut self) {
         self.discarded = true;
     }
@@ -99,16 +103,18 @@ impl Drop for Pooled {
 
 /// Returns a connection on which no statement runs, or closes it if the server is silent.
 fn give_back(mut connection: PoolConnection<Postgres>) -> impl Future<Output = ()> {
-    // sqlx spawns the same future, which pings the server, but without a timeout. Dropping it closes the connection.
-    // It has several kilobytes, and the box keeps `timeout` and `spawn` from copying them.
+    // sqlx spawns the same future, which pings the server, but without a timeout. Dropping it
+    // closes the connection. It has several kilobytes, and the box keeps `timeout` and `spawn` from
+    // copying them.
     let returned = Box::pin(connection.return_to_pool());
     async { timeout(PATIENCE, returned).await.unwrap_or_default() }
 }
 
 /// Waits for the answer to a call that was dropped.
 ///
-/// A silent server looks like one that waits for a lock or a standby. The pool must replace its connections to the first. But a
-/// process of the second outlives its socket, so replacing them without a limit would use up the server's `max_connections`.
+/// A silent server looks like one that waits for a lock or a standby. The pool must replace its
+/// connections to the first. But a process of the second outlives its socket, so replacing them
+/// without a limit would use up the server's `max_connections`.
 async fn drain(mut connection: PoolConnection<Postgres>, abandoned: Arc<Semaphore>) {
     let turn = async {
         sleep(PATIENCE).await;
@@ -147,7 +153,8 @@ impl DerefMut for Pooled {
     }
 }
 
-/// Runs statements by the simple protocol, and returns the text in the first column of the first row.
+/// Runs statements by the simple protocol, and returns the text in the first column of the first
+/// row.
 pub(crate) async fn first_text(
     connection: &mut PgConnection,
     statements: String,

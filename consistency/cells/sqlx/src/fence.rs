@@ -22,20 +22,24 @@ const SERIALIZATION_FAILURE: &str = "40001";
 const UNDEFINED_COLUMN: &str = "42703";
 
 impl PgCells {
-    /// Refuses all other holders of `resource` whose tokens are not larger. Call it when you got the lease, before you read or
-    /// write what it protects. `token` and `grant` are those of the lease's `Term`.
+    /// Refuses all other holders of `resource` whose tokens are not larger. Call it when you got
+    /// the lease, before you read or write what it protects. `token` and `grant` are those of the
+    /// lease's `Term`.
     ///
-    /// A store that has lost writes can give one token to two holders. The id of the grant tells them apart, and only the first
-    /// one to raise the fence passes.
+    /// A store that has lost writes can give one token to two holders. The id of the grant tells
+    /// them apart, and only the first one to raise the fence passes.
     ///
-    /// Waits for the open transactions of earlier holders, and logs a warning after a second. Transactions that begin later queue
-    /// behind it. To limit the wait for a holder that hangs, see [`PgFence::with_stall_timeout`].
+    /// Waits for the open transactions of earlier holders, and logs a warning after a second.
+    /// Transactions that begin later queue behind it. To limit the wait for a holder that hangs,
+    /// see [`PgFence::with_stall_timeout`].
     ///
-    /// Repeating it is harmless, and does not wait. A token must be above zero and fit into a `bigint`.
+    /// Repeating it is harmless, and does not wait. A token must be above zero and fit into a
+    /// `bigint`.
     ///
     /// # Errors
     ///
-    /// - [`FenceError::Stale`] if a larger token was raised before, or the same token for another grant. Release the lease.
+    /// - [`FenceError::Stale`] if a larger token was raised before, or the same token for another
+    ///   grant. Release the lease.
     /// - [`FenceError::NeedsMigration`] if the table has no columns for grants.
     pub async fn raise_fence_for(
         &self,
@@ -46,7 +50,8 @@ impl PgCells {
         self.fence(resource, token, Some(grant)).raise().await
     }
 
-    /// Like [`raise_fence_for`](Self::raise_fence_for), but compares only tokens. Two holders with the same token both pass.
+    /// Like [`raise_fence_for`](Self::raise_fence_for), but compares only tokens. Two holders with
+    /// the same token both pass.
     ///
     /// # Errors
     ///
@@ -69,8 +74,8 @@ impl PgCells {
 
 /// The right of one lease holder to begin transactions, until a successor raises the fence.
 ///
-/// Let functions that change protected data take a [`FencedTransaction`]. Then code that forgot to raise or to check the fence
-/// does not compile:
+/// Let functions that change protected data take a [`FencedTransaction`]. Then code that forgot to
+/// raise or to check the fence does not compile:
 ///
 /// ```compile_fail
 /// # use quorate_cells_sqlx::FencedTransaction;
@@ -95,14 +100,16 @@ pub struct PgFence {
 }
 
 impl PgFence {
-    /// Lets the server end a transaction whose client sends no statement, or reads none of a result, for this time. By default
-    /// the settings of the connection apply, and without them a frozen holder blocks its successor for ever.
+    /// Lets the server end a transaction whose client sends no statement, or reads none of a
+    /// result, for this time. By default the settings of the connection apply, and without them a
+    /// frozen holder blocks its successor for ever.
     ///
-    /// Sets `idle_in_transaction_session_timeout` and `tcp_user_timeout` within each transaction. The time is rounded into the range
-    /// from 1 ms to 24 days.
+    /// Sets `idle_in_transaction_session_timeout` and `tcp_user_timeout` within each transaction.
+    /// The time is rounded into the range from 1 ms to 24 days.
     ///
-    /// The first setting ends an idle client, also behind PgBouncer. The second one ends a client that stops reading, and needs a
-    /// direct TCP connection to a server on Linux. Behind a pooler it only concerns the pooler's connection to the server.
+    /// The first setting ends an idle client, also behind PgBouncer. The second one ends a client
+    /// that stops reading, and needs a direct TCP connection to a server on Linux. Behind a pooler
+    /// it only concerns the pooler's connection to the server.
     #[must_use]
     pub fn with_stall_timeout(self, timeout: Duration) -> Self {
         Self {
@@ -111,23 +118,27 @@ impl PgFence {
         }
     }
 
-    /// Begins a transaction in which the token is the newest. No successor can raise the fence before it has ended.
+    /// Begins a transaction in which the token is the newest. No successor can raise the fence
+    /// before it has ended.
     ///
-    /// Transactions may overlap, but one must not wait for another to begin: the second one queues behind a successor that waits
-    /// for the first one.
+    /// Transactions may overlap, but one must not wait for another to begin: the second one queues
+    /// behind a successor that waits for the first one.
     ///
     /// # Errors
     ///
-    /// [`FenceError::Stale`] if a successor has raised the fence, or if the fence went back. Release the lease.
+    /// [`FenceError::Stale`] if a successor has raised the fence, or if the fence went back.
+    /// Release the lease.
     pub async fn begin(&self) -> Result<FencedTransaction, FenceError> {
         self.begin_with("BEGIN").await
     }
 
-    /// Like [`begin`](Self::begin), with your own statements before the check, such as `begin isolation level serializable`.
+    /// Like [`begin`](Self::begin), with your own statements before the check, such as
+    /// `begin isolation level serializable`.
     ///
     /// # Errors
     ///
-    /// As [`begin`](Self::begin). Also fails unless `statements` begin a transaction that can write.
+    /// As [`begin`](Self::begin). Also fails unless `statements` begin a transaction that can
+    /// write.
     pub async fn begin_with(
         &self,
         statements: impl SqlSafeStr,
@@ -141,7 +152,8 @@ impl PgFence {
             );
         }
         match self.try_begin(&statements).await {
-            // Above READ COMMITTED, this is the answer to a check that has waited for a raise. A new snapshot shows the raise.
+            // Above READ COMMITTED, this is the answer to a check that has waited for a raise. A
+            // new snapshot shows the raise.
             Err(FenceError::Sql(error)) if has_code(&error, SERIALIZATION_FAILURE) => {
                 self.try_begin(&statements).await
             }
@@ -218,7 +230,8 @@ impl PgFence {
     }
 }
 
-/// A transaction that only the newest lease holder can have. Use it like a [`PgConnection`]. Dropping it rolls it back.
+/// A transaction that only the newest lease holder can have. Use it like a [`PgConnection`].
+/// Dropping it rolls it back.
 #[derive(Debug)]
 pub struct FencedTransaction {
     /// A `sqlx::Transaction` would keep its place in the pool for as long as the server is silent.
@@ -230,10 +243,11 @@ impl FencedTransaction {
     ///
     /// # Errors
     ///
-    /// Fails if a statement of the transaction failed before, also if its error was ignored. Then nothing was changed. After a
-    /// lost connection, the transaction may be committed.
+    /// Fails if a statement of the transaction failed before, also if its error was ignored. Then
+    /// nothing was changed. After a lost connection, the transaction may be committed.
     pub async fn commit(mut self) -> sqlx::Result<()> {
-        // PostgreSQL answers the commit of a failed transaction with a rollback, which sqlx reports as success.
+        // PostgreSQL answers the commit of a failed transaction with a rollback, which sqlx reports
+        // as success.
         raw_sql("select 1").execute(&mut *self.connection).await?;
         PgTransactionManager::commit(&mut self.connection).await?;
         self.connection.set_answered();
@@ -280,8 +294,9 @@ impl DerefMut for FencedTransaction {
 pub enum FenceError {
     /// The fence refuses this holder. Stop the work that the lease protects, and release the lease.
     ///
-    /// A warning in the log has the token of the fence and the cause: a newer holder, another grant with the same token, a fence
-    /// that went back, or tokens that are behind after the store of the leases lost writes.
+    /// A warning in the log has the token of the fence and the cause: a newer holder, another grant
+    /// with the same token, a fence that went back, or tokens that are behind after the store of
+    /// the leases lost writes.
     #[error(
         "the fence of {resource:?} refuses token {token}: it belongs to another holder, or its database has lost writes. Stop the work \
          and release the lease. If new holders are refused too, the store of the leases has lost writes and its clock is behind"
@@ -291,7 +306,8 @@ pub enum FenceError {
     /// The database did not answer as expected.
     #[error(transparent)]
     Sql(#[from] sqlx::Error),
-    /// The table `quorate_fence` has no columns for grants, which [`PgCells::raise_fence_for`] needs.
+    /// The table `quorate_fence` has no columns for grants, which [`PgCells::raise_fence_for`]
+    /// needs.
     #[error("the table of the fences has no columns for grants; let its owner run `{migration}`")]
     #[non_exhaustive]
     NeedsMigration {

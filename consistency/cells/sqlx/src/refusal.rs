@@ -10,8 +10,8 @@ pub(crate) enum Step {
     Begin,
 }
 
-/// A statement that reads the time of the server, the token of the fence, and the token that its grant is for. `to_jsonb` lets it
-/// work on a table without the columns for grants.
+/// A statement that reads the time of the server, the token of the fence, and the token that its
+/// grant is for. `to_jsonb` lets it work on a table without the columns for grants.
 pub(crate) fn read_fence(schema: &Schema, resource: &str) -> String {
     let columns = "concat_ws(' ', newest, to_jsonb(fence) ->> 'grant_token')";
     let fence = schema.select_fence(columns, resource);

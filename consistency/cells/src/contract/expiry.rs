@@ -1,7 +1,7 @@
 //! When cells end.
 //!
-//! Any call may be slow. So a missing cell is a violation only if the answer arrived before the cell's time had passed,
-//! counted from before its write was sent.
+//! Any call may be slow. So a missing cell is a violation only if the answer arrived before the
+//! cell's time had passed, counted from before its write was sent.
 
 use std::time::Duration;
 
@@ -19,7 +19,8 @@ const SHORT: Duration = Duration::from_millis(1_900);
 /// Stores may delete late. etcd takes several seconds.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Times that outlast the test. The last three overflow 32 bits as signed milliseconds, unsigned milliseconds and seconds.
+/// Times that outlast the test. The last three overflow 32 bits as signed milliseconds, unsigned
+/// milliseconds and seconds.
 const LONG: [(&str, Option<Duration>); 5] = [
     ("forever", None),
     ("for an hour", Some(Duration::from_secs(3_600))),
@@ -36,7 +37,8 @@ struct Written {
     sent: Instant,
 }
 
-/// Cells are kept as long as their last write says. When one was deleted and is created again, it has a new version.
+/// Cells are kept as long as their last write says. When one was deleted and is created again, it
+/// has a new version.
 pub(super) async fn check(kit: &Kit, delete_expired: &impl AsyncFn()) -> Result<(), Violation> {
     let mut kept = Vec::new();
     for (name, keep) in LONG {

@@ -12,7 +12,8 @@ use crate::{Entry, Swap, Swapped};
 const WRITERS: u64 = 32;
 const WRITES_EACH: u64 = 4;
 
-/// Many writers add to one number. Each also checks that no answer is older than a write that was done before its call.
+/// Many writers add to one number. Each also checks that no answer is older than a write that was
+/// done before its call.
 pub(super) async fn count_together(kit: &Kit) -> Result<(), Violation> {
     let key = kit.key("count");
     let written = Arc::new(AtomicU64::new(0));

@@ -11,14 +11,16 @@ use crate::{Swap, Swapped};
 /// Much longer than the tolerance, and no whole number of seconds, so that a coarse clock is found.
 const PAUSE: Duration = Duration::from_millis(400);
 
-/// The store has read `time` at some moment between `sent` and `received`. A slow call only makes this less exact.
+/// The store has read `time` at some moment between `sent` and `received`. A slow call only makes
+/// this less exact.
 struct Reading {
     time: WallTime,
     sent: Instant,
     received: Instant,
 }
 
-/// The store's clock runs as fast as ours, and every kind of answer shows the same clock. It may differ from our wall clock.
+/// The store's clock runs as fast as ours, and every kind of answer shows the same clock. It may
+/// differ from our wall clock.
 pub(super) async fn clock_runs_evenly(kit: &Kit) -> Result<(), Violation> {
     let what = "reading the store's clock";
     let key = kit.key("time");
@@ -83,7 +85,8 @@ fn note(
     Ok(())
 }
 
-/// By how much a store's clock may differ from ours after `passed`: it ticks in steps, and may be slewed.
+/// By how much a store's clock may differ from ours after `passed`: it ticks in steps, and may be
+/// slewed.
 pub(super) fn tolerance(passed: Duration) -> Duration {
     Duration::from_millis(50) + passed / 100
 }

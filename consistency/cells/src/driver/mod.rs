@@ -1,10 +1,13 @@
-//! Runs a state machine whose state is in a cell: loads the state, tells the time, and writes what the machine decided.
+//! Runs a state machine whose state is in a cell: loads the state, tells the time, and writes what
+//! the machine decided.
 //!
-//! Leases and idempotency keys are built on this. It is shared by Quorate's crates, and is no part of their public API.
+//! Leases and idempotency keys are built on this. It is shared by Quorate's crates, and is no part
+//! of their public API.
 //!
-//! A store can go back to an earlier state, and the counter of a machine's tokens goes back with it. So before each command,
-//! the counter skips to the time in microseconds since 1970: the store's time, or else the wall clock of this process. No
-//! machine issues a token each microsecond, so the clock is past the tokens that were lost.
+//! A store can go back to an earlier state, and the counter of a machine's tokens goes back with
+//! it. So before each command, the counter skips to the time in microseconds since 1970: the
+//! store's time, or else the wall clock of this process. No machine issues a token each
+//! microsecond, so the clock is past the tokens that were lost.
 
 mod own_clock;
 mod scan;
@@ -25,7 +28,8 @@ pub use crate::settle::deadline_after;
 pub use own_clock::OwnClock;
 pub use scan::Scan;
 
-/// A state machine in one cell. `Self` has what the cell does not contain, such as the key and the settings.
+/// A state machine in one cell. `Self` has what the cell does not contain, such as the key and the
+/// settings.
 pub trait Machine {
     /// The machine itself.
     type State;
@@ -51,7 +55,8 @@ pub trait Machine {
     fn skip_tokens_to(state: &mut Self::State, next: u64);
 }
 
-/// The content of a cell, as a process last saw or wrote it. The default is a cell that does not exist.
+/// The content of a cell, as a process last saw or wrote it. The default is a cell that does not
+/// exist.
 #[derive(Clone, Debug, Default)]
 pub struct Known(Option<Entry>);
 
@@ -60,7 +65,8 @@ pub struct Known(Option<Entry>);
 pub struct Time {
     /// The instant to pass to the machine.
     pub now: Instant,
-    /// The earliest time that the store's clock can show, if it has one. It is behind `now` after that clock went back.
+    /// The earliest time that the store's clock can show, if it has one. It is behind `now` after
+    /// that clock went back.
     pub store: Option<Instant>,
     /// The wall clock of this process. It may be wrong, so it must never end a lease.
     pub wall: Instant,
@@ -84,7 +90,8 @@ pub struct Changed<T> {
     pub answer: T,
     /// The content of the cell afterwards.
     pub known: Known,
-    /// How far the store's clock may have advanced between the instant of the command and the write.
+    /// How far the store's clock may have advanced between the instant of the command and the
+    /// write.
     pub spent: Duration,
 }
 
@@ -120,14 +127,16 @@ impl Driver {
         &self.0.own
     }
 
-    /// Lets `decide` call the machine, and writes the new state. If another write comes first, `decide` is called again with
-    /// the state that this write left.
+    /// Lets `decide` call the machine, and writes the new state. If another write comes first,
+    /// `decide` is called again with the state that this write left.
     ///
-    /// Starts from `known`, which saves a load while it is current. If the future is dropped, the write may still be done.
+    /// Starts from `known`, which saves a load while it is current. If the future is dropped, the
+    /// write may still be done.
     ///
     /// # Errors
     ///
-    /// Fails if the store has not answered by `deadline`, if the cell cannot be read, or if `decide` fails.
+    /// Fails if the store has not answered by `deadline`, if the cell cannot be read, or if
+    /// `decide` fails.
     pub async fn change<M: Machine, T>(
         &self,
         machine: &M,
@@ -227,7 +236,8 @@ impl Driver {
         let key = machine.key();
         let mut state = machine.restore(known.0.as_ref().map(|entry| &entry.value))?;
         let (own, wall) = (self.0.own.now(), self.0.own.wall());
-        // One lock for both calls: another task may observe another version of this cell, whose time does not fit this state.
+        // One lock for both calls: another task may observe another version of this cell, whose
+        // time does not fit this state.
         let mut times = self.times();
         let times = times.get_or_insert_default();
         if let Some(version) = known.version() {

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use quorate_clocks::{Instant, SystemClock, WallTime};
 
-/// The monotonic clock on which this process measures leases, and its wall clock. Simulations replace both.
+/// The monotonic clock on which this process measures leases, and its wall clock. Simulations
+/// replace both.
 #[derive(Clone)]
 pub struct OwnClock(Arc<dyn Read>);
 
@@ -35,7 +36,8 @@ impl OwnClock {
         Self::new(move || clock.now(), SystemClock::wall)
     }
 
-    /// The clock of the current tokio runtime, which tests can pause. The time that a test skips passes on the wall clock, too.
+    /// The clock of the current tokio runtime, which tests can pause. The time that a test skips
+    /// passes on the wall clock, too.
     #[allow(clippy::disallowed_methods, reason = "a driver reads the clock")]
     pub fn tokio() -> Self {
         let origin = tokio::time::Instant::now();

@@ -32,9 +32,11 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// The key and the value of the cell at the current position, or `None` at the end. The value may be outdated.
+    /// The key and the value of the cell at the current position, or `None` at the end. The value
+    /// may be outdated.
     ///
-    /// The position stays until [`advance`](Self::advance), so a caller that fails or is cancelled skips no cell.
+    /// The position stays until [`advance`](Self::advance), so a caller that fails or is cancelled
+    /// skips no cell.
     ///
     /// # Errors
     ///

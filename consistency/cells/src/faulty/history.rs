@@ -1,6 +1,7 @@
 //! Takes writes back, in a store that has no way to do so.
 //!
-//! The wrapped store keeps the lost writes. Until a cell is written again, its earlier content is shown in their place.
+//! The wrapped store keeps the lost writes. Until a cell is written again, its earlier content is
+//! shown in their place.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,7 +12,8 @@ use crate::{CellError, CellStore, Entry, Seen, Swap, Swapped, Version};
 #[derive(Debug)]
 pub(super) struct History {
     most: usize,
-    /// The key of each of the last writes, with the content that the write replaced. The oldest comes first.
+    /// The key of each of the last writes, with the content that the write replaced. The oldest
+    /// comes first.
     replaced: VecDeque<(Bytes, Option<Entry>)>,
     /// The content of the cells that went back.
     earlier: BTreeMap<Bytes, Option<Entry>>,

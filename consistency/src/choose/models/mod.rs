@@ -12,8 +12,8 @@ pub use set::Models;
 use table::for_each_model;
 use thiserror::Error;
 
-/// Whether a model can be provided during a partition: Bailis et al., "Highly Available Transactions: Virtues and
-/// Limitations" (VLDB 2013), section 4.
+/// Whether a model can be provided during a partition: Bailis et al., "Highly Available
+/// Transactions: Virtues and Limitations" (VLDB 2013), section 4.
 ///
 /// ```
 /// use quorate_consistency::choose::{Availability, ConsistencyModel};
@@ -25,7 +25,8 @@ use thiserror::Error;
 pub enum Availability {
     /// At least some replicas must refuse requests.
     Unavailable,
-    /// Every replica can answer, if each client stays with its replica or its side of the partition.
+    /// Every replica can answer, if each client stays with its replica or its side of the
+    /// partition.
     Sticky,
     /// Every running replica can answer every client.
     Total,
@@ -83,13 +84,14 @@ macro_rules! define {
     })*) => {
         /// A consistency model: a promise about what reads may show.
         ///
-        /// The models are only partially ordered: bounded staleness and causal consistency promise different things,
-        /// and neither [implies](Self::implies) the other. [`types`] has each model as a type, for policies that are
-        /// checked at compile time.
+        /// The models are only partially ordered: bounded staleness and causal consistency promise
+        /// different things, and neither [implies](Self::implies) the other. [`types`] has each
+        /// model as a type, for policies that are checked at compile time.
         ///
         #[doc = for_each_model!(menu)]
         ///
-        /// If the sources differ, implications are those of Elle, and availability is that of Bailis et al.
+        /// If the sources differ, implications are those of Elle, and availability is that of
+        /// Bailis et al.
         ///
         /// ```
         /// use quorate_consistency::choose::ConsistencyModel::{self, *};
@@ -178,7 +180,8 @@ impl ConsistencyModel {
         self.row().above
     }
 
-    /// Whether everything that provides this model also provides `other`. Each model implies itself.
+    /// Whether everything that provides this model also provides `other`. Each model implies
+    /// itself.
     pub const fn implies(self, other: Self) -> bool {
         self as u8 == other as u8 || self.row().weaker.contains(other)
     }
@@ -303,7 +306,8 @@ mod tests {
         }
     }
 
-    /// Models that imply one of the first three are unavailable. Models that imply read-your-writes are at most sticky.
+    /// Models that imply one of the first three are unavailable. Models that imply read-your-writes
+    /// are at most sticky.
     #[test]
     fn availability_agrees_with_the_literature() {
         for &model in ConsistencyModel::ALL {

@@ -4,10 +4,11 @@ use core::fmt;
 
 use super::ConsistencyModel;
 
-/// A set of consistency models that something provides. With each model, the set has all models that it implies.
+/// A set of consistency models that something provides. With each model, the set has all models
+/// that it implies.
 ///
-/// One replica can provide several models that do not imply each other: it may have everything that the session saw,
-/// and be two seconds old.
+/// One replica can provide several models that do not imply each other: it may have everything that
+/// the session saw, and be two seconds old.
 ///
 /// ```
 /// use quorate_consistency::choose::{ConsistencyModel::*, Models};

@@ -2,24 +2,26 @@
 
 /// Passes the table to another macro.
 ///
-/// `above` lists the directly implied models, and `so` those that follow from them. Both are written out because
-/// each needs a trait impl. Tests check that they are complete.
+/// `above` lists the directly implied models, and `so` those that follow from them. Both are
+/// written out because each needs a trait impl. Tests check that they are complete.
 ///
 /// The implications are those of Elle's `consistency_model.clj`, and these:
 ///
 /// - Each strong model implies the plain one.
-/// - Strong session serializability implies sequential consistency: take transactions of one operation.
+/// - Strong session serializability implies sequential consistency: take transactions of one
+///   operation.
 /// - Linearizability implies real-time causal (Mahajan et al., 2011) and bounded staleness.
-/// - Forward consistent view implies cursor stability: it prevents every cycle with a single anti-dependency (Adya,
-///   1999).
+/// - Forward consistent view implies cursor stability: it prevents every cycle with a single
+///   anti-dependency (Adya, 1999).
 ///
-/// Availability is that of Bailis et al. (2013, "Highly Available Transactions", figure 2). For models without an entry
-/// there:
+/// Availability is that of Bailis et al. (2013, "Highly Available Transactions", figure 2). For
+/// models without an entry there:
 ///
 /// - A model that prevents lost updates is unavailable (their section 5.2).
-/// - Prefix is unavailable: each side of a partition would see its own write and not the other's, which no single order
-///   allows.
-/// - Monotonic snapshot read counts as unavailable, because no store is known that provides it in a partition.
+/// - Prefix is unavailable: each side of a partition would see its own write and not the other's,
+///   which no single order allows.
+/// - Monotonic snapshot read counts as unavailable, because no store is known that provides it in a
+///   partition.
 macro_rules! for_each_model {
     ($callback:ident) => {
         $callback! {

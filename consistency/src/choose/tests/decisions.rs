@@ -46,7 +46,8 @@ fn a_replica_that_is_not_ready_waits_and_then_redirects_or_refuses() {
     let view = offers(&[Eventual]);
     let wait = |after| Decision::Wait { until: at(after) };
     assert_eq!(policy.decide(&view, ASKED, at(0)), wait(100));
-    // Decide again when the replica expects to be ready. If it is not, it can be ready at any moment.
+    // Decide again when the replica expects to be ready. If it is not, it can be ready at any
+    // moment.
     let ready = view.ready_at(at(30));
     assert_eq!(policy.decide(&ready, ASKED, at(0)), wait(30));
     assert_eq!(policy.decide(&ready, ASKED, at(30)), wait(100));

@@ -43,7 +43,8 @@ fn invalid_lists_are_refused() {
     assert_eq!(Sla::new(many), Err(SlaError::TooMany));
 }
 
-/// The "password checking" example of the paper: strong if that is fast, else anything, else strong at any latency.
+/// The "password checking" example of the paper: strong if that is fast, else anything, else strong
+/// at any latency.
 #[test]
 fn the_choice_depends_on_distance_and_freshness() {
     let sla = Sla::new([

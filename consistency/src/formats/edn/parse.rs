@@ -119,7 +119,8 @@ impl<R: BufRead> Parser<R> {
         }
     }
 
-    /// Skips the colon that JSON has after a key. Returns the keyword if the colon belongs to one, as in `{"n1" :down}`.
+    /// Skips the colon that JSON has after a key. Returns the keyword if the colon belongs to one,
+    /// as in `{"n1" :down}`.
     fn colon(&mut self) -> Result<Option<Edn>, FormatError> {
         let is_attached = self.input.peek()? == Some(b':');
         if self.skip()? != Some(b':') {
@@ -238,7 +239,8 @@ impl<R: BufRead> Parser<R> {
         })
     }
 
-    /// Parses the four hexadecimal digits after `\u`, and a second escape if the character needs two.
+    /// Parses the four hexadecimal digits after `\u`, and a second escape if the character needs
+    /// two.
     fn unicode(&mut self) -> Result<char, FormatError> {
         let high = self.hexadecimal()?;
         if let Some(character) = char::from_u32(high) {
@@ -297,7 +299,8 @@ impl<R: BufRead> Parser<R> {
         })
     }
 
-    /// Skips a tag, a value that `#_` discards, or a comment. The next byte is `#` or `/`. Returns whether it was a tag.
+    /// Skips a tag, a value that `#_` discards, or a comment. The next byte is `#` or `/`. Returns
+    /// whether it was a tag.
     pub(in crate::formats) fn skip_prefix(&mut self) -> Result<bool, FormatError> {
         let first = self.input.next()?.unwrap_or(0);
         match (first, self.input.peek()?.unwrap_or(b'\n')) {
@@ -333,7 +336,8 @@ impl<R: BufRead> Parser<R> {
         Ok(None)
     }
 
-    /// Reads a key of a map into `name`, and skips the colon of JSON after it. Keys that are no names are skipped.
+    /// Reads a key of a map into `name`, and skips the colon of JSON after it. Keys that are no
+    /// names are skipped.
     pub(in crate::formats) fn key(&mut self, name: &mut Vec<u8>) -> Result<(), FormatError> {
         let is_text = self.skip()? == Some(b'"');
         self.name(name)?;
@@ -348,7 +352,8 @@ impl<R: BufRead> Parser<R> {
         Ok(())
     }
 
-    /// Appends the text of integers that follow each other, as long as they are complete and in their shortest form.
+    /// Appends the text of integers that follow each other, as long as they are complete and in
+    /// their shortest form.
     pub(in crate::formats) fn integers(
         &mut self,
         text: &mut Vec<u8>,
@@ -433,7 +438,8 @@ impl<R: BufRead> Parser<R> {
             "true" => Edn::Bool(true),
             "false" => Edn::Bool(false),
             _ if is_number => {
-                // The suffix `N` marks an integer of any length. Some programs write the integer 1 as 1.0.
+                // The suffix `N` marks an integer of any length. Some programs write the integer 1
+                // as 1.0.
                 let digits = match word.split_once('.') {
                     Some((whole, rest)) if !rest.is_empty() && rest.bytes().all(|b| b == b'0') => {
                         whole

@@ -5,7 +5,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt::{self, Write as _};
 
-/// A value in [extensible data notation](https://github.com/edn-format/edn) (EDN). `Display` writes it as in a file.
+/// A value in [extensible data notation](https://github.com/edn-format/edn) (EDN). `Display` writes
+/// it as in a file.
 ///
 /// ```
 /// use quorate_consistency::formats::Edn;

@@ -13,7 +13,8 @@ use crate::{
     Outcome, Strings, StringsInput, StringsOutput,
 };
 
-/// The key of an operation on one of many registers, and its value. Both are in the `:value` unless the event has a `:key`.
+/// The key of an operation on one of many registers, and its value. Both are in the `:value` unless
+/// the event has a `:key`.
 fn key_and_value(event: &Event) -> Result<(&Edn, &Edn), String> {
     if let Some(key) = &event.key {
         return match event.value.elements() {
@@ -37,8 +38,8 @@ fn key_and_value(event: &Event) -> Result<(&Edn, &Edn), String> {
     }
 }
 
-/// Reads `:read` or `:get`, `:write` or `:put`, `:delete` and `:cas`. Each has a `:key`, or the value `[key value]` as in Jepsen's
-/// `independent` tests.
+/// Reads `:read` or `:get`, `:write` or `:put`, `:delete` and `:cas`. Each has a `:key`, or the
+/// value `[key value]` as in Jepsen's `independent` tests.
 impl EventModel for KeyValue {
     fn read_input(&self, event: &Event) -> Result<KeyValueInput, String> {
         let (key, value) = key_and_value(event)?;
@@ -216,8 +217,8 @@ fn micro(micro: &Edn) -> Result<Micro<'_>, String> {
     ))
 }
 
-/// Reads any `:f` with a list of `[:read key nil]` and `[:write key value]`, and `:read` or `:write` with a map of keys to
-/// values.
+/// Reads any `:f` with a list of `[:read key nil]` and `[:write key value]`, and `:read` or
+/// `:write` with a map of keys to values.
 impl EventModel for MultiRegister {
     fn read_input(&self, event: &Event) -> Result<Vec<MicroInput>, String> {
         let read = |micro: Micro<'_>| {

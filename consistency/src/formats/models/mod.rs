@@ -79,8 +79,8 @@ fn arguments<'a, const COUNT: usize>(
     })
 }
 
-/// Refuses a request without arguments whose `:value` names keys: `[key nil]` of Jepsen's tests with independent objects,
-/// `{key nil}`, or a transaction.
+/// Refuses a request without arguments whose `:value` names keys: `[key nil]` of Jepsen's tests
+/// with independent objects, `{key nil}`, or a transaction.
 fn refuse_key_in_value(event: &Event) -> Result<(), String> {
     let names_a_key = match (&event.value, event.value.elements()) {
         (Edn::Map(entries), _) => entries.iter().any(|(_, value)| value.is_nil()),

@@ -6,7 +6,8 @@ use super::{error_of, registers};
 use crate::formats::{EventModel, FormatError, Ignored, Notation, read_events_noting};
 use crate::{Budget, KeyValue, MultiRegister, Mutex, ReadLimits, Register, Set, check};
 
-/// Reads a log with `process type function value` in each line. Returns whether it is linearizable, and what was ignored.
+/// Reads a log with `process type function value` in each line. Returns whether it is linearizable,
+/// and what was ignored.
 fn judged<M: EventModel>(model: &M, log: &str) -> Result<(bool, String), FormatError> {
     let mut ignored = Ignored::default();
     let limits = ReadLimits::default();

@@ -119,7 +119,8 @@ fn a_map_reads_the_key_from_its_field() {
     );
 }
 
-/// A read that finds nothing, and below it a write. Each of the four events gets one of these fields.
+/// A read that finds nothing, and below it a write. Each of the four events gets one of these
+/// fields.
 fn read_above_write(writer: &str, [a, b, c, d]: [&str; 4]) -> String {
     operation("0", ":value [[:r 1 nil]]", a, b) + &operation(writer, ":value [[:w 1 1]]", c, d)
 }

@@ -14,11 +14,12 @@ use crate::formats::{Ignored, ReadLimits};
 use crate::isolation::Packed;
 use crate::{Operation, Outcome, Transactions};
 
-/// Reads the transactions of a Jepsen test in EDN, over lists (`:append` and `:r`) or registers (`:w` and `:r`), like Elle.
-/// Values are the text of their EDN.
+/// Reads the transactions of a Jepsen test in EDN, over lists (`:append` and `:r`) or registers
+/// (`:w` and `:r`), like Elle. Values are the text of their EDN.
 ///
-/// An answer without an invocation may have been requested at any earlier time, because Elle accepts histories with `:ok`
-/// events only. Such a history has no times. A transaction without a `:process` gets a process of its own.
+/// An answer without an invocation may have been requested at any earlier time, because Elle
+/// accepts histories with `:ok` events only. Such a history has no times. A transaction without a
+/// `:process` gets a process of its own.
 ///
 /// # Errors
 ///
@@ -45,7 +46,8 @@ pub fn read_elle(reader: impl BufRead, limits: ReadLimits) -> Result<Transaction
 pub struct ElleFile {
     /// The transactions.
     pub transactions: Transactions,
-    /// Whether the keys hold sets, whose order says nothing: the file has `:add`, or reads such as `#{1 2}`.
+    /// Whether the keys hold sets, whose order says nothing: the file has `:add`, or reads such as
+    /// `#{1 2}`.
     pub sets: bool,
     /// What the file says beyond the transactions.
     pub ignored: Ignored,
@@ -66,7 +68,8 @@ pub fn read_elle_file(
     read_elle_packing(reader, notation, limits, None)
 }
 
-/// Like [`read_elle_file`], and moves the actions of each transaction into `packed` as soon as it has ended.
+/// Like [`read_elle_file`], and moves the actions of each transaction into `packed` as soon as it
+/// has ended.
 #[doc(hidden)]
 pub fn read_elle_packing(
     reader: impl BufRead,

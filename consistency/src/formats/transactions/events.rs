@@ -127,7 +127,8 @@ impl<R: BufRead> Transacted<R> {
         }
     }
 
-    /// Returns whether the last event is a note. With `:txn` or without an `:f`, it is a transaction even if it is invalid.
+    /// Returns whether the last event is a note. With `:txn` or without an `:f`, it is a
+    /// transaction even if it is invalid.
     fn dismisses(&mut self, place: Place, has_other_function: bool) -> Result<bool, FormatError> {
         let told = &self.told;
         let is_transaction = || !has_other_function || told.has_actions() || told.problem.is_none();

@@ -14,8 +14,9 @@ use crate::formats::input::{Input, is_comment, whole_number};
 use crate::formats::limits::ReadLimits;
 use crate::{Action, Operation, Outcome, Seen, Transactions};
 
-/// Reads the transactions of AWDIT. Each line is `r KEY VALUE` or `w KEY VALUE`. Lines of `-` separate transactions, and
-/// lines of `=` separate sessions. One session writes the initial values. The files have no times.
+/// Reads the transactions of AWDIT. Each line is `r KEY VALUE` or `w KEY VALUE`. Lines of `-`
+/// separate transactions, and lines of `=` separate sessions. One session writes the initial
+/// values. The files have no times.
 ///
 /// # Errors
 ///
@@ -73,13 +74,14 @@ pub fn read_awdit_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleF
     Ok(in_order(transactions))
 }
 
-/// Reads the transactions of Plume and PolySI. Each line is `r(KEY,VALUE,SESSION,TRANSACTION)` or `w(...)`. Transaction -1
-/// was aborted. A read of 0 saw the write of 0 to its key. If no transaction committed such a write, it saw the initial
-/// state. The files have no times.
+/// Reads the transactions of Plume and PolySI. Each line is `r(KEY,VALUE,SESSION,TRANSACTION)` or
+/// `w(...)`. Transaction -1 was aborted. A read of 0 saw the write of 0 to its key. If no
+/// transaction committed such a write, it saw the initial state. The files have no times.
 ///
 /// # Errors
 ///
-/// Fails at the first line in another form, and if a transaction continues after another one of its session has begun.
+/// Fails at the first line in another form, and if a transaction continues after another one of its
+/// session has begun.
 ///
 /// ```
 /// use quorate_consistency::formats::read_plume;

@@ -12,8 +12,9 @@ use crate::formats::edn::{Edn, Parser};
 use crate::formats::event::WRITES_NIL;
 use crate::{Action, Seen};
 
-/// The `:value` of an event, such as `[[:append 1 2] [:r 1 [2]]]`. It is reused for all events, and holds the text of all keys and
-/// values in one piece, so that a long history needs few allocations.
+/// The `:value` of an event, such as `[[:append 1 2] [:r 1 [2]]]`. It is reused for all events, and
+/// holds the text of all keys and values in one piece, so that a long history needs few
+/// allocations.
 #[derive(Default)]
 pub(super) struct Told {
     text: Vec<u8>,
@@ -154,7 +155,8 @@ impl Told {
         Ok(())
     }
 
-    /// Reads the rest of something that is no action. It begins with `first` or the last function, and the values from `key` on.
+    /// Reads the rest of something that is no action. It begins with `first` or the last function,
+    /// and the values from `key` on.
     fn other<R: BufRead>(
         &mut self,
         parser: &mut Parser<R>,

@@ -8,9 +8,9 @@ use crate::{Operation, Outcome};
 
 /// Records the operations of one thread, one after another.
 ///
-/// You can call the next operation only after the previous [`InFlight`] has ended, because a client does one thing at a
-/// time. If the outcome of an operation is unknown, the lane continues as a new client: the old client may still be
-/// running the operation.
+/// You can call the next operation only after the previous [`InFlight`] has ended, because a client
+/// does one thing at a time. If the outcome of an operation is unknown, the lane continues as a new
+/// client: the old client may still be running the operation.
 ///
 /// ```
 /// use quorate_consistency::{RegisterInput, RegisterOutput, SharedRecorder};
@@ -56,8 +56,8 @@ impl<I, O> Lane<I, O> {
             self.room = self.shared.take_room().unwrap_or(0);
         }
         let mut pages = locked(&self.pages);
-        // Read the counter under the lock. Then a thread that reads the history either sees this operation, or has
-        // incremented the counter before this call.
+        // Read the counter under the lock. Then a thread that reads the history either sees this
+        // operation, or has incremented the counter before this call.
         let call = self.shared.now();
         let place = if self.room == 0 {
             self.shared.miss(call);
@@ -95,8 +95,8 @@ impl<I, O> fmt::Debug for Lane<I, O> {
     }
 }
 
-/// An operation that has not returned. If you drop it, for example because its thread panics, its outcome is
-/// [unknown](Outcome::Unknown).
+/// An operation that has not returned. If you drop it, for example because its thread panics, its
+/// outcome is [unknown](Outcome::Unknown).
 ///
 /// ```
 /// use quorate_consistency::{Outcome, RegisterInput, RegisterOutput, SharedRecorder};

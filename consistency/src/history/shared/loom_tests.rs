@@ -27,7 +27,8 @@ fn spawn(recorder: &Recorder, register: &Arc<AtomicU64>, value: u64) -> thread::
     })
 }
 
-/// Explores two threads with room for `room` operations. If `is_watched`, the history is also read meanwhile.
+/// Explores two threads with room for `room` operations. If `is_watched`, the history is also read
+/// meanwhile.
 fn explore(room: u64, is_watched: bool) {
     let mut model = loom::model::Builder::new();
     model.preemption_bound = Some(2);

@@ -2,31 +2,36 @@
 //!
 //! # Why the recorded order is correct
 //!
-//! All threads share one counter that follows the time. An operation reads the counter when it is called. When it
-//! returns, it increments the counter and records the previous value.
+//! All threads share one counter that follows the time. An operation reads the counter when it is
+//! called. When it returns, it increments the counter and records the previous value.
 //!
-//! If the history says that A returned before B was called, then B read the counter after A's increment. The increment
-//! is a release and the read is an acquire, so everything that A did *happens before* everything that B does. Recorded
-//! precedence is therefore always real, and no check reports a violation because of a wrong one.
+//! If the history says that A returned before B was called, then B read the counter after A's
+//! increment. The increment is a release and the read is an acquire, so everything that A did
+//! *happens before* everything that B does. Recorded precedence is therefore always real, and no
+//! check reports a violation because of a wrong one.
 //!
-//! The opposite error is possible on processors where B can read an old value of the counter: A is then recorded as
-//! concurrent with B although it preceded it. That can hide a violation, but never invent one.
+//! The opposite error is possible on processors where B can read an old value of the counter: A is
+//! then recorded as concurrent with B although it preceded it. That can hide a violation, but never
+//! invent one.
 //!
-//! The machine's clock alone would not prove an order, because a thread can read it before it sees another thread's
-//! writes. So the clock only moves the counter: a thread that finds the counter more than [`LAG_NS`] behind sets it to
-//! the time. This never decreases the counter, so the argument above still holds.
+//! The machine's clock alone would not prove an order, because a thread can read it before it sees
+//! another thread's writes. So the clock only moves the counter: a thread that finds the counter
+//! more than [`LAG_NS`] behind sets it to the time. This never decreases the counter, so the
+//! argument above still holds.
 //!
 //! # Why a partial history can be checked
 //!
-//! A history can be cut at any value of the counter, because the recorder is full or because somebody reads it:
+//! A history can be cut at any value of the counter, because the recorder is full or because
+//! somebody reads it:
 //!
 //! - An operation that returned before the cut stays as it is.
-//! - An operation that was called before the cut and had not returned becomes unknown, because its answer can depend on
-//!   later operations.
-//! - An operation that was called after the cut is removed. Nothing that returned before the cut can have seen it.
+//! - An operation that was called before the cut and had not returned becomes unknown, because its
+//!   answer can depend on later operations.
+//! - An operation that was called after the cut is removed. Nothing that returned before the cut
+//!   can have seen it.
 //!
-//! The result is what the history was at that moment. Every such prefix of a linearizable history is linearizable
-//! (Herlihy and Wing, 1990, §3.2).
+//! The result is what the history was at that moment. Every such prefix of a linearizable history
+//! is linearizable (Herlihy and Wing, 1990, §3.2).
 
 mod lane;
 #[cfg(all(test, loom))]
@@ -49,17 +54,18 @@ const MAX_RESERVED: u64 = 64;
 /// A lane reserves at most this fraction of the remaining room.
 const MAX_FRACTION: u64 = 16;
 
-/// How far the counter may be behind the time, in nanoseconds. Setting it on every operation would take most of the
-/// time when many threads record.
+/// How far the counter may be behind the time, in nanoseconds. Setting it on every operation would
+/// take most of the time when many threads record.
 const LAG_NS: u64 = 1_000;
 
 const NEVER: u64 = u64::MAX;
 
-/// Records a history while many threads make it. It is fast enough to leave on, and its memory is limited.
+/// Records a history while many threads make it. It is fast enough to leave on, and its memory is
+/// limited.
 ///
-/// Each thread records in its own [`Lane`]. You can read the history at any time while the threads continue. When the
-/// recorder is full, it only counts further operations. The history then ends before the first of them, and can still
-/// be checked.
+/// Each thread records in its own [`Lane`]. You can read the history at any time while the threads
+/// continue. When the recorder is full, it only counts further operations. The history then ends
+/// before the first of them, and can still be checked.
 ///
 /// ```
 /// use std::sync::atomic::{AtomicU32, Ordering};
@@ -97,10 +103,11 @@ pub struct SharedRecorder<I, O> {
 /// A recorded history. Returned by [`SharedRecorder::history`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Recorded<I, O> {
-    /// Times are nanoseconds since the recorder was created, exact to a microsecond. The order of the operations is
-    /// exact, also if they are closer together.
+    /// Times are nanoseconds since the recorder was created, exact to a microsecond. The order of
+    /// the operations is exact, also if they are closer together.
     pub history: History<I, O>,
-    /// The number of operations that found the recorder full. If it is not 0, the history ends before them.
+    /// The number of operations that found the recorder full. If it is not 0, the history ends
+    /// before them.
     pub missed: u64,
 }
 
@@ -150,7 +157,8 @@ impl<I, O> SharedRecorder<I, O> {
         I: Clone,
         O: Clone,
     {
-        // Operations that are called later see this increment, at the latest through the lock of their lane.
+        // Operations that are called later see this increment, at the latest through the lock of
+        // their lane.
         let now = self.shared.tick();
         let lanes: Vec<_> = locked(&self.shared.lanes).iter().map(Arc::clone).collect();
         let mut operations = Vec::new();

@@ -17,7 +17,8 @@ fn holds(history: &History<RegisterInput<u64>, RegisterOutput<u64>>) -> bool {
     matches!(verdict, Verdict::Holds(_))
 }
 
-/// Threads write and read a register, `rounds` times each. If it is broken, reads return the previous value.
+/// Threads write and read a register, `rounds` times each. If it is broken, reads return the
+/// previous value.
 fn run(recorder: &Recorder, threads: u64, rounds: u64, is_broken: bool) {
     let register = StdMutex::new((None, None));
     std::thread::scope(|scope| {
@@ -63,7 +64,8 @@ fn a_broken_register_is_not_linearizable() {
     let recorder = Recorder::new(10_000);
     run(&recorder, 1, 10, true);
     assert!(!holds(&recorder.history().history));
-    // Also if the recorder is full. One thread begins alone: of several, one could find the recorder full before any read has ended.
+    // Also if the recorder is full. One thread begins alone: of several, one could find the
+    // recorder full before any read has ended.
     let recorder = Recorder::new(64);
     run(&recorder, 1, 10, true);
     run(&recorder, 3, 200, true);

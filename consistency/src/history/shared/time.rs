@@ -20,7 +20,8 @@ impl Stopwatch {
     }
 }
 
-/// Browsers have no monotonic clock in `std`, and loom needs repeatable runs. There, times only show the order.
+/// Browsers have no monotonic clock in `std`, and loom needs repeatable runs. There, times only
+/// show the order.
 #[cfg(any(all(test, loom), all(target_family = "wasm", target_os = "unknown")))]
 impl Stopwatch {
     pub(super) const fn start() -> Self {

@@ -12,7 +12,8 @@ use crate::{Action, Outcome, Seen, Transactions};
 
 /// The maximum number of characters shown of a value.
 const SHOWN: usize = 40;
-/// The number of last elements shown of a list, and of last writes shown of a transaction to one key.
+/// The number of last elements shown of a list, and of last writes shown of a transaction to one
+/// key.
 const SHOWN_LAST: usize = 6;
 
 /// Each method that adds to the cast returns the name of the transaction, such as `T1`.

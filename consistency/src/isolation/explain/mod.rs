@@ -22,8 +22,9 @@ const MOST_LINES: usize = 24;
 const MOST_EDGES: usize = 16;
 
 impl Anomaly {
-    /// Returns the transactions of the anomaly by their index in the history, in ascending order. The explanation calls them T1, T2
-    /// and so on. Higher numbers are bystanders, such as a reader that saw the order of two writes.
+    /// Returns the transactions of the anomaly by their index in the history, in ascending order.
+    /// The explanation calls them T1, T2 and so on. Higher numbers are bystanders, such as a reader
+    /// that saw the order of two writes.
     pub fn transactions(&self) -> Vec<usize> {
         let mut all = BTreeSet::new();
         for part in self.proof.parts() {
@@ -47,14 +48,14 @@ impl Anomaly {
         all.into_iter().collect()
     }
 
-    /// Describes the anomaly in words: first what each transaction did, and then why that is impossible. Of a long proof, it tells
-    /// the beginning and says how much is left out.
+    /// Describes the anomaly in words: first what each transaction did, and then why that is
+    /// impossible. Of a long proof, it tells the beginning and says how much is left out.
     pub fn explain(&self, history: &Transactions) -> String {
         self.explain_with_lines(history, &[])
     }
 
-    /// Like [`explain`](Self::explain), and says where each transaction stands in its file. `lines` has a line for each transaction
-    /// of the history.
+    /// Like [`explain`](Self::explain), and says where each transaction stands in its file. `lines`
+    /// has a line for each transaction of the history.
     pub fn explain_with_lines(&self, history: &Transactions, lines: &[u64]) -> String {
         let mut story = Story {
             cast: Cast::new(history, self.transactions()),
@@ -128,7 +129,8 @@ impl<'a> Story<'a> {
                 for (number, (first, second, proof)) in cases.into_iter().enumerate() {
                     let name = self.cast.name(first);
                     self.assumed.push((key, first, second));
-                    // The longer case goes on without indentation, so that a chain of cases reads from top to bottom.
+                    // The longer case goes on without indentation, so that a chain of cases reads
+                    // from top to bottom.
                     if number == 1 && matches!(proof, Proof::Either { .. }) {
                         self.say(indent, &format!("So it was {name}."));
                         self.tell(proof, indent);
@@ -283,7 +285,8 @@ impl<'a> Story<'a> {
         }
     }
 
-    /// Says how it is known that one write came before another, unless the current case assumes just that.
+    /// Says how it is known that one write came before another, unless the current case assumes
+    /// just that.
     fn order_of_writes(&mut self, first: (usize, usize), later: (usize, usize)) -> Option<String> {
         let key = self.cast.key(first.0, first.1)?;
         if self.assumed.contains(&(key, first.0, later.0)) {
@@ -314,7 +317,8 @@ impl<'a> Story<'a> {
         self.order_of_writes((writer, action), write)
     }
 
-    /// Lists the writers of a register from `first` to `last`. Each read the value of the one before, or is assumed to follow it.
+    /// Lists the writers of a register from `first` to `last`. Each read the value of the one
+    /// before, or is assumed to follow it.
     fn chain(&mut self, key: &'a Bytes, first: usize, last: usize) -> Option<String> {
         let links = self.witnesses.chain(key, first, last, &self.assumed)?;
         let mut names = alloc::vec![self.cast.writes(first, key)];

@@ -91,7 +91,8 @@ impl<'a> Witnesses<'a> {
         matches!(self.action(write)?, Action::Write { .. }).then_some(write)
     }
 
-    /// Returns the writers whose values of a register a transaction read before it wrote the register, each with the read.
+    /// Returns the writers whose values of a register a transaction read before it wrote the
+    /// register, each with the read.
     pub(super) fn replaced(&mut self, transaction: usize, key: &Bytes) -> Vec<(usize, usize)> {
         let operation = self.history.operations.get(transaction);
         let actions = operation
@@ -105,8 +106,8 @@ impl<'a> Witnesses<'a> {
         reads.filter_map(source).collect()
     }
 
-    /// Returns the writers of a register that lead from `first` to `last`, without `first`. Each has its read of the value before, or
-    /// `None` if its place is assumed.
+    /// Returns the writers of a register that lead from `first` to `last`, without `first`. Each
+    /// has its read of the value before, or `None` if its place is assumed.
     pub(super) fn chain(
         &mut self,
         key: &Bytes,
@@ -137,8 +138,8 @@ impl<'a> Witnesses<'a> {
         Some(links.copied().collect())
     }
 
-    /// Returns a read of a list that has the value of `first` before that of `later`. If there is none, returns a read that has only
-    /// the value of `first`.
+    /// Returns a read of a list that has the value of `first` before that of `later`. If there is
+    /// none, returns a read that has only the value of `first`.
     pub(super) fn list_with(&self, first: At, later: At) -> Option<At> {
         let Action::Append { key, value: old } = self.action(first)? else {
             return None;
@@ -157,7 +158,8 @@ impl<'a> Witnesses<'a> {
         partial
     }
 
-    /// Returns a read that returned a write of this transaction, and the write. Tries the `preferred` actions first.
+    /// Returns a read that returned a write of this transaction, and the write. Tries the
+    /// `preferred` actions first.
     pub(super) fn reader_of(
         &self,
         writer: usize,

@@ -1,9 +1,10 @@
 //! What a monitor remembers of the transactions that have ended.
 //!
-//! A transaction is remembered as a whole while it overlaps with one that runs, or with one that overlaps with a running one. After
-//! that, all later transactions come after it. So they can contradict only what the keys hold: the last write of each register, and
-//! all writes of other keys. While the order of two overlapping writes is not known, the transactions of that time can still show it,
-//! so they are remembered, too.
+//! A transaction is remembered as a whole while it overlaps with one that runs, or with one that
+//! overlaps with a running one. After that, all later transactions come after it. So they can
+//! contradict only what the keys hold: the last write of each register, and all writes of other
+//! keys. While the order of two overlapping writes is not known, the transactions of that time can
+//! still show it, so they are remembered, too.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
@@ -42,7 +43,8 @@ struct Key {
     has_forgotten: bool,
     /// What a transaction reads that runs after all others, if that is known.
     latest: Option<Seen>,
-    /// Whether every order of the transactions leads to this state, and not only the one that was assumed then.
+    /// Whether every order of the transactions leads to this state, and not only the one that was
+    /// assumed then.
     is_certain: bool,
     order: usize,
     /// When the last writer ended.
@@ -78,7 +80,8 @@ impl Memory {
         self.unused.push((key, now));
     }
 
-    /// Adds a transaction. Returns whether it can have run after all others, so that it contradicts none of them.
+    /// Adds a transaction. Returns whether it can have run after all others, so that it contradicts
+    /// none of them.
     pub(super) fn add(&mut self, number: usize, transaction: Transaction) -> bool {
         match &transaction.output {
             Outcome::Failed => {
@@ -127,7 +130,8 @@ impl Memory {
         key.latest.as_ref().filter(|_| is_valid)
     }
 
-    /// Notes the latest states after a transaction. If it does not fit, others can have run in another order than assumed.
+    /// Notes the latest states after a transaction. If it does not fit, others can have run in
+    /// another order than assumed.
     fn learn(&mut self, transaction: &Transaction, seen: &[Seen], fits: bool) {
         self.order += usize::from(!fits);
         // Weaker isolations may return an old state, too.
@@ -159,7 +163,8 @@ impl Memory {
         }
     }
 
-    /// Returns the recent transactions, and what is known of their keys, in the order of their numbers.
+    /// Returns the recent transactions, and what is known of their keys, in the order of their
+    /// numbers.
     pub(super) fn history(&self) -> (Vec<usize>, Transactions) {
         let actions = self.recent.values().flat_map(|one| &one.input);
         let keys: BTreeSet<_> = actions.map(Action::key).collect();
@@ -181,7 +186,8 @@ impl Memory {
         all.into_iter().unzip()
     }
 
-    /// Forgets what no transaction can contradict that runs now or begins later. Those that run now began at this time or later.
+    /// Forgets what no transaction can contradict that runs now or begins later. Those that run now
+    /// began at this time or later.
     pub(super) fn settle(&mut self, running_since: u64, options: &Options) {
         if self.recent.len() < self.settle_at {
             return;
@@ -274,7 +280,8 @@ impl Memory {
         read
     }
 
-    /// Ends the transactions without an answer whose writes were read: they took effect before their first reader ended.
+    /// Ends the transactions without an answer whose writes were read: they took effect before
+    /// their first reader ended.
     fn answer_unknown(&mut self, running_since: u64) {
         // These two do not ask to see what an earlier transaction had seen.
         if matches!(

@@ -21,8 +21,9 @@ const CHECKED_PART: usize = 64;
 
 /// Checks transactions while clients run them, for as long as you like.
 ///
-/// The monitor finds the same anomalies as [`diagnose`](super::diagnose), but remembers only what a later transaction can still
-/// contradict: the values of the keys, and the transactions that overlap with a running one.
+/// The monitor finds the same anomalies as [`diagnose`](super::diagnose), but remembers only what a
+/// later transaction can still contradict: the values of the keys, and the transactions that
+/// overlap with a running one.
 ///
 /// ```
 /// use quorate_consistency::isolation::{Isolation, Monitor, Options};
@@ -47,14 +48,16 @@ const CHECKED_PART: usize = 64;
 ///
 /// # Limits
 ///
-/// - The isolation is judged in [real time](Order::RealTime): a transaction comes after all that had ended before it began. If your
-///   database does not promise that, as with reads from replicas that lag, record a history and use [`diagnose`](super::diagnose).
+/// - The isolation is judged in [real time](Order::RealTime): a transaction comes after all that
+///   had ended before it began. If your database does not promise that, as with reads from replicas
+///   that lag, record a history and use [`diagnose`](super::diagnose).
 /// - Lists, sets and counters are remembered until you [`forget`](Self::forget) their key.
 /// - Set [`Options::sets`] for counters, too. Before its first read, a counter looks like a list.
-/// - A transaction without an answer is remembered until somebody reads what it wrote, as it can take effect at any time.
-/// - If a register returns a value that was replaced long ago, the monitor cannot know who wrote it. From
-///   [read atomic](Isolation::ReadAtomic) on, this is a stale read, which is found when no running transaction can have written the
-///   value. The weaker isolations allow it.
+/// - A transaction without an answer is remembered until somebody reads what it wrote, as it can
+///   take effect at any time.
+/// - If a register returns a value that was replaced long ago, the monitor cannot know who wrote
+///   it. From [read atomic](Isolation::ReadAtomic) on, this is a stale read, which is found when no
+///   running transaction can have written the value. The weaker isolations allow it.
 #[derive(Debug)]
 pub struct Monitor {
     promise: Promise,
@@ -98,14 +101,16 @@ impl Monitor {
         OperationId(self.begun - 1)
     }
 
-    /// Adds a transaction that has ended, with one answer for each action. Call this after the last answer has arrived.
+    /// Adds a transaction that has ended, with one answer for each action. Call this after the last
+    /// answer has arrived.
     ///
-    /// While some transactions run much longer than others, the monitor remembers many, and checks new ones in groups.
+    /// While some transactions run much longer than others, the monitor remembers many, and checks
+    /// new ones in groups.
     ///
     /// # Errors
     ///
-    /// Fails if the reads do not show what they saw. Then begin again with a new monitor. Errors number the transactions as they
-    /// began, from 0.
+    /// Fails if the reads do not show what they saw. Then begin again with a new monitor. Errors
+    /// number the transactions as they began, from 0.
     pub fn end(
         &mut self,
         transaction: OperationId,
@@ -149,7 +154,8 @@ impl Monitor {
         self.memory.forget(key, self.now);
     }
 
-    /// Returns whether all transactions kept the promise, or the first anomaly. The monitor ignores what comes after an anomaly.
+    /// Returns whether all transactions kept the promise, or the first anomaly. The monitor ignores
+    /// what comes after an anomaly.
     pub fn verdict(&self) -> Verdict<(), &Anomaly> {
         match (&self.violation, self.undecided) {
             (Some((anomaly, _)), _) => Verdict::Violated(anomaly),
@@ -158,7 +164,8 @@ impl Monitor {
         }
     }
 
-    /// Returns the transactions that the anomaly names, among others of that time. Empty if there is no anomaly.
+    /// Returns the transactions that the anomaly names, among others of that time. Empty if there
+    /// is no anomaly.
     pub fn history(&self) -> &Transactions {
         const NONE: &Transactions = &Transactions::new();
         self.violation.as_ref().map_or(NONE, |(_, history)| history)
@@ -217,8 +224,9 @@ impl Monitor {
         Ok(())
     }
 
-    /// Adds writers of the values that nobody has written so far, as far as running transactions may have written them. Other such
-    /// values of registers may be old. Returns whether a running transaction was seen.
+    /// Adds writers of the values that nobody has written so far, as far as running transactions
+    /// may have written them. Other such values of registers may be old. Returns whether a running
+    /// transaction was seen.
     fn add_unknown_writers(&self, history: &mut Transactions) -> bool {
         let since = self.running_since();
         let mut written = BTreeSet::new();

@@ -19,7 +19,8 @@ pub(super) struct Uses<'a> {
 }
 
 impl<'a> Uses<'a> {
-    /// Finds out which actions later transactions can still contradict. Returns when the writes ran whose order is not known.
+    /// Finds out which actions later transactions can still contradict. Returns when the writes ran
+    /// whose order is not known.
     pub(super) fn examine(&self, has_sets: bool, needed: &mut BTreeSet<At>) -> Vec<(u64, u64)> {
         let appends = |action: &Action| matches!(action, Action::Append { .. });
         let mut actions = self.by.iter().flat_map(|(_, one)| &one.input);

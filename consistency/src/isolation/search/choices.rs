@@ -1,7 +1,8 @@
 //! The assumed orders of versions, and what their failures have taught.
 //!
-//! This is the bookkeeping of a SAT solver: clauses with two watched literals (Moskewicz et al., 2001), and learning at the first
-//! unique implication point (Marques-Silva and Sakallah, 1999). A clause is kept as a *conflict*: assumptions that cannot all hold.
+//! This is the bookkeeping of a SAT solver: clauses with two watched literals (Moskewicz et al.,
+//! 2001), and learning at the first unique implication point (Marques-Silva and Sakallah, 1999). A
+//! clause is kept as a *conflict*: assumptions that cannot all hold.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
@@ -61,7 +62,8 @@ pub(super) struct Choices {
     /// For each choice, how it is made now.
     made: Vec<Option<Made>>,
     conflicts: Vec<Conflict>,
-    /// The assumptions that hold, in the order in which they were made, and the places of the guesses among them.
+    /// The assumptions that hold, in the order in which they were made, and the places of the
+    /// guesses among them.
     pub(super) trail: Vec<Assumption>,
     guesses: Vec<usize>,
     /// About how much memory all this takes.
@@ -105,7 +107,8 @@ impl Choices {
         self.add(assumptions, cycle, Vec::new())
     }
 
-    /// Makes the assumptions that follow from a new one, or returns a conflict whose assumptions all hold.
+    /// Makes the assumptions that follow from a new one, or returns a conflict whose assumptions
+    /// all hold.
     pub(super) fn propagate(&mut self, new: Assumption) -> Result<(), ConflictId> {
         let mut at = 0;
         while let Some(&id) = self.watchers[new].get(at) {
@@ -134,8 +137,9 @@ impl Choices {
         Ok(())
     }
 
-    /// Learns from a conflict whose assumptions all hold. Returns the learned conflict, and the length to which the caller must
-    /// shorten the trail before it calls [`avoid`](Self::avoid). Returns `None` if the conflict depends on no guess.
+    /// Learns from a conflict whose assumptions all hold. Returns the learned conflict, and the
+    /// length to which the caller must shorten the trail before it calls [`avoid`](Self::avoid).
+    /// Returns `None` if the conflict depends on no guess.
     pub(super) fn learn(&mut self, conflict: ConflictId) -> Option<(ConflictId, usize)> {
         let assumptions = &self.conflicts[conflict].assumptions;
         let level = assumptions
@@ -143,7 +147,8 @@ impl Choices {
             .map(|one| self.level(*one))
             .max()
             .filter(|level| *level > 0)?;
-        // Each assumption of the last level is replaced by those that forced it, from the latest one back, until one is left.
+        // Each assumption of the last level is replaced by those that forced it, from the latest
+        // one back, until one is left.
         let (mut latest, mut earlier) = (BTreeSet::new(), BTreeSet::new());
         let mut parents = vec![conflict];
         let mut place = self.guesses.get(level).copied().unwrap_or(self.trail.len());
@@ -199,7 +204,8 @@ impl Choices {
         );
     }
 
-    /// The cycles behind a conflict that depends on no guess. Each order of the versions has one of them.
+    /// The cycles behind a conflict that depends on no guess. Each order of the versions has one of
+    /// them.
     pub(super) fn cycles_behind(&self, conflict: ConflictId) -> Vec<&Conflict> {
         let (mut found, mut next) = (BTreeSet::new(), vec![conflict]);
         while let Some(id) = next.pop() {
@@ -208,7 +214,8 @@ impl Choices {
             }
             let conflict = &self.conflicts[id];
             next.extend(&conflict.parents);
-            // Learning leaves out the assumptions that hold without any guess, so their reasons are no parents.
+            // Learning leaves out the assumptions that hold without any guess, so their reasons are
+            // no parents.
             next.extend(conflict.assumptions.iter().filter_map(|one| {
                 let made = self.made[one.choice()]?;
                 made.reason

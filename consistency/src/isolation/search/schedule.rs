@@ -1,8 +1,10 @@
 //! An order of all starts and commits that respects every edge known or assumed so far.
 //!
-//! A new edge that points backwards moves its target behind its source, together with all events between the two that depend on the
-//! target (Marchetti-Spaccamela, Nanni and Rohnert, 1996). If the source is one of those, the edge closes a cycle. Removing an edge
-//! changes nothing. The edges are those of [`graph`](super::super::graph), and are derived from the facts whenever they are needed.
+//! A new edge that points backwards moves its target behind its source, together with all events
+//! between the two that depend on the target (Marchetti-Spaccamela, Nanni and Rohnert, 1996). If
+//! the source is one of those, the edge closes a cycle. Removing an edge changes nothing. The edges
+//! are those of [`graph`](super::super::graph), and are derived from the facts whenever they are
+//! needed.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -28,7 +30,8 @@ impl Event {
     }
 }
 
-/// Of two paths, the search takes the one with fewer assumptions, then with fewer edges of sessions and time, then the shorter one.
+/// Of two paths, the search takes the one with fewer assumptions, then with fewer edges of sessions
+/// and time, then the shorter one.
 const COST_OF_FACT: u32 = 1;
 const COST_OF_ORDER: u32 = 4;
 const COST_OF_ASSUMPTION: u32 = 32;
@@ -72,7 +75,8 @@ pub(super) struct Schedule<'a> {
     later: Vec<Vec<(VersionId, u32)>>,
     /// The events before this place have run, and none of them made a read wrong.
     cursor: usize,
-    /// For each object, its version at the cursor. For each version before the cursor, the one that it replaced.
+    /// For each object, its version at the cursor. For each version before the cursor, the one that
+    /// it replaced.
     current: Vec<VersionId>,
     replaced: Vec<VersionId>,
     reached: Vec<Reached>,
@@ -84,7 +88,8 @@ pub(super) struct Schedule<'a> {
 }
 
 impl<'a> Schedule<'a> {
-    /// Begins with the transactions one after the other. Edges of time that point backwards in `order` are never added.
+    /// Begins with the transactions one after the other. Edges of time that point backwards in
+    /// `order` are never added.
     pub(super) fn new(facts: &'a Facts<'a>, promise: Promise, order: &[TransactionId]) -> Self {
         let transactions = facts.counts.len() as u32;
         let constraints = (0..transactions).map(|one| Constraints {
@@ -152,8 +157,9 @@ impl<'a> Schedule<'a> {
             }
     }
 
-    /// Runs the events in their order, up to the next commit that comes too early: the version that it replaces is still to be
-    /// read, or at snapshot isolation was committed after its start. Returns both versions, or `None` at the end.
+    /// Runs the events in their order, up to the next commit that comes too early: the version that
+    /// it replaces is still to be read, or at snapshot isolation was committed after its start.
+    /// Returns both versions, or `None` at the end.
     pub(super) fn next_clash(&mut self) -> Option<Pair> {
         while let Some(&event) = self.at.get(self.cursor) {
             self.steps += 1;
@@ -191,7 +197,8 @@ impl<'a> Schedule<'a> {
         by_reads.max(written.saturating_sub(self.place[self.overwrite(target)]))
     }
 
-    /// Adds the edges that follow from the order of two versions, or returns a cycle that one of them would close.
+    /// Adds the edges that follow from the order of two versions, or returns a cycle that one of
+    /// them would close.
     pub(super) fn link(&mut self, pair: Pair, basis: Basis) -> Result<(), Vec<Step>> {
         let (first, later) = (pair.first.0, pair.later.0);
         let target = self
@@ -227,7 +234,8 @@ impl<'a> Schedule<'a> {
         self.later[pair.first].retain(|(later, _)| *later != pair.later);
     }
 
-    /// Puts a transaction behind those that it read from and the one before it in its session, or returns a cycle.
+    /// Puts a transaction behind those that it read from and the one before it in its session, or
+    /// returns a cycle.
     pub(super) fn put_behind_its_causes(
         &mut self,
         transaction: TransactionId,
@@ -289,8 +297,9 @@ impl<'a> Schedule<'a> {
         Ok(())
     }
 
-    /// Returns the events up to the place `last` that depend on the event at `first`, in order. Fails with the first source among
-    /// them. One pass finds the cheapest paths, since only edges that point forwards count.
+    /// Returns the events up to the place `last` that depend on the event at `first`, in order.
+    /// Fails with the first source among them. One pass finds the cheapest paths, since only edges
+    /// that point forwards count.
     fn descendants(&mut self, first: usize, last: usize) -> Result<Vec<Event>, Event> {
         let target = self.at[first];
         self.reached[target] = Reached {
@@ -390,7 +399,8 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    /// Notes a path to an event, unless a cheaper one is known. An edge that points backwards has not been added yet.
+    /// Notes a path to an event, unless a cheaper one is known. An edge that points backwards has
+    /// not been added yet.
     fn reach(&mut self, from: Event, to: Event, cost: u32, why: Option<Why>) {
         self.steps += 1;
         let (known, scan) = (&mut self.reached[to], self.scan);

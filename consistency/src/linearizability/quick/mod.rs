@@ -1,7 +1,8 @@
 //! Fast checks of linearizability for common objects.
 //!
-//! The general search can take exponential time, too much for a history of a million operations. If every value is written
-//! **once**, each read shows which write it saw. For common objects that is enough to decide in `n log n` time:
+//! The general search can take exponential time, too much for a history of a million operations. If
+//! every value is written **once**, each read shows which write it saw. For common objects that is
+//! enough to decide in `n log n` time:
 //!
 //! | object | function | time | values may repeat |
 //! |---|---|---|---|
@@ -11,9 +12,10 @@
 //! | stack, last in, first out | [`stack`] | n log n | if they were not taken |
 //! | priority queue, smallest first | [`priority_queue`] | n log n | if they were not taken |
 //!
-//! An answer is exact, or it is [`Quick::Unsuited`], and then [`check`](crate::check) searches. It comes with evidence: a
-//! valid order, or a few operations that contradict each other. So write unique values in your tests, such as the number of
-//! the client and a counter. This makes the difference between milliseconds and never.
+//! An answer is exact, or it is [`Quick::Unsuited`], and then [`check`](crate::check) searches. It
+//! comes with evidence: a valid order, or a few operations that contradict each other. So write
+//! unique values in your tests, such as the number of the client and a counter. This makes the
+//! difference between milliseconds and never.
 //!
 //! # For a model of your own
 //!
@@ -53,14 +55,15 @@
 //!
 //! # Operations of unknown outcome
 //!
-//! These operations may take effect at any time after their call, or never. A write of unknown outcome took effect if its
-//! value was read. Otherwise it can be left out: an order that is valid with it is also valid without it. A read of unknown
-//! outcome says nothing.
+//! These operations may take effect at any time after their call, or never. A write of unknown
+//! outcome took effect if its value was read. Otherwise it can be left out: an order that is valid
+//! with it is also valid without it. A read of unknown outcome says nothing.
 //!
-//! A **take** of unknown outcome is the hard case, because it is not known which value it took. If the other operations are
-//! valid without it, or invalid whatever it took, the answer is exact. Otherwise the algorithm guesses: the takes, in the
-//! order of their calls, get the values that block the others first. This finds an order for most histories that have one.
-//! If it does not, the answer is [`Quick::Unsuited`].
+//! A **take** of unknown outcome is the hard case, because it is not known which value it took. If
+//! the other operations are valid without it, or invalid whatever it took, the answer is exact.
+//! Otherwise the algorithm guesses: the takes, in the order of their calls, get the values that
+//! block the others first. This finds an order for most histories that have one. If it does not,
+//! the answer is [`Quick::Unsuited`].
 
 mod container;
 mod register;
@@ -90,13 +93,16 @@ const MOST: usize = (u32::MAX / 4) as usize;
 /// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Quick {
-    /// The algorithm cannot decide, for example because a value was written twice. Use the general search.
+    /// The algorithm cannot decide, for example because a value was written twice. Use the general
+    /// search.
     Unsuited,
-    /// A valid order, as positions in the history: all answered operations, and those of unknown outcome that took effect.
+    /// A valid order, as positions in the history: all answered operations, and those of unknown
+    /// outcome that took effect.
     Holds(Vec<usize>),
     /// There is no valid order.
     Violated {
-        /// Operations that contradict each other, whatever the others did, as positions in the history.
+        /// Operations that contradict each other, whatever the others did, as positions in the
+        /// history.
         kept: Vec<usize>,
     },
 }

@@ -1,15 +1,17 @@
 //! Decides a set with insert, remove and contains.
 //!
-//! The values of a set are independent, so each is decided separately. A value has two states, present or absent. An
-//! operation **turns** the state (a successful insert or remove) or **reads** it (all others).
+//! The values of a set are independent, so each is decided separately. A value has two states,
+//! present or absent. An operation **turns** the state (a successful insert or remove) or **reads**
+//! it (all others).
 //!
-//! The algorithm goes through time and places operations as late as possible. A read is placed as soon as the state matches,
-//! a turn only when an operation that returns now needs it. Waiting never hurts, because any number of turns fits into one
-//! moment. If several turns are possible, the algorithm takes the one that returns first, and one of unknown outcome only if
-//! there is no other. Values need not be unique.
+//! The algorithm goes through time and places operations as late as possible. A read is placed as
+//! soon as the state matches, a turn only when an operation that returns now needs it. Waiting
+//! never hurts, because any number of turns fits into one moment. If several turns are possible,
+//! the algorithm takes the one that returns first, and one of unknown outcome only if there is no
+//! other. Values need not be unique.
 //!
-//! Abdulla, Grahn, Jonsson, Krishna and Mishra ("Efficient Linearizability Monitoring", 2025) decide sets in linear time
-//! after sorting. This is a different algorithm.
+//! Abdulla, Grahn, Jonsson, Krishna and Mishra ("Efficient Linearizability Monitoring", 2025)
+//! decide sets in linear time after sorting. This is a different algorithm.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -168,7 +170,8 @@ impl Element {
         }
     }
 
-    /// Places an operation that returns now, and everything that it needs. Returns `false` if that is impossible.
+    /// Places an operation that returns now, and everything that it needs. Returns `false` if that
+    /// is impossible.
     fn force(&mut self, step: &Step, at: u32, order: &mut Vec<u32>) -> bool {
         if step.needs != self.there && !self.turn(None, order) {
             return false;
@@ -203,7 +206,8 @@ impl Step {
     }
 }
 
-/// Returns the operation that cannot be placed, with all earlier turns of its value, and the reads that matter.
+/// Returns the operation that cannot be placed, with all earlier turns of its value, and the reads
+/// that matter.
 fn evidence(steps: &[Step], stuck: u32) -> Vec<u32> {
     let get = |at: u32| steps.get(at as usize);
     let (value, end) = get(stuck).map_or((0, None), |step| (step.value, step.ret));
@@ -216,7 +220,8 @@ fn evidence(steps: &[Step], stuck: u32) -> Vec<u32> {
             (if is_kept { &mut kept } else { &mut reads }).push(at);
         }
     }
-    // Remove all reads, then halves, then quarters, as long as this takes less time than the check itself.
+    // Remove all reads, then halves, then quarters, as long as this takes less time than the check
+    // itself.
     let mut left = 4 * steps.len() + 1_000;
     let mut size = reads.len();
     while size > 0 {

@@ -9,7 +9,8 @@ use crate::model::{Unsuited, decide};
 use crate::quick::{self, RegisterAction, Timed};
 use crate::{Numbered, Quick};
 
-/// A value of the register. A delete writes the value `None`, which differs from the initial state of the register.
+/// A value of the register. A delete writes the value `None`, which differs from the initial state
+/// of the register.
 type Value<'a> = Option<&'a Bytes>;
 
 /// Ignores revisions, so an order in the answer may contradict them.
@@ -44,7 +45,8 @@ pub(super) fn as_register(operations: &[Numbered<'_, In, Out>]) -> Quick {
     })
 }
 
-/// Finds out whether each operation that found no value saw the initial state or a delete, and then decides the register.
+/// Finds out whether each operation that found no value saw the initial state or a delete, and then
+/// decides the register.
 fn with_deletes(mut operations: Vec<Timed<RegisterAction<Value<'_>>>>) -> Quick {
     let deletes = operations.iter().filter(|one| written(one) == Some(None));
     let Some(first_delete) = deletes.map(|one| one.call).min() else {
@@ -70,7 +72,8 @@ fn with_deletes(mut operations: Vec<Timed<RegisterAction<Value<'_>>>>) -> Quick 
                     *found = Some(None);
                     after_change.push((one.position, one.call));
                 } else if may_write && one.ret.is_none_or(|ret| first_delete <= ret) {
-                    // Both are possible. A read needs no choice here, because any order stays valid with the read in front.
+                    // Both are possible. A read needs no choice here, because any order stays valid
+                    // with the read in front.
                     return Quick::Unsuited;
                 }
             }

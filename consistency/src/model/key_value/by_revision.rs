@@ -7,11 +7,12 @@ use super::{Expected, KeyValue, KeyValueInput as In, KeyValueOutput as Out};
 use crate::linearizability::answer_of;
 use crate::{Model, Numbered, Operation, Outcome};
 
-/// The maximum number of reads that wait for their write. Each write tries them all, so more would take quadratic time.
+/// The maximum number of reads that wait for their write. Each write tries them all, so more would
+/// take quadratic time.
 const MOST_WAITING: usize = 4_096;
 
-/// Places the writes in the order of their revisions, and each read as early as possible. Returns `None` if a write has no
-/// revision, or this order is invalid.
+/// Places the writes in the order of their revisions, and each read as early as possible. Returns
+/// `None` if a write has no revision, or this order is invalid.
 pub(super) fn by_revision(operations: &[Numbered<'_, In, Out>]) -> Option<Vec<usize>> {
     let writes = writes(operations)?;
     // For each write, the first return of it and the later ones.
@@ -59,8 +60,9 @@ fn is_read(operation: &Operation<In, Out>) -> bool {
     answer_of(operation).is_some_and(|output| KeyValue.is_observation(&operation.input, output))
 }
 
-/// Returns the writes that took effect, sorted by revision. A write of unknown outcome took effect if its value was read
-/// with a revision that no other write has, or if a compare-and-set replaced its value.
+/// Returns the writes that took effect, sorted by revision. A write of unknown outcome took effect
+/// if its value was read with a revision that no other write has, or if a compare-and-set replaced
+/// its value.
 fn writes<'a>(operations: &[Numbered<'a, In, Out>]) -> Option<Vec<Numbered<'a, In, Out>>> {
     let mut writes = Vec::new();
     let mut unknown = BTreeMap::new();

@@ -16,23 +16,26 @@ use crate::{Numbered, Quick};
 use as_register::as_register;
 use by_revision::by_revision;
 
-/// A map of keys to values with get, put, delete, compare-and-set, and counters. Keys are independent.
+/// A map of keys to values with get, put, delete, compare-and-set, and counters. Keys are
+/// independent.
 ///
-/// **Revisions.** Stores like etcd and Quorate return a revision, a number that grows with every write of a key. Revisions
-/// are optional for each operation. Known revisions are checked: a write has a higher revision than all earlier writes of
-/// its key, and a read returns the revision of the write that it saw. This finds more violations than values alone, because
-/// it distinguishes two writes of the same value. A delete of a key without a value may count as a write or not.
+/// **Revisions.** Stores like etcd and Quorate return a revision, a number that grows with every
+/// write of a key. Revisions are optional for each operation. Known revisions are checked: a write
+/// has a higher revision than all earlier writes of its key, and a read returns the revision of the
+/// write that it saw. This finds more violations than values alone, because it distinguishes two
+/// writes of the same value. A delete of a key without a value may count as a write or not.
 ///
-/// Unknown revisions are narrowed down by the others. The model also remembers for which revisions a compare-and-set has
-/// failed: the 16 lowest, until the next write of the key.
+/// Unknown revisions are narrowed down by the others. The model also remembers for which revisions
+/// a compare-and-set has failed: the 16 lowest, until the next write of the key.
 ///
 /// **Counters.** A key without a value counts as 0 for [`Increment`](KeyValueInput::Increment) and
-/// [`Count`](KeyValueInput::Count). [`Get`](KeyValueInput::Get) returns a counter as decimal text, and a value that is
-/// decimal text can be incremented. An increment of any other value, or one that overflows `i64`, cannot have succeeded.
+/// [`Count`](KeyValueInput::Count). [`Get`](KeyValueInput::Get) returns a counter as decimal text,
+/// and a value that is decimal text can be incremented. An increment of any other value, or one
+/// that overflows `i64`, cannot have succeeded.
 ///
-/// **Speed.** A key with many concurrent clients needs no search if its writes returned their revisions, or if its operations
-/// are those of a register whose values are written once: see [`quick`](crate::quick). A delete counts as a write of the
-/// value "none".
+/// **Speed.** A key with many concurrent clients needs no search if its writes returned their
+/// revisions, or if its operations are those of a register whose values are written once: see
+/// [`quick`](crate::quick). A delete counts as a write of the value "none".
 ///
 /// ```
 /// use bytes::Bytes;
@@ -73,10 +76,12 @@ pub enum KeyValueInput {
     Get { key: Bytes },
     /// Writes a value.
     Put { key: Bytes, value: Bytes },
-    /// Deletes a value. Deleting a key without a value succeeds too, and may or may not raise the revision.
+    /// Deletes a value. Deleting a key without a value succeeds too, and may or may not raise the
+    /// revision.
     Delete { key: Bytes },
-    /// Writes a value, or deletes it if `value` is `None`, if the key is as expected. If the key had no value and gets none,
-    /// the operation succeeds, and may or may not raise the revision, like a [`Delete`](Self::Delete).
+    /// Writes a value, or deletes it if `value` is `None`, if the key is as expected. If the key
+    /// had no value and gets none, the operation succeeds, and may or may not raise the revision,
+    /// like a [`Delete`](Self::Delete).
     CompareAndSet {
         key: Bytes,
         expected: Expected,
@@ -129,21 +134,22 @@ pub enum KeyValueOutput {
     Got {
         /// The value; `None` if the key has none.
         value: Option<Bytes>,
-        /// The revision of the last write. For a key without a value: the revision of the delete, or 0 if there was none or
-        /// the store does not keep it.
+        /// The revision of the last write. For a key without a value: the revision of the delete,
+        /// or 0 if there was none or the store does not keep it.
         revision: Option<u64>,
     },
     /// Answers [`KeyValueInput::Put`] and [`KeyValueInput::Delete`].
     Written {
-        /// The revision of the write. For a delete that does not count as a write: the revision that a get would return.
+        /// The revision of the write. For a delete that does not count as a write: the revision
+        /// that a get would return.
         revision: Option<u64>,
     },
     /// Answers [`KeyValueInput::CompareAndSet`].
     Swapped {
         /// Whether the condition held, and the value was written.
         swapped: bool,
-        /// The revision of the write. If the condition did not hold, or a key without a value got none: the revision that a
-        /// get would return.
+        /// The revision of the write. If the condition did not hold, or a key without a value got
+        /// none: the revision that a get would return.
         revision: Option<u64>,
     },
     /// Answers [`KeyValueInput::Increment`] and [`KeyValueInput::Count`].
@@ -239,7 +245,8 @@ impl KeyValueState {
         })
     }
 
-    /// Returns the state if the condition holds, and the state if it does not; `None` if that case is impossible.
+    /// Returns the state if the condition holds, and the state if it does not; `None` if that case
+    /// is impossible.
     fn compared(&self, expected: &Expected) -> (Option<Self>, Option<Self>) {
         let is_as_expected = match expected {
             Expected::Absent => self.content == Content::Absent,
@@ -336,8 +343,8 @@ impl Model for KeyValue {
                             other?.read(*revision)
                         }
                     }
-                    // If the condition may have held, assume that it did. Otherwise the operation would have changed
-                    // nothing, and the checker need not place it.
+                    // If the condition may have held, assume that it did. Otherwise the operation
+                    // would have changed nothing, and the checker need not place it.
                     (_, Some(matching)) => matching.written(content(), None),
                     (_, None) => other,
                 }
@@ -366,7 +373,8 @@ impl Model for KeyValue {
                 Some(alloc::vec![of(value.as_ref())])
             }
             (KeyValueInput::Put { value, .. }, _) => Some(alloc::vec![of(Some(value))]),
-            // Without the write before it, a delete finds no value, and then may return more revisions, not fewer.
+            // Without the write before it, a delete finds no value, and then may return more
+            // revisions, not fewer.
             (KeyValueInput::Delete { .. }, _) => Some(alloc::vec![of(None)]),
             (
                 KeyValueInput::CompareAndSet {
@@ -378,7 +386,8 @@ impl Model for KeyValue {
                 Expected::Value(old) => Some(alloc::vec![of(Some(old)), of(value.as_ref())]),
                 Expected::Present | Expected::Revision(_) => None,
             },
-            // A sum depends on all increments, and a failed condition on every value that the key may have held.
+            // A sum depends on all increments, and a failed condition on every value that the key
+            // may have held.
             _ => None,
         }
     }

@@ -7,8 +7,8 @@ use crate::model::hash_of;
 
 /// A sequence that grows at its end. Cloning copies a pointer, and clones are independent.
 ///
-/// Each link points to the previous link and to one far back, so that any position is found in logarithmic time (Myers, *An
-/// applicative random-access stack*, 1983).
+/// Each link points to the previous link and to one far back, so that any position is found in
+/// logarithmic time (Myers, *An applicative random-access stack*, 1983).
 pub(super) struct Chain<T>(Option<Arc<Link<T>>>);
 
 pub(super) struct Link<T> {

@@ -6,7 +6,8 @@ pub(super) const BASE: u64 = 0xD6E8_FEB8_6659_FD93;
 /// The inverse of [`BASE`] modulo 2^64.
 pub(super) const INVERSE: u64 = inverse(BASE);
 
-/// Uses Newton's method. Each round doubles the number of correct bits, and an odd number starts with 3.
+/// Uses Newton's method. Each round doubles the number of correct bits, and an odd number starts
+/// with 3.
 const fn inverse(of: u64) -> u64 {
     let mut inverse = of;
     let mut round = 0;

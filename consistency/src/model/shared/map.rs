@@ -10,8 +10,8 @@ use crate::model::hash_of;
 /// The maximum number of entries in a row. A larger map is a tree.
 const FEW: usize = 16;
 
-/// A persistent map. A change of a small map copies a row of pointers, which takes two allocations. A tree takes one for
-/// each level.
+/// A persistent map. A change of a small map copies a row of pointers, which takes two allocations.
+/// A tree takes one for each level.
 pub(in crate::model) enum Map<K, V> {
     Few(Row<K, V>),
     Many(Tree<K, V>),

@@ -1,7 +1,7 @@
 //! Data structures for states. Copies share their contents.
 //!
-//! The search keeps every state that it reaches. With these structures, a new state takes memory for the change only, a
-//! comparison skips shared parts, and hashes are stored.
+//! The search keeps every state that it reaches. With these structures, a new state takes memory
+//! for the change only, a comparison skips shared parts, and hashes are stored.
 
 mod chain;
 mod hash;

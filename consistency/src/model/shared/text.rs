@@ -7,8 +7,8 @@ use bytes::Bytes;
 use super::chain::Chain;
 use super::hash::BASE;
 
-/// A byte string that grows at its end. The time of an append depends only on the length of the new piece. The hash depends
-/// on the bytes, and not on where the pieces end.
+/// A byte string that grows at its end. The time of an append depends only on the length of the new
+/// piece. The hash depends on the bytes, and not on where the pieces end.
 #[derive(Clone)]
 pub(in crate::model) struct Text {
     /// No piece is empty.

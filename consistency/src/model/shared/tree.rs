@@ -6,10 +6,11 @@ use core::hash::{Hash, Hasher};
 
 use crate::model::hash_of;
 
-/// A persistent sorted map. Cloning copies a pointer. A change takes logarithmic time and memory, and shares the rest.
+/// A persistent sorted map. Cloning copies a pointer. A change takes logarithmic time and memory,
+/// and shares the rest.
 ///
-/// The tree is balanced by weight, with the factors 3 and 2 that Hirai and Yamamoto proved correct (*Balancing
-/// weight-balanced trees*, 2011).
+/// The tree is balanced by weight, with the factors 3 and 2 that Hirai and Yamamoto proved correct
+/// (*Balancing weight-balanced trees*, 2011).
 pub(in crate::model) struct Tree<K, V>(Option<Arc<Node<K, V>>>);
 
 struct Node<K, V> {
@@ -48,7 +49,8 @@ impl<K, V> Tree<K, V> {
 
     /// Returns the most memory that a change adds, in bytes, without what keys and values own.
     pub(in crate::model) fn change_bytes(&self) -> usize {
-        // A change copies a node on each level. The tree has at most 2.41 times log2 of its size levels.
+        // A change copies a node on each level. The tree has at most 2.41 times log2 of its size
+        // levels.
         let levels = (usize::BITS - self.len().leading_zeros()) as usize * 5 / 2 + 2;
         let counts = 2 * size_of::<usize>();
         levels * (size_of::<Node<K, V>>() + counts) + size_of::<Entry<K, V>>() + counts
@@ -218,8 +220,8 @@ impl<K, V> Clone for Tree<K, V> {
 }
 
 impl<K: PartialEq, V: PartialEq> Tree<K, V> {
-    /// Returns whether the trees are equal, if that can be decided without a walk: their sizes or hashes differ, or they
-    /// have the same shape. The recursion is as deep as the tree.
+    /// Returns whether the trees are equal, if that can be decided without a walk: their sizes or
+    /// hashes differ, or they have the same shape. The recursion is as deep as the tree.
     fn eq_in_shape(&self, other: &Self) -> Option<bool> {
         let (one, another) = match (&self.0, &other.0) {
             (None, None) => return Some(true),
@@ -261,7 +263,8 @@ impl<K: PartialEq, V: PartialEq> PartialEq for Tree<K, V> {
                     ours.0.pop();
                     theirs.0.pop();
                 }
-                // Split the larger subtree until both have the same size, or there are entries to compare.
+                // Split the larger subtree until both have the same size, or there are entries to
+                // compare.
                 (Some(one), Some(another)) if one.size < another.size => theirs.open(),
                 (Some(_), _) => ours.open(),
                 (None, Some(_)) => theirs.open(),

@@ -6,12 +6,14 @@ use super::hash::{BASE, INVERSE};
 
 /// A sequence that grows at its back and shrinks at both ends.
 ///
-/// Removing the front only makes the window shorter. So adding a value takes one allocation, and removing one takes none.
+/// Removing the front only makes the window shorter. So adding a value takes one allocation, and
+/// removing one takes none.
 pub(in crate::model) struct Window<T> {
     /// The window is the last `len` values.
     values: Chain<T>,
     len: usize,
-    /// The sum of the hashes of the values, each times [`BASE`] to the power of its distance from the back.
+    /// The sum of the hashes of the values, each times [`BASE`] to the power of its distance from
+    /// the back.
     hash: u64,
     /// [`BASE`] to the power of `len`.
     power: u64,
@@ -151,7 +153,8 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        /// Two windows with equal values are equal and have the same hash, whatever changes led to them.
+        /// Two windows with equal values are equal and have the same hash, whatever changes led to
+        /// them.
         #[test]
         fn behaves_like_a_deque(
             steps in prop::collection::vec((0..5_u8, 0..3_u8, any::<prop::sample::Index>()), 0..40),

@@ -21,7 +21,8 @@ use super::{Indexes, Kept, Lineage};
 const VERSION: u8 = 1;
 
 impl Lineage {
-    /// Encodes the lineage, to be stored with the log and sent to followers. Equal lineages have equal bytes.
+    /// Encodes the lineage, to be stored with the log and sent to followers. Equal lineages have
+    /// equal bytes.
     ///
     /// ```
     /// use quorate_consistency::session::{Indexes, Lineage};
@@ -56,7 +57,8 @@ impl Lineage {
     ///
     /// # Errors
     ///
-    /// Fails if the bytes are not exactly what [`to_bytes`](Self::to_bytes) writes for some valid lineage.
+    /// Fails if the bytes are not exactly what [`to_bytes`](Self::to_bytes) writes for some valid
+    /// lineage.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LineageBytesError> {
         let reader = &mut Reader::new(bytes);
         let version = reader.u8()?;

@@ -11,14 +11,15 @@ use thiserror::Error;
 
 use super::Position;
 
-/// The history of a shard's log: how its earlier epochs ended, and what it took over from shards that were split or
-/// merged.
+/// The history of a shard's log: how its earlier epochs ended, and what it took over from shards
+/// that were split or merged.
 ///
-/// Suppose a session has seen index 17 of epoch 0, and then a lagging replica took over in epoch 1. Two numbers cannot
-/// tell whether index 17 survived. It did if epoch 1 began after it, and was lost if epoch 1 began before it.
-/// PostgreSQL stores this in a timeline history file, Kafka in a leader epoch cache. A replica stores a lineage with
-/// its log, [as bytes](Self::to_bytes), and [admits](super::Session::admit_by) sessions by it. What the lineage does
-/// not know is reported as unknown, and never as present.
+/// Suppose a session has seen index 17 of epoch 0, and then a lagging replica took over in epoch 1.
+/// Two numbers cannot tell whether index 17 survived. It did if epoch 1 began after it, and was
+/// lost if epoch 1 began before it. PostgreSQL stores this in a timeline history file, Kafka in a
+/// leader epoch cache. A replica stores a lineage with its log, [as bytes](Self::to_bytes), and
+/// [admits](super::Session::admit_by) sessions by it. What the lineage does not know is reported as
+/// unknown, and never as present.
 ///
 /// | Event | Call | Indexes |
 /// |---|---|---|
@@ -51,7 +52,8 @@ pub struct Lineage {
     epoch: u64,
     /// For each earlier log, by shard and epoch, how much of it this log has.
     origins: BTreeMap<(u64, u64), Kept>,
-    /// The other shards that this log comes from, each with the first epoch of which this log has no entries.
+    /// The other shards that this log comes from, each with the first epoch of which this log has
+    /// no entries.
     ancestors: BTreeMap<u64, u64>,
 }
 
@@ -96,7 +98,8 @@ pub enum Placed {
         /// The last index of the earlier log that was kept.
         kept: u64,
     },
-    /// The position belongs to a log that this one took nothing from. So nothing of it is missing here.
+    /// The position belongs to a log that this one took nothing from. So nothing of it is missing
+    /// here.
     Apart,
     /// The lineage should know the position, but was never told or has forgotten.
     Unknown,
@@ -123,8 +126,8 @@ impl Kept {
 }
 
 impl Lineage {
-    /// The maximum number of earlier logs, and of other shards, that a lineage remembers. A shard that fails over more
-    /// often must [`forget`](Self::forget) the oldest.
+    /// The maximum number of earlier logs, and of other shards, that a lineage remembers. A shard
+    /// that fails over more often must [`forget`](Self::forget) the oldest.
     pub const MAX_ORIGINS: usize = 256;
 
     /// A log without a history.
@@ -139,13 +142,14 @@ impl Lineage {
 
     /// Begins a new epoch with everything up to index `kept`, and nothing after it.
     ///
-    /// **No other node** may ever have led the shard in this epoch, not even for a moment. Use a number from whoever
-    /// elects the leader, such as the term of an election or the fencing token of a lease.
+    /// **No other node** may ever have led the shard in this epoch, not even for a moment. Use a
+    /// number from whoever elects the leader, such as the term of an election or the fencing token
+    /// of a lease.
     ///
     /// # Errors
     ///
-    /// Fails if `epoch` is not above the current one, or if there are already [`MAX_ORIGINS`](Self::MAX_ORIGINS)
-    /// origins. The lineage is then unchanged.
+    /// Fails if `epoch` is not above the current one, or if there are already
+    /// [`MAX_ORIGINS`](Self::MAX_ORIGINS) origins. The lineage is then unchanged.
     pub fn failover(
         &mut self,
         epoch: u64,
@@ -176,16 +180,17 @@ impl Lineage {
         Ok(())
     }
 
-    /// The log of a shard that begins with the data of its parents, each up to an index. A split gives one parent
-    /// several heirs. A merge gives several parents one heir.
+    /// The log of a shard that begins with the data of its parents, each up to an index. A split
+    /// gives one parent several heirs. A merge gives several parents one heir.
     ///
-    /// The heir can have a new shard number or that of a parent. Give all heirs of a split the same epoch. It must be
-    /// above every epoch in which a parent ever had a leader.
+    /// The heir can have a new shard number or that of a parent. Give all heirs of a split the same
+    /// epoch. It must be above every epoch in which a parent ever had a leader.
     ///
     /// # Errors
     ///
-    /// Fails if `epoch` is not above those of all parents, if `shard` is the number of a shard that ended before them,
-    /// or if there would be more than [`MAX_ORIGINS`](Self::MAX_ORIGINS) origins.
+    /// Fails if `epoch` is not above those of all parents, if `shard` is the number of a shard that
+    /// ended before them, or if there would be more than [`MAX_ORIGINS`](Self::MAX_ORIGINS)
+    /// origins.
     pub fn heir(shard: u64, epoch: u64, parents: &[(&Self, u64)]) -> Result<Self, LineageError> {
         let mut heir = Self::new(shard, epoch);
         for &(parent, kept) in parents {
@@ -250,13 +255,14 @@ impl Lineage {
         }
     }
 
-    /// Forgets how an earlier epoch ended, to make room. Its positions then become [`Placed::Unknown`].
+    /// Forgets how an earlier epoch ended, to make room. Its positions then become
+    /// [`Placed::Unknown`].
     pub fn forget(&mut self, shard: u64, epoch: u64) {
         self.origins.remove(&(shard, epoch));
     }
 
-    /// Forgets an ancestor, to make room. Positions of that shard then become [`Placed::Apart`], so they are no longer
-    /// required.
+    /// Forgets an ancestor, to make room. Positions of that shard then become [`Placed::Apart`], so
+    /// they are no longer required.
     ///
     /// Call this only after all tokens have expired that were issued before the split or merge.
     pub fn disown(&mut self, shard: u64) {
@@ -274,8 +280,8 @@ impl Lineage {
         self.epoch
     }
 
-    /// The other shards that this log comes from, each with the first epoch of which this log has no entries: the epoch in
-    /// which an heir of that shard began.
+    /// The other shards that this log comes from, each with the first epoch of which this log has
+    /// no entries: the epoch in which an heir of that shard began.
     pub fn ancestors(&self) -> impl Iterator<Item = (u64, u64)> {
         self.ancestors.iter().map(|(&shard, &end)| (shard, end))
     }

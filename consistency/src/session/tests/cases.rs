@@ -31,7 +31,8 @@ fn a_second_failover_also_cuts_the_first_epoch() {
     assert_eq!(session.admit_by(Op::Read, &restored, 0), Admit::Serve);
 }
 
-/// If the answer were `EpochChanged`, the application could forget writes that a current replica has.
+/// If the answer were `EpochChanged`, the application could forget writes that a current replica
+/// has.
 #[test]
 fn a_replica_in_an_earlier_epoch_redirects() {
     let mut session = Session::default();
@@ -313,14 +314,16 @@ fn malformed_lineages_are_refused() {
         (&[2, 0, 0, 0, 0], Version { found: 2 }),
         // Extra bytes.
         (&[1, 0, 0, 0, 0, 0], NotALineage),
-        // Ancestors: the shard itself, one that ends after the current epoch, and one that ends in epoch 0.
+        // Ancestors: the shard itself, one that ends after the current epoch, and one that ends in
+        // epoch 0.
         (&[1, 0, 3, 1, 0, 1, 0], NotALineage),
         (&[1, 0, 3, 1, 5, 4, 0], NotALineage),
         (&[1, 0, 3, 1, 5, 0, 0], NotALineage),
         // Duplicates.
         (&[1, 0, 3, 2, 5, 1, 5, 1, 0], NotALineage),
         (&[1, 0, 3, 0, 2, 0, 1, 9, 1, 0, 1, 9, 1], NotALineage),
-        // Origins: the current epoch, a shard that is no ancestor, and an epoch after the ancestor ended.
+        // Origins: the current epoch, a shard that is no ancestor, and an epoch after the ancestor
+        // ended.
         (&[1, 0, 3, 0, 1, 0, 3, 9, 1], NotALineage),
         (&[1, 0, 3, 0, 1, 5, 1, 9, 1], NotALineage),
         (&[1, 0, 3, 1, 5, 1, 1, 5, 1, 9, 1], NotALineage),
@@ -515,8 +518,8 @@ fn golden_bytes() {
     // Written up to 300, which is 281 above the read index 19.
     let more = [2, 2, 0, 4, 0, 4, 0xD8, 4, 0x98, 2];
     check(session.token(), &more, "2.AgAEAATYBJgC");
-    // In another shard, 298 is 2 below 300. Epoch 17 is 16 above the next possible epoch 1, and the head holds at most
-    // 15.
+    // In another shard, 298 is 2 below 300. Epoch 17 is 16 above the next possible epoch 1, and the
+    // head holds at most 15.
     session.observe_read(3, 298);
     session.observe_read(3, Position::new(17, 298));
     let two = [2, 2, 0, 8, 0, 4, 0xD8, 4, 0x98, 2, 2, 9, 3, 0xF1, 1, 0];

@@ -1,5 +1,5 @@
-//! Clients use random replicas of a store with failovers, splits and merges. An oracle knows every write that each
-//! session has seen, and checks each decision.
+//! Clients use random replicas of a store with failovers, splits and merges. An oracle knows every
+//! write that each session has seen, and checks each decision.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -60,7 +60,8 @@ struct Client {
     session: Session,
     reads: Ids,
     writes: Ids,
-    /// Shards for which the client called `forget`. It may use them again after it has seen their heirs.
+    /// Shards for which the client called `forget`. It may use them again after it has seen their
+    /// heirs.
     gave_up: BTreeSet<(u64, u64)>,
     /// Whether the token may have entries under another epoch than the oracle.
     has_followed: bool,
@@ -174,7 +175,8 @@ impl Run {
                 return Ok(());
             }
             (false, _) => {
-                // An heir checks everything that was seen of its parents, also for keys that it does not have.
+                // An heir checks everything that was seen of its parents, also for keys that it
+                // does not have.
                 let counts = |log: &Log| overlaps(log) || world.concerns(log, replica);
                 let missing = client.missing(op, replica, service, counts);
                 // The newest replica knows all of its ancestors, unless it has forgotten them.

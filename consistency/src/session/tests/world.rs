@@ -1,5 +1,5 @@
-//! A simulated store whose shards fail over, lose the ends of their logs, split and merge. It records which writes each
-//! replica has.
+//! A simulated store whose shards fail over, lose the ends of their logs, split and merge. It
+//! records which writes each replica has.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -168,15 +168,15 @@ impl World {
         self.keys[log] & self.keys[&replica.in_log()] != 0
     }
 
-    /// Whether a replica should know what happened to a log: it belongs to the replica's shard or an ancestor, and did
-    /// not begin with a split or merge that the replica was not part of.
+    /// Whether a replica should know what happened to a log: it belongs to the replica's shard or
+    /// an ancestor, and did not begin with a split or merge that the replica was not part of.
     pub(super) fn concerns(&self, log: &Log, replica: &Replica) -> bool {
         let is_apart = |heir: &Log| self.heirs.contains(heir) && !replica.past.contains(heir);
         replica.past.iter().any(|past| past.0 == log.0) && !self.pasts[log].iter().any(is_apart)
     }
 
-    /// A position that every replica of a shard has. `None` if the replicas are in different epochs, or if the shard
-    /// has heirs, which may have taken over less.
+    /// A position that every replica of a shard has. `None` if the replicas are in different
+    /// epochs, or if the shard has heirs, which may have taken over less.
     pub(super) fn stable(&self, shard: u64) -> Option<Position> {
         let groups = self.groups.iter().filter(|group| group.shard == shard);
         let replicas = || groups.clone().flat_map(|group| &group.replicas);
@@ -209,8 +209,9 @@ impl World {
                 let common = both.take_while(|(ours, theirs)| ours == theirs).count();
                 follower.log.truncate(common);
             } else {
-                // The indexes differ, but the follower keeps the beginning of the new log if it has those writes. `Token::drop_stable`
-                // relies on this: no replica loses a write that all replicas had.
+                // The indexes differ, but the follower keeps the beginning of the new log if it has
+                // those writes. `Token::drop_stable` relies on this: no replica loses a write that
+                // all replicas had.
                 let kept = leader.log.iter().take_while(|&&id| follower.has(id));
                 follower.log = kept.copied().collect();
             }

@@ -20,8 +20,9 @@
 //! | 3 | another epoch follows |
 //! | 4–7 | the epoch, or its distance to the previous one minus 1. 15 means 15 plus a varint that follows |
 //!
-//! Then comes the higher index, as a zigzag varint of its difference to the previous higher index in this service
-//! (0 before the first). With 3 and 4, a varint follows: the distance to the lower index, minus 1 with 4.
+//! Then comes the higher index, as a zigzag varint of its difference to the previous higher index
+//! in this service (0 before the first). With 3 and 4, a varint follows: the distance to the lower
+//! index, minus 1 with 4.
 //!
 //! A varint is LEB128 in its shortest form. Each token has exactly one encoding.
 
@@ -49,7 +50,8 @@ const ANOTHER_EPOCH: u8 = 8;
 const FAR: u64 = 15;
 
 impl Token {
-    /// The length of the longest encoding. [`from_bytes`](Self::from_bytes) refuses longer input without reading it.
+    /// The length of the longest encoding. [`from_bytes`](Self::from_bytes) refuses longer input
+    /// without reading it.
     pub const MAX_BYTES: usize = 1 + MAX_VARINT_BYTES + Self::MAX_ENTRIES * MAX_ENTRY_BYTES;
 
     /// Encodes the token. Equal tokens have equal bytes.
@@ -77,8 +79,8 @@ impl Token {
     ///
     /// # Errors
     ///
-    /// Fails if the bytes are not exactly what [`to_bytes`](Self::to_bytes) writes. Memory is only allocated for
-    /// entries that are present, never for a count that the bytes claim.
+    /// Fails if the bytes are not exactly what [`to_bytes`](Self::to_bytes) writes. Memory is only
+    /// allocated for entries that are present, never for a count that the bytes claim.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, TokenError> {
         if bytes.len() > Self::MAX_BYTES {
             return Err(TokenError::TooLong {

@@ -51,14 +51,16 @@ impl Token {
 
     /// Shrinks the [encoded](Self::to_bytes) token to at most `bytes` bytes.
     ///
-    /// The token may then require more than the session saw, and never less. Shards lose their own entries, those with
-    /// the lowest indexes first, and share one entry with the highest index among them. If that is not enough, whole
-    /// services become unknown: only a replica that is certain to be current can then serve the session.
+    /// The token may then require more than the session saw, and never less. Shards lose their own
+    /// entries, those with the lowest indexes first, and share one entry with the highest index
+    /// among them. If that is not enough, whole services become unknown: only a replica that is
+    /// certain to be current can then serve the session.
     ///
     /// Limits below [`MIN_BYTES`](Self::MIN_BYTES) count as `MIN_BYTES`.
     ///
-    /// If the indexes of your shards are unrelated, a quiet shard may never reach the shared index. Limit how long a
-    /// session waits, and serve a linearizable read after that. Coarsening works best if indexes are timestamps.
+    /// If the indexes of your shards are unrelated, a quiet shard may never reach the shared index.
+    /// Limit how long a session waits, and serve a linearizable read after that. Coarsening works
+    /// best if indexes are timestamps.
     pub fn fit(&mut self, bytes: usize) -> Coarsened {
         self.coarsen(&|token| token.to_bytes().len() <= bytes.max(Self::MIN_BYTES))
     }
@@ -133,7 +135,8 @@ impl Token {
 
     /// The listed shards, from the lowest position to the highest.
     ///
-    /// Shards of a service whose unlisted shards are unknown come last: without its entry, such a shard is unknown too.
+    /// Shards of a service whose unlisted shards are unknown come last: without its entry, such a
+    /// shard is unknown too.
     fn shards_from_lowest(&self) -> Vec<(u64, u64)> {
         let mut sorted = Vec::new();
         for (&id, service) in &self.services {
@@ -161,8 +164,8 @@ impl Token {
     }
 }
 
-/// Finds the lowest number from 0 to `most` for which `attempt` succeeds, and its result. If a number succeeds, all
-/// higher ones must succeed too.
+/// Finds the lowest number from 0 to `most` for which `attempt` succeeds, and its result. If a
+/// number succeeds, all higher ones must succeed too.
 fn least<T>(most: usize, attempt: impl Fn(usize) -> Option<T>) -> Option<(usize, T)> {
     let mut found = (most, attempt(most)?);
     let mut low = 0;

@@ -21,44 +21,46 @@ use self::seen::{Seen, SeenByEpoch};
 use self::service::{Service, Unlisted};
 use super::{Guarantees, Position};
 
-/// How far a session has read and written in each shard. The token travels with every request and comes back with every
-/// answer.
+/// How far a session has read and written in each shard. The token travels with every request and
+/// comes back with every answer.
 ///
-/// A [`Session`](super::Session) keeps one and decides with it. Elsewhere, treat a token as opaque: forward it, merge
-/// it or shrink it.
+/// A [`Session`](super::Session) keeps one and decides with it. Elsewhere, treat a token as opaque:
+/// forward it, merge it or shrink it.
 ///
-/// A **service** is a number that distinguishes stores whose shards have the same numbers. Clients of a single store
-/// use 0. A session that uses several services carries one token for all of them, and each service reads only its own
-/// entries.
+/// A **service** is a number that distinguishes stores whose shards have the same numbers. Clients
+/// of a single store use 0. A session that uses several services carries one token for all of them,
+/// and each service reads only its own entries.
 ///
 /// # Merging
 ///
-/// [`merge`](Self::merge) keeps the higher index for each shard and epoch. It is commutative, associative and
-/// idempotent (tokens are a join semilattice). So the connections of one client can update their own copies and merge
-/// them in any order. Whoever merges another session's token sees at least what that session saw.
+/// [`merge`](Self::merge) keeps the higher index for each shard and epoch. It is commutative,
+/// associative and idempotent (tokens are a join semilattice). So the connections of one client can
+/// update their own copies and merge them in any order. Whoever merges another session's token sees
+/// at least what that session saw.
 ///
 /// # Size
 ///
-/// A token has one entry for each shard that the session used. The number of replicas and regions does not matter. With
-/// indexes up to a million, and writes to one shard in four:
+/// A token has one entry for each shard that the session used. The number of replicas and regions
+/// does not matter. With indexes up to a million, and writes to one shard in four:
 ///
 /// | Shards | 1 | 10 | 100 | 1,000 |
 /// |---|---|---|---|---|
 /// | bytes | 10 | 57 | 528 | 5,237 |
 /// | characters, as text | 14 | 77 | 705 | 6,984 |
 ///
-/// Timestamps also work as indexes: those of one busy minute, in nanoseconds, take at most 8 bytes for each shard.
-/// There are three ways to keep a token small:
+/// Timestamps also work as indexes: those of one busy minute, in nanoseconds, take at most 8 bytes
+/// for each shard. There are three ways to keep a token small:
 ///
 /// - [`drop_stable`](Self::drop_stable) removes entries that every replica has reached.
 /// - [`Session::follow`](super::Session::follow) merges the entries of ended epochs into one.
-/// - [`fit`](Self::fit) shrinks the token to a size limit. The token may then require more than the session saw, so
-///   that a replica waits unnecessarily. It never requires less.
+/// - [`fit`](Self::fit) shrinks the token to a size limit. The token may then require more than the
+///   session saw, so that a replica waits unnecessarily. It never requires less.
 ///
 /// # Trust
 ///
-/// Clients can forge a token that is not [sealed](SealedToken). A forged token makes the forger's own reads stale, or
-/// makes them wait. Limit how long a request waits, and do not let it hold resources that others need.
+/// Clients can forge a token that is not [sealed](SealedToken). A forged token makes the forger's
+/// own reads stale, or makes them wait. Limit how long a request waits, and do not let it hold
+/// resources that others need.
 ///
 /// ```
 /// use quorate_consistency::session::{Session, Token};
@@ -82,13 +84,14 @@ use super::{Guarantees, Position};
 pub struct Token {
     /// The services that differ from `default_service`.
     services: BTreeMap<u64, Service>,
-    /// Whether the session may have seen anything of the unlisted services. Otherwise it has seen nothing of them.
+    /// Whether the session may have seen anything of the unlisted services. Otherwise it has seen
+    /// nothing of them.
     others_unknown: bool,
 }
 
 impl Token {
-    /// The maximum number of entries, over all services, shards and epochs. If a session observes more, its token is
-    /// [coarsened](Self::is_coarsened).
+    /// The maximum number of entries, over all services, shards and epochs. If a session observes
+    /// more, its token is [coarsened](Self::is_coarsened).
     pub const MAX_ENTRIES: usize = 1_024;
 
     /// The token of a session that has seen nothing.
@@ -103,8 +106,8 @@ impl Token {
     ///
     /// # Errors
     ///
-    /// Fails if the result would have more than [`MAX_ENTRIES`](Self::MAX_ENTRIES) entries. The token is then
-    /// unchanged.
+    /// Fails if the result would have more than [`MAX_ENTRIES`](Self::MAX_ENTRIES) entries. The
+    /// token is then unchanged.
     pub fn merge(&mut self, other: &Self) -> Result<(), MergeError> {
         if self.entries().saturating_add(other.entries()) <= Self::MAX_ENTRIES {
             self.join(other);
@@ -120,13 +123,15 @@ impl Token {
         Ok(())
     }
 
-    /// Removes everything up to a position that **every** replica of the shard has applied, because no replica can miss
-    /// it.
+    /// Removes everything up to a position that **every** replica of the shard has applied, because
+    /// no replica can miss it.
     ///
-    /// Count all replicas that a session may ever ask: also those that are disconnected and have not heard of the
-    /// epoch, and those of the shard's heirs if it was split or merged. Entries of other epochs stay.
+    /// Count all replicas that a session may ever ask: also those that are disconnected and have
+    /// not heard of the epoch, and those of the shard's heirs if it was split or merged. Entries of
+    /// other epochs stay.
     ///
-    /// A replica that rebuilds its state later must not serve sessions until it has applied this position again.
+    /// A replica that rebuilds its state later must not serve sessions until it has applied this
+    /// position again.
     ///
     /// ```
     /// use quorate_consistency::session::Session;
@@ -150,8 +155,9 @@ impl Token {
         self.enforce_limit();
     }
 
-    /// Like [`drop_stable`](Self::drop_stable), for all shards of a service. Use it if a position means the same in
-    /// every shard, such as a global timestamp. It can make a coarsened token exact again.
+    /// Like [`drop_stable`](Self::drop_stable), for all shards of a service. Use it if a position
+    /// means the same in every shard, such as a global timestamp. It can make a coarsened token
+    /// exact again.
     pub fn drop_stable_everywhere(&mut self, service: u64, stable: Position) {
         self.update(service, |service| {
             for seen in service.shards.values_mut() {
@@ -177,8 +183,8 @@ impl Token {
             .sum()
     }
 
-    /// Whether the token may require more than the session saw, because it was [shrunk](Self::fit) or had more than
-    /// [`MAX_ENTRIES`](Self::MAX_ENTRIES) entries.
+    /// Whether the token may require more than the session saw, because it was [shrunk](Self::fit)
+    /// or had more than [`MAX_ENTRIES`](Self::MAX_ENTRIES) entries.
     pub fn is_coarsened(&self) -> bool {
         let exact = Unlisted::default();
         let mut services = self.services.values();
@@ -232,8 +238,9 @@ impl Token {
         self.enforce_limit();
     }
 
-    /// Adds what was seen of shard `from` to shard `to`, at the positions that `place` returns. Both can be the same
-    /// shard: then the new positions replace the old ones, except where `place` returns `None`.
+    /// Adds what was seen of shard `from` to shard `to`, at the positions that `place` returns.
+    /// Both can be the same shard: then the new positions replace the old ones, except where
+    /// `place` returns `None`.
     pub(super) fn carry(
         &mut self,
         service: u64,
@@ -247,7 +254,8 @@ impl Token {
             };
             let mut carried = SeenByEpoch::default();
             left.update(|epoch, seen| {
-                // The epoch may have ended between the read index and the written index, so each is placed alone.
+                // The epoch may have ended between the read index and the written index, so each is
+                // placed alone.
                 let mut carry = |index: Option<u64>, seen: fn(u64) -> Seen| {
                     let index = index?;
                     let Some(at) = place(Position { epoch, index }) else {
@@ -272,7 +280,8 @@ impl Token {
         self.enforce_limit();
     }
 
-    /// Coarsens the token if it has too many entries. It shrinks to three quarters, so that the next few entries fit.
+    /// Coarsens the token if it has too many entries. It shrinks to three quarters, so that the
+    /// next few entries fit.
     fn enforce_limit(&mut self) {
         if self.entries() > Self::MAX_ENTRIES {
             self.fit_entries(Self::MAX_ENTRIES / 4 * 3);
@@ -304,7 +313,8 @@ impl Token {
         self.drop_redundant();
     }
 
-    /// Removes services that say the same as an unlisted one, so that equal tokens have equal bytes.
+    /// Removes services that say the same as an unlisted one, so that equal tokens have equal
+    /// bytes.
     fn drop_redundant(&mut self) {
         let default = self.default_service();
         self.services.retain(|_, service| *service != default);

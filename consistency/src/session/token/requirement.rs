@@ -7,11 +7,11 @@ use super::seen::SeenByEpoch;
 use super::service::Unlisted;
 use crate::session::{Guarantees, Op, Position};
 
-/// The positions that a replica must have applied before it runs an operation of a session. Returned by
-/// [`Session::requirement`](crate::session::Session::requirement).
+/// The positions that a replica must have applied before it runs an operation of a session.
+/// Returned by [`Session::requirement`](crate::session::Session::requirement).
 ///
-/// Use it to choose a replica, or to say in an error what was missing. To decide whether a replica may serve the
-/// session, call [`admit`](crate::session::Session::admit).
+/// Use it to choose a replica, or to say in an error what was missing. To decide whether a replica
+/// may serve the session, call [`admit`](crate::session::Session::admit).
 ///
 /// ```
 /// use quorate_consistency::session::{Op, Position, Session};
@@ -82,20 +82,20 @@ impl<'a> Requirement<'a> {
         }
     }
 
-    /// Whether the token no longer knows what the session saw, because it was [shrunk](Token::fit) too far. Only a
-    /// replica that is certain to be current meets the requirement.
+    /// Whether the token no longer knows what the session saw, because it was [shrunk](Token::fit)
+    /// too far. Only a replica that is certain to be current meets the requirement.
     pub const fn is_anything(self) -> bool {
         matches!(self.required, Required::Unknown)
     }
 
-    /// Whether this may be more than the session saw, because the shard lost its own entry when the token was
-    /// [shrunk](Token::fit).
+    /// Whether this may be more than the session saw, because the shard lost its own entry when the
+    /// token was [shrunk](Token::fit).
     pub const fn is_coarse(self) -> bool {
         self.coarse
     }
 
-    /// The positions that the replica must have applied: one for each epoch that the session has seen. Usually that is
-    /// one.
+    /// The positions that the replica must have applied: one for each epoch that the session has
+    /// seen. Usually that is one.
     pub fn positions(self) -> impl Iterator<Item = Position> + 'a {
         let seen = match self.required {
             Required::Seen(seen) => Some(seen),

@@ -12,16 +12,16 @@ use super::text::{PREFIX, decode, other_version};
 use super::{Token, TokenError};
 use crate::base64url;
 
-/// Signs tokens, so that a service recognizes those that it issued. Use a message authentication code from a crate that
-/// you trust, such as HMAC-SHA-256.
+/// Signs tokens, so that a service recognizes those that it issued. Use a message authentication
+/// code from a crate that you trust, such as HMAC-SHA-256.
 ///
 /// Quorate has no cryptography of its own. An implementation must take care of three things:
 ///
-/// - [`verify`](Self::verify) compares **in constant time**. Use the `verify` method of the MAC's crate: a comparison
-///   that stops at the first wrong byte helps an attacker to guess the tag.
+/// - [`verify`](Self::verify) compares **in constant time**. Use the `verify` method of the MAC's
+///   crate: a comparison that stops at the first wrong byte helps an attacker to guess the tag.
 /// - Keys can be rotated. Let the tag begin with a byte that identifies its key.
-/// - The MAC also covers whatever the token belongs to, such as the user's name. Otherwise one user can send another
-///   user's token.
+/// - The MAC also covers whatever the token belongs to, such as the user's name. Otherwise one user
+///   can send another user's token.
 ///
 /// [`SealedToken`] has an example.
 pub trait Seal {
@@ -37,8 +37,8 @@ pub trait Seal {
 
 /// A token with a tag of the service that issued it.
 ///
-/// A session waits for whatever its token requires. If clients are not trusted, and a waiting request blocks others,
-/// seal the tokens that you send, and open those that you receive.
+/// A session waits for whatever its token requires. If clients are not trusted, and a waiting
+/// request blocks others, seal the tokens that you send, and open those that you receive.
 ///
 /// ```
 /// use quorate_consistency::session::{OpenError, Seal, SealedToken, Session};
@@ -84,7 +84,8 @@ impl SealedToken {
     ///
     /// # Errors
     ///
-    /// Fails if `seal` returns an empty tag, or one longer than [`MAX_TAG_BYTES`](Self::MAX_TAG_BYTES).
+    /// Fails if `seal` returns an empty tag, or one longer than
+    /// [`MAX_TAG_BYTES`](Self::MAX_TAG_BYTES).
     pub fn seal<S: Seal>(token: &Token, seal: &S) -> Result<Self, TagError> {
         let bytes = token.to_bytes();
         let tag = seal.tag(&bytes).as_ref().to_vec();

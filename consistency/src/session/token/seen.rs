@@ -54,7 +54,8 @@ impl Seen {
     }
 }
 
-/// What a session has seen of one shard. Positions of different epochs do not compare, so each epoch has its own entry.
+/// What a session has seen of one shard. Positions of different epochs do not compare, so each
+/// epoch has its own entry.
 ///
 /// Most shards have one epoch, which needs no allocation.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
@@ -148,7 +149,8 @@ impl SeenByEpoch {
         usize::from(self.first.is_some()).saturating_add(self.more.len())
     }
 
-    /// The last epoch and the highest index in it. The shard with the lowest is the first to lose its own entry.
+    /// The last epoch and the highest index in it. The shard with the lowest is the first to lose
+    /// its own entry.
     pub(super) fn last(&self) -> (u64, Option<u64>) {
         let last = self.more.last().or(self.first.as_ref());
         last.map_or((0, None), |(epoch, seen)| {

@@ -26,8 +26,8 @@ impl Default for Unlisted {
     }
 }
 
-/// What a session has seen of one service: a value for every possible shard. Only the shards that differ from
-/// `unlisted` are stored.
+/// What a session has seen of one service: a value for every possible shard. Only the shards that
+/// differ from `unlisted` are stored.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Service {
     pub(super) unlisted: Unlisted,

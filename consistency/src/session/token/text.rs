@@ -1,5 +1,5 @@
-//! The text form of a token, for a header: the version, a dot, and the other bytes in base64url without padding (RFC
-//! 4648, section 5).
+//! The text form of a token, for a header: the version, a dot, and the other bytes in base64url
+//! without padding (RFC 4648, section 5).
 
 use alloc::string::String;
 use alloc::vec::Vec;

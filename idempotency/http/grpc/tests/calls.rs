@@ -59,7 +59,8 @@ async fn a_slow_stream_is_judged_by_its_trailers() {
     check(stream, "wait", [("", Code::Ok); 2], 1).await;
 }
 
-/// OK without the messages would be a protocol error for a unary call, and a wrong result for a stream.
+/// OK without the messages would be a protocol error for a unary call, and a wrong result for a
+/// stream.
 #[tokio::test(start_paused = true)]
 async fn a_retry_learns_that_a_large_answer_is_not_kept() {
     let small = Store::default();

@@ -1,4 +1,5 @@
-//! A tonic server with the layer, and its client. They speak HTTP/2 over a pipe in memory, so tests can pause the clock.
+//! A tonic server with the layer, and its client. They speak HTTP/2 over a pipe in memory, so tests
+//! can pause the clock.
 
 use std::convert::Infallible;
 use std::io;
@@ -57,8 +58,8 @@ impl Decoder for Text {
     }
 }
 
-/// Plays steps that are separated by spaces: `wait` takes 2 s, `hang` never ends, `large` is a message of 2 MiB, a
-/// number is an error with that code, and any other word is a message.
+/// Plays steps that are separated by spaces: `wait` takes 2 s, `hang` never ends, `large` is a
+/// message of 2 MiB, a number is an error with that code, and any other word is a message.
 pub(crate) fn play(script: &str) -> BoxStream<'static, Result<String, Status>> {
     let steps: Vec<_> = script.split_whitespace().map(str::to_owned).collect();
     let played = stream::iter(steps).filter_map(async |step: String| {
@@ -74,8 +75,9 @@ pub(crate) fn play(script: &str) -> BoxStream<'static, Result<String, Status>> {
     played.boxed()
 }
 
-/// The unary method `/test/Unary` calls `unary`. `/test/Play` answers with the stream that its request describes,
-/// `/test/Join` joins a stream of requests, and all other methods echo each message.
+/// The unary method `/test/Unary` calls `unary`. `/test/Play` answers with the stream that its
+/// request describes, `/test/Join` joins a stream of requests, and all other methods echo each
+/// message.
 async fn route<U>(request: http::Request<Body>, unary: U) -> http::Response<tonic::body::Body>
 where
     U: FnMut(Request<String>) -> BoxFuture<'static, Result<Response<String>, Status>>,

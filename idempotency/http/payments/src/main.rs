@@ -1,5 +1,5 @@
-//! Takes payments over HTTP. However often a client retries, on whichever server, and whenever a server crashes: each payment
-//! is made once.
+//! Takes payments over HTTP. However often a client retries, on whichever server, and whenever a
+//! server crashes: each payment is made once.
 //!
 //! ```console
 //! $ quorate-payments postgres://localhost/shop 127.0.0.1:3000
@@ -63,7 +63,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         return Err("usage: quorate-payments DATABASE_URL ADDRESS".into());
     };
     let pool = PgPool::connect(&database).await?;
-    // With a pool of its own, the layer can renew the leases of requests that wait for a connection.
+    // With a pool of its own, the layer can renew the leases of requests that wait for a
+    // connection.
     let cells = PgCells::new(PgPool::connect(&database).await?);
     cells.create_tables().await?;
 

@@ -21,9 +21,11 @@ async fn pool(server: &Postgres) -> PgPool {
     options.connect(&server.url()).await.unwrap()
 }
 
-/// Each client gives up after a second, and retries with more patience until its payment is made. Returns the number of payments.
+/// Each client gives up after a second, and retries with more patience until its payment is made.
+/// Returns the number of payments.
 ///
-/// The number of runs is checked with paused time, in the tests of the layer: on a busy machine, a renewal can be late.
+/// The number of runs is checked with paused time, in the tests of the layer: on a busy machine, a
+/// renewal can be late.
 async fn pay_all(server: &Postgres, clients: usize, work: Duration) -> i64 {
     let (cells, pool) = (PgCells::new(pool(server).await), pool(server).await);
     cells.create_tables().await.unwrap();

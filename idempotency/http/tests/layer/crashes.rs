@@ -1,4 +1,5 @@
-//! Processes that stop at any call of the store, and random requests that are compared with the pure machine.
+//! Processes that stop at any call of the store, and random requests that are compared with the
+//! pure machine.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,7 +20,8 @@ use tokio::time::timeout;
 
 use crate::world::{Runs, Store, Transaction, layer, post, send};
 
-/// One process, which stops before or after its call number `stops_at`. Nothing in it ever goes on then.
+/// One process, which stops before or after its call number `stops_at`. Nothing in it ever goes on
+/// then.
 #[derive(Clone)]
 struct Process {
     cells: Arc<dyn CellStore>,
@@ -111,8 +113,8 @@ fn server(process: &Process, effects: &Arc<AtomicUsize>, is_transactional: bool)
     Router::new().route("/pay", route_post(pay)).layer(layer)
 }
 
-/// Sends a request to a process that stops at a step, and then retries at a second one. Returns how often the request took
-/// effect, the last status, and whether the first process stopped.
+/// Sends a request to a process that stops at a step, and then retries at a second one. Returns how
+/// often the request took effect, the last status, and whether the first process stopped.
 async fn trial(stops_at: usize, pause: Duration, is_transactional: bool) -> (usize, u16, bool) {
     let (store, effects) = (Store::default(), Arc::default());
     let process = |stops_at| Process {
@@ -169,7 +171,8 @@ async fn other_work_never_happens_twice_wherever_a_process_stops() {
     }
 }
 
-/// Three servers that crash or stand still, a network that loses answers, and clients that retry at random times.
+/// Three servers that crash or stand still, a network that loses answers, and clients that retry at
+/// random times.
 async fn chaos(seed: u64, is_transactional: bool) {
     let mut random = SplitMix64::new(seed);
     let (store, effects) = (Store::default(), Arc::default());

@@ -1,5 +1,5 @@
-//! Commit 30c7e66 wrote `running.bin` and `answered.bin`, while the store's clock showed [`EPOCH`]. Servers of that release share
-//! their cells with today's.
+//! Commit 30c7e66 wrote `running.bin` and `answered.bin`, while the store's clock showed [`EPOCH`].
+//! Servers of that release share their cells with today's.
 
 use std::sync::Arc;
 use std::time::Duration;

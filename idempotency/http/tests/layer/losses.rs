@@ -25,7 +25,8 @@ fn stores() -> [Cells; 2] {
         .map(|cells| Arc::new(FaultyCells::new(cells, Faults::NONE, 0).with_history(1_000)))
 }
 
-/// A handler that works for a second, and ends with the status in the header `status`. Also returns the tokens of its runs.
+/// A handler that works for a second, and ends with the status in the header `status`. Also returns
+/// the tokens of its runs.
 fn app(cells: &Cells) -> (Router, Arc<Mutex<Vec<AttemptToken>>>) {
     let tokens = Arc::<Mutex<Vec<_>>>::default();
     let noted = Arc::clone(&tokens);
@@ -70,7 +71,8 @@ async fn a_request_whose_claim_is_lost_still_records_its_answer() {
     }
 }
 
-/// A database whose transactions have one effect each. The effects are in one history with the cells.
+/// A database whose transactions have one effect each. The effects are in one history with the
+/// cells.
 #[derive(Clone)]
 struct Database {
     cells: Cells,

@@ -26,7 +26,8 @@ fn short_lease(store: impl CellStore + 'static) -> IdempotencyLayer {
     layer(store).policy(policy).unwrap()
 }
 
-/// The body of a request is the number of milliseconds that its first run takes, and the status with which that run ends.
+/// The body of a request is the number of milliseconds that its first run takes, and the status
+/// with which that run ends.
 fn app(layer: IdempotencyLayer, runs: &Runs) -> Router {
     let runs = runs.clone();
     let work = async move |plan: String| {
@@ -46,7 +47,8 @@ fn start(app: &Router, plan: &'static str) -> tokio::task::JoinHandle<u16> {
     tokio::spawn(async move { send(&app, post("/pay", "a", plan)).await.status.as_u16() })
 }
 
-/// Retries five times a second while the request is in progress, and returns the answer that follows.
+/// Retries five times a second while the request is in progress, and returns the answer that
+/// follows.
 async fn retry(app: &Router, plan: &'static str) -> String {
     loop {
         sleep(Duration::from_millis(200)).await;
@@ -59,8 +61,8 @@ async fn retry(app: &Router, plan: &'static str) -> String {
     }
 }
 
-/// Clients that give up after a second and retry, and transactions that each need one of the `connections`. Returns the numbers of
-/// runs and of commits when all clients have their answers.
+/// Clients that give up after a second and retry, and transactions that each need one of the
+/// `connections`. Returns the numbers of runs and of commits when all clients have their answers.
 async fn crowd(store: Store, clients: usize, connections: usize, work: Duration) -> (usize, usize) {
     let (runs, effects) = (Runs::default(), Arc::<AtomicUsize>::default());
     let pay = {
@@ -113,7 +115,8 @@ async fn requests_that_wait_for_a_connection_keep_their_leases() {
     assert_eq!(crowd(Store::default(), 80, 4, work).await, (80, 80));
 }
 
-/// Each replacement would lengthen the queue for the connections, until no attempt gets through it within its lease.
+/// Each replacement would lengthen the queue for the connections, until no attempt gets through it
+/// within its lease.
 #[tokio::test(start_paused = true)]
 async fn a_server_does_not_replace_its_own_requests_when_renewals_fail() {
     let (store, work) = (Store::default(), Duration::from_millis(300));

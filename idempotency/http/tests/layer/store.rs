@@ -138,7 +138,8 @@ async fn a_client_gets_its_answer_although_the_store_went_down() {
     assert_eq!((&*retry.body, runs.count()), ("run 1", 1));
 }
 
-/// A request must not run if nobody knows whether its claim is written. Its retries must not find it in doubt.
+/// A request must not run if nobody knows whether its claim is written. Its retries must not find
+/// it in doubt.
 #[tokio::test(start_paused = true)]
 async fn a_claim_without_an_answer_does_not_run_and_is_given_back() {
     let store = Store::default();
@@ -152,7 +153,8 @@ async fn a_claim_without_an_answer_does_not_run_and_is_given_back() {
     assert_eq!(send(&app, post("/pay", "a", "")).await.body, "run 1");
 }
 
-/// mastodon #21840 and others: the answer left before its record was written, and a fast retry ran again.
+/// mastodon #21840 and others: the answer left before its record was written, and a fast retry ran
+/// again.
 #[tokio::test(start_paused = true)]
 async fn an_answer_is_recorded_before_it_is_sent() {
     for seed in 0..200 {
@@ -198,7 +200,8 @@ async fn a_record_of_a_newer_version_is_not_taken_for_a_new_key() {
     assert_eq!(runs.count(), 0);
 }
 
-/// Without a clock in the store, each instance counts from the moment when it first sees an attempt.
+/// Without a clock in the store, each instance counts from the moment when it first sees an
+/// attempt.
 #[tokio::test(start_paused = true)]
 async fn an_attempt_is_taken_over_after_its_lease() {
     for cells in [MemoryCells::new(), MemoryCells::without_clock()] {

@@ -18,7 +18,8 @@ enum Commit {
     Done,
     /// It is committed, and the connection breaks before the answer.
     AnswerLost,
-    /// The database says yes, and has rolled it back because of an error that the handler swallowed.
+    /// The database says yes, and has rolled it back because of an error that the handler
+    /// swallowed.
     NothingStored,
     RolledBack,
     /// The handler returns another answer than it recorded.

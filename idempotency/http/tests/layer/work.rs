@@ -1,4 +1,5 @@
-//! A request that runs until the test ends it, and a real server for it. The tests of gRPC use this file, too.
+//! A request that runs until the test ends it, and a real server for it. The tests of gRPC use this
+//! file, too.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! What the tests share: a store that can fail, requests, and handlers that count how often they run.
-//! The tests of gRPC use this file, too.
+//! What the tests share: a store that can fail, requests, and handlers that count how often they
+//! run. The tests of gRPC use this file, too.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};

@@ -37,8 +37,8 @@ fn a_shorter_age_holds_at_once() {
     assert_eq!(store.snapshot(), swept.snapshot());
 }
 
-/// Found by fuzzing: a longer age kept keys that had expired before. A replica that had not called `expire` then
-/// refused a key for which another one had room.
+/// Found by fuzzing: a longer age kept keys that had expired before. A replica that had not called
+/// `expire` then refused a key for which another one had room.
 #[test]
 fn a_longer_age_does_not_keep_expired_keys() {
     let mut store = KeyStore::new(Limits {

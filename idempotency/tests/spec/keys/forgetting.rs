@@ -229,7 +229,8 @@ fn aged_keys_are_known_until_they_are_too_old() {
     run_born(&mut store, 50_011, &never, 11);
 }
 
-/// A request that failed can be retried with the same key, even if an unknown key of this age would be refused.
+/// A request that failed can be retried with the same key, even if an unknown key of this age would
+/// be refused.
 #[test]
 fn a_failure_is_not_too_old_to_run_again() {
     let limits = Limits {
@@ -354,7 +355,8 @@ fn room_is_made_in_the_own_scope() {
     assert_eq!(begin(&mut store, 1, &b), Claim::AlreadyApplied);
 }
 
-/// Answers must not depend on whether expired memory is freed, or replicas that call `expire` at other times disagree.
+/// Answers must not depend on whether expired memory is freed, or replicas that call `expire` at
+/// other times disagree.
 #[test]
 fn sweeping_decides_nothing() {
     let limits = Limits {

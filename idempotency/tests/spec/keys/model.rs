@@ -394,8 +394,8 @@ proptest! {
         }
     }
 
-    /// A replica that restarts at every step, one that frees expired keys at once and one that never does give the same
-    /// answers and write the same snapshots.
+    /// A replica that restarts at every step, one that frees expired keys at once and one that
+    /// never does give the same answers and write the same snapshots.
     #[test]
     fn restarting_and_forgetting_change_no_answer(calls in calls()) {
         let mut plain = (store(), Caller::default());
@@ -421,8 +421,8 @@ proptest! {
         }
     }
 
-    /// Without a model: no other attempt starts while a lease lasts, tokens ascend, and a completed key gives the same
-    /// response until it expires.
+    /// Without a model: no other attempt starts while a lease lasts, tokens ascend, and a completed
+    /// key gives the same response until it expires.
     #[test]
     fn a_key_runs_once_at_a_time_and_replays_the_same_bytes(calls in calls()) {
         let mut store = store();

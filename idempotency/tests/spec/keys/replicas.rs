@@ -9,8 +9,8 @@ use quorate_idempotency::*;
 
 use super::*;
 
-/// nats-server #6415, reverted by #6486: a replica that was down for long expired keys by its own clock, and then
-/// disagreed with the others.
+/// nats-server #6415, reverted by #6486: a replica that was down for long expired keys by its own
+/// clock, and then disagreed with the others.
 #[test]
 fn lagging_replica() {
     let mut up = start(0, Limits::default(), policy());
@@ -28,8 +28,8 @@ fn lagging_replica() {
     assert_eq!(up.digest(), down.digest());
 }
 
-/// The place in the log decides about a duplicate that a new leader gets. A duplicate that was lost with the old leader
-/// blocks nothing.
+/// The place in the log decides about a duplicate that a new leader gets. A duplicate that was lost
+/// with the old leader blocks nothing.
 #[test]
 fn failover() {
     let k = key("k");
@@ -72,7 +72,8 @@ fn order_does_not_show() {
         for name in names {
             let request = key(name);
             let request = Request::new(&request, PRINT);
-            // All attempts but the last one fail, so that places in memory are reused in different orders.
+            // All attempts but the last one fail, so that places in memory are reused in different
+            // orders.
             if let Ok(Claim::Run(attempt)) = store.claim(at(0), request) {
                 store
                     .fail(at(0), request_key(&request), attempt.token)
@@ -96,7 +97,8 @@ fn request_key<'a>(request: &'a Request<'a>) -> &'a Key {
     request.key()
 }
 
-/// After limits were lowered, a key is refused whether a replica has freed its expired record and scope or not.
+/// After limits were lowered, a key is refused whether a replica has freed its expired record and
+/// scope or not.
 #[test]
 fn expired_keys_do_not_count_after_limits_were_lowered() {
     let none = Limits {
@@ -133,8 +135,8 @@ fn expired_keys_do_not_count_after_limits_were_lowered() {
     }
 }
 
-/// With all limits in use, a replica that restarts at every step, one that frees expired keys at once and one with
-/// another hash secret give the same answers and write the same bytes.
+/// With all limits in use, a replica that restarts at every step, one that frees expired keys at
+/// once and one with another hash secret give the same answers and write the same bytes.
 #[test]
 fn restore_at_every_prefix() {
     let limits = Limits {

@@ -52,7 +52,8 @@ fn apply(sessions: &mut ClientSessions, now: Instant, request: &SessionRequest) 
     assert!(completed.is_ok_and(|completed| completed.kept));
 }
 
-/// A client that uses a number for two requests gets an error, and not the response of the first request.
+/// A client that uses a number for two requests gets an error, and not the response of the first
+/// request.
 #[test]
 fn same_number_other_request() {
     let mut sessions = ClientSessions::new(limits());
@@ -117,7 +118,8 @@ fn live_sessions_are_not_pushed_out() {
     assert_eq!((sessions.requests(), sessions.running()), (16, 14));
 }
 
-/// A request whose response was dropped does not run again, and a session drops only its own responses.
+/// A request whose response was dropped does not run again, and a session drops only its own
+/// responses.
 #[test]
 fn dropped_responses_stay_applied() {
     let mut sessions = ClientSessions::new(limits());
@@ -170,7 +172,8 @@ fn time_goes_backwards() {
     assert_eq!(deadline, Ok(at(220)));
 }
 
-/// All sessions end at once. Each call frees a limited number, and the others do not answer meanwhile.
+/// All sessions end at once. Each call frees a limited number, and the others do not answer
+/// meanwhile.
 #[test]
 fn time_jumps_forward() {
     let limits = SessionLimits {

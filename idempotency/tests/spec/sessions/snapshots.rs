@@ -103,7 +103,8 @@ fn cut_and_overlong_snapshots() {
     .assert_eq(&error.to_string());
 }
 
-/// Every changed byte is refused or gives another valid snapshot. All rules appear among the refusals.
+/// Every changed byte is refused or gives another valid snapshot. All rules appear among the
+/// refusals.
 #[test]
 fn each_byte_changed() {
     let bytes = sample().snapshot();

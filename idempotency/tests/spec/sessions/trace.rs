@@ -164,8 +164,8 @@ impl History {
     }
 }
 
-/// Sessions that are restored after any command give the same answers and write the same bytes. Each request runs at
-/// most once.
+/// Sessions that are restored after any command give the same answers and write the same bytes.
+/// Each request runs at most once.
 #[test]
 fn restore_at_every_prefix() {
     for seed in 1..=12_u64 {

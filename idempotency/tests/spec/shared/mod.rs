@@ -1,4 +1,5 @@
-//! What must hold of the store that threads share. How threads can meet is explored by loom, in the crate's unit tests.
+//! What must hold of the store that threads share. How threads can meet is explored by loom, in the
+//! crate's unit tests.
 // These tests start threads.
 #![allow(clippy::disallowed_methods)]
 

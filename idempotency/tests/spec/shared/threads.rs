@@ -1,6 +1,6 @@
-//! The shared store is linearizable (Herlihy and Wing, 1990): for each key, the answers that threads get are those of a
-//! [`KeyStore`] that gets the same calls one after the other. In that order, a call that ended before another began
-//! comes first.
+//! The shared store is linearizable (Herlihy and Wing, 1990): for each key, the answers that
+//! threads get are those of a [`KeyStore`] that gets the same calls one after the other. In that
+//! order, a call that ended before another began comes first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
@@ -418,8 +418,8 @@ impl Model {
 /// The calls that were left, and the model's snapshot.
 type Seen = BTreeSet<(Vec<u64>, Vec<u8>)>;
 
-/// Whether the model gives these answers in some order (Wing and Gong, 1993). Combinations of remaining calls and model
-/// that were tried before are skipped (Lowe, 2017).
+/// Whether the model gives these answers in some order (Wing and Gong, 1993). Combinations of
+/// remaining calls and model that were tried before are skipped (Lowe, 2017).
 fn is_linearizable(events: &[Event]) -> bool {
     fn search(model: &Model, left: &mut Vec<Event>, seen: &mut Seen) -> bool {
         let Some(first_end) = left.iter().map(|event| event.end).min() else {

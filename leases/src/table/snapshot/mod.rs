@@ -1,7 +1,7 @@
 //! A lease table as bytes.
 //!
-//! All numbers are little-endian. Instants and durations are nanoseconds in a u64. A text is its length in a u16 and
-//! its bytes.
+//! All numbers are little-endian. Instants and durations are nanoseconds in a u64. A text is its
+//! length in a u16 and its bytes.
 //!
 //! ```text
 //! version u8 = 3 | now | last token u64 | last session u64 | last alarm number u64
@@ -41,8 +41,8 @@ const RECORD_BYTES: usize = 80;
 impl LeaseTable {
     /// The replicated state as bytes: everything but the limits and the events.
     ///
-    /// Equal tables have equal bytes, on every machine. The layout is stable within its version, which is the first
-    /// byte.
+    /// Equal tables have equal bytes, on every machine. The layout is stable within its version,
+    /// which is the first byte.
     pub fn snapshot(&self) -> Vec<u8> {
         let names = self.records.by_name();
         let mut out = Output(Vec::with_capacity((names.len() + 1) * RECORD_BYTES));

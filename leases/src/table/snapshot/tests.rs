@@ -24,7 +24,8 @@ fn sample() -> LeaseTable {
     table
 }
 
-/// A table with sessions, shared leases, a queue, delays, watches, and a holder that was asked to yield.
+/// A table with sessions, shared leases, a queue, delays, watches, and a holder that was asked to
+/// yield.
 fn crowded() -> LeaseTable {
     let mut table = LeaseTable::new(Limits::default());
     let (at, ttl) = (Instant::from_millis, Duration::from_secs(10));

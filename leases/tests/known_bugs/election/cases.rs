@@ -429,7 +429,8 @@ fn a_waiting_candidate_campaigns_when_it_learns_that_there_is_no_leader() {
     assert!(bob.handle_granted(ticket, FencingToken(34), TTL, at(3_100)));
 }
 
-/// Candidates that drift, pause, restart, resign and hand over, a bad network, a fence, and observers.
+/// Candidates that drift, pause, restart, resign and hand over, a bad network, a fence, and
+/// observers.
 #[test]
 fn trap_32_random_elections() {
     let (mut terms, mut refused) = (0, 0);

@@ -1,6 +1,6 @@
-//! Every schedule of a small election: a candidate that may be paused at any time, a rival that takes the lease
-//! whenever it is free, the lease table, late news about the leader, messages that are lost, late and reordered, and
-//! clocks that drift as far as allowed.
+//! Every schedule of a small election: a candidate that may be paused at any time, a rival that
+//! takes the lease whenever it is free, the lease table, late news about the leader, messages that
+//! are lost, late and reordered, and clocks that drift as far as allowed.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -28,7 +28,8 @@ pub(crate) struct Bounds {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Explored {
     pub(crate) states: usize,
-    /// States in which the candidate leads, those of them in a later term, and those in which the rival leads.
+    /// States in which the candidate leads, those of them in a later term, and those in which the
+    /// rival leads.
     pub(crate) leads: usize,
     pub(crate) again: usize,
     pub(crate) rival: usize,
@@ -37,7 +38,8 @@ pub(crate) struct Explored {
 const TTL: Duration = Duration::from_millis(4_000);
 const NAME: &str = "leader";
 const RIVAL: &str = "rival";
-/// Milliseconds that the clocks of the candidate and of the table count in a second. The drift is as large as allowed.
+/// Milliseconds that the clocks of the candidate and of the table count in a second. The drift is
+/// as large as allowed.
 const SLOW: u64 = 800;
 const FAST: u64 = 1_200;
 

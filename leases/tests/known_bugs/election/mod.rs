@@ -40,7 +40,8 @@ fn trap_32_every_schedule_of_a_small_election() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// No order of calls and no time makes the candidate panic, send without a pause, or report events out of order.
+    /// No order of calls and no time makes the candidate panic, send without a pause, or report
+    /// events out of order.
     #[test]
     fn any_calls_in_any_order_are_legal(
         calls in prop::collection::vec((0..16_u8, any::<u64>(), any::<u64>(), 0..6_u64), 0..200),

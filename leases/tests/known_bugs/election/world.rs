@@ -1,5 +1,5 @@
-//! Candidates and a lock service, each with its own clock, a resource with a fence, and a network that loses, delays,
-//! repeats and reorders messages.
+//! Candidates and a lock service, each with its own clock, a resource with a fence, and a network
+//! that loses, delays, repeats and reorders messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +15,8 @@ const ELECTION: &str = "leader";
 const TTL: Duration = Duration::from_secs(5);
 /// The true time between two steps, in nanoseconds.
 const STEP: u64 = 20_000_000;
-/// The speed of the clocks, in parts per million. [`quorate_leases::Drift::SLEWED`] allows for more.
+/// The speed of the clocks, in parts per million. [`quorate_leases::Drift::SLEWED`] allows for
+/// more.
 const DRIFT: [u64; 4] = [1_000_400, 999_600, 1_000_000, 999_700];
 
 #[derive(Clone, Debug)]
@@ -67,8 +68,8 @@ fn candidate(number: usize, life: Incarnation, seed: u64) -> Candidate {
     Candidate::new(config, life, seed).expect("a sound configuration")
 }
 
-/// Two minutes with faults, and one without, after which somebody leads. Returns the number of terms, and of writes
-/// that came too late.
+/// Two minutes with faults, and one without, after which somebody leads. Returns the number of
+/// terms, and of writes that came too late.
 pub(crate) fn run(seed: u64) -> (usize, usize) {
     let mut random = SplitMix64::new(seed);
     let players = (0..NAMES.len())

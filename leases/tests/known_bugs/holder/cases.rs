@@ -102,8 +102,8 @@ fn last_belief(holder: &LeaseHolder, clock: &LyingClock) -> Truth {
     first(0, |truth| holder.standing(read(clock, truth)).is_none()) - 1
 }
 
-/// Whether a holder with a slow clock still believes in its lease when a lock service with a fast clock has freed it.
-/// The request takes no time, which is the worst case.
+/// Whether a holder with a slow clock still believes in its lease when a lock service with a fast
+/// clock has freed it. The request takes no time, which is the worst case.
 fn overlaps(bound: Drift, holders: u64, grantors: u64) -> bool {
     let config = HolderConfig {
         drift: bound,
@@ -137,15 +137,15 @@ fn trap_09_drift_within_the_bound_keeps_two_holders_apart_and_a_percent_more_doe
     }
 }
 
-/// `kube-leader-election` compares the time in the record with its own clock, and takes leases that are held. client-go
-/// and DynamoDB's client count from when they saw the record.
+/// `kube-leader-election` compares the time in the record with its own clock, and takes leases that
+/// are held. client-go and DynamoDB's client count from when they saw the record.
 #[test]
 fn trap_09_an_observer_counts_from_the_last_change_and_adds_the_drift() {
     for ppm in [0, 1, 100, 600, 100_000] {
         let drift = Drift::from_ppm(ppm).unwrap();
         let ppb = ppm as i32 * 1_000;
-        // The holder counts the whole time to live on a slow clock, from when it sends its write. The observer's clock
-        // is fast, and is an hour ahead.
+        // The holder counts the whole time to live on a slow clock, from when it sends its write.
+        // The observer's clock is fast, and is an hour ahead.
         let (holders, observers) = (clock(0, -ppb), clock(3_600 * SECOND, ppb));
         let written = read(&holders, SECOND);
         let mut observer = Observer::new(drift);
@@ -198,7 +198,8 @@ fn trap_11_a_slow_renewal_leaves_a_gap_and_reports_it() {
     let mut holder = granted(config(), at(0));
     let before = begun(&mut holder);
     let renewal = ask(&mut holder, at(4_000));
-    // The holder may act until the deadline, not in the gap, and again after the answer, until 4 s + 10 s.
+    // The holder may act until the deadline, not in the gap, and again after the answer, until 4
+    // s + 10 s.
     assert!(holder.standing(at(9_999)).is_some());
     assert_eq!(holder.standing(at(10_000)), None);
     assert!(holder.handle_renewed(renewal.ticket, TTL, at(10_500)));
@@ -212,8 +213,8 @@ fn trap_11_a_slow_renewal_leaves_a_gap_and_reports_it() {
     assert_eq!(holder.standing(at(14_000)), None);
 }
 
-/// M. Kleppmann, 2016: the pause comes between the check and the write. The margin covers the known duration of a
-/// write. Only a fence helps against a pause.
+/// M. Kleppmann, 2016: the pause comes between the check and the write. The margin covers the known
+/// duration of a write. Only a fence helps against a pause.
 #[test]
 fn trap_12_a_check_is_good_for_the_margin_and_no_longer() {
     let margin = Duration::from_millis(250);
@@ -323,7 +324,8 @@ fn trap_13_a_tolerated_suspension_shortens_the_lease() {
     assert_eq!(deadline(&holder), None);
 }
 
-/// Two machines were restored from one snapshot, and both believe to be the holder (Firecracker #5575).
+/// Two machines were restored from one snapshot, and both believe to be the holder (Firecracker
+/// #5575).
 #[test]
 fn trap_13_after_a_restore_the_holder_neither_acts_nor_releases() {
     let mut original = granted(config(), at(0));
@@ -366,8 +368,8 @@ fn trap_13_after_a_restore_the_holder_neither_acts_nor_releases() {
 fn trap_13_a_clock_that_goes_back_ends_the_stretch() {
     let mut holder = granted(config(), at(60_000));
     begun(&mut holder);
-    // A small step back is tolerated: two threads may have read the clock at the same time. But the clock may also have
-    // counted ten milliseconds twice, so the lease gets shorter.
+    // A small step back is tolerated: two threads may have read the clock at the same time. But the
+    // clock may also have counted ten milliseconds twice, so the lease gets shorter.
     holder.handle_timeout(at(59_990));
     let deadline =
         |holder: &LeaseHolder, now| holder.standing(at(now)).map(|it| it.safe.deadline());
@@ -392,7 +394,8 @@ fn trap_13_a_clock_that_goes_back_ends_the_stretch() {
     assert_eq!(begun(&mut holder).safe.deadline(), at(11_500));
 }
 
-/// Ongaro's dissertation, figure 6.2: a client is locked out by its own request, because the answer was lost.
+/// Ongaro's dissertation, figure 6.2: a client is locked out by its own request, because the answer
+/// was lost.
 #[test]
 fn trap_17_a_retry_is_the_same_request_with_a_new_ticket() {
     let mut holder = new_holder(config(), Incarnation(1), 7);
@@ -435,7 +438,8 @@ fn trap_17_a_retry_is_the_same_request_with_a_new_ticket() {
     assert!(world.believes(player));
 }
 
-/// CURATOR-62: a client gave up while it waited, was granted the lease, and blocked it for everybody.
+/// CURATOR-62: a client gave up while it waited, was granted the lease, and blocked it for
+/// everybody.
 #[test]
 fn trap_18_a_late_grant_is_released() {
     let mut holder = new_holder(config(), Incarnation(1), 7);
@@ -485,7 +489,8 @@ fn trap_30_a_holder_without_progress_releases_the_lease() {
             ..
         })
     ));
-    // The work has not stopped, so the lease is not released. But it is not renewed, and another holder gets it.
+    // The work has not stopped, so the lease is not released. But it is not renewed, and another
+    // holder gets it.
     let other = world.add(HolderConfig::new(TTL), 0);
     world.run(4 * SECOND, 5 * MILLI);
     assert!(!world.believes(other), "it was given back while work ran");
@@ -523,9 +528,9 @@ fn trap_30_the_lease_is_released_after_the_work_has_stopped() {
     assert_eq!(holder.poll_timeout(), None);
 }
 
-/// Holders and a lock service whose clocks drift as far as allowed, a bad network that is sometimes cut, pauses,
-/// suspensions, and holders that give up. A holder never believes that it may act when the lock service has freed the
-/// lease.
+/// Holders and a lock service whose clocks drift as far as allowed, a bad network that is sometimes
+/// cut, pauses, suspensions, and holders that give up. A holder never believes that it may act when
+/// the lock service has freed the lease.
 #[test]
 fn trap_32_random_schedules_keep_holders_apart() {
     let mut held = 0;
@@ -593,7 +598,8 @@ pub(crate) fn random_schedule(seed: u64, seconds: u64) -> usize {
     held
 }
 
-/// rslock 0.10 renews half a second before the end: without a pause, if the lease is no longer than that.
+/// rslock 0.10 renews half a second before the end: without a pause, if the lease is no longer than
+/// that.
 #[test]
 fn tiny_leases_and_refusals_do_not_make_a_hot_loop() {
     let tiny = HolderConfig {
@@ -607,7 +613,8 @@ fn tiny_leases_and_refusals_do_not_make_a_hot_loop() {
         }
         asked.len()
     };
-    // The lease is tiny, or somebody else holds it, or each answer comes too late, or there are no answers.
+    // The lease is tiny, or somebody else holds it, or each answer comes too late, or there are no
+    // answers.
     for slowest in [0, 2 * MILLI, 60 * MILLI] {
         for loses in [0, 1] {
             let mut world = World::new(5, Network { slowest, loses });

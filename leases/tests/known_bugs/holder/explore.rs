@@ -1,6 +1,6 @@
-//! Every schedule of a small world: a holder that may be paused at any time, a rival that takes the lease whenever it
-//! is free, a simple lock service, messages that are lost, repeated, late and reordered, and clocks that drift as far
-//! as allowed.
+//! Every schedule of a small world: a holder that may be paused at any time, a rival that takes the
+//! lease whenever it is free, a simple lock service, messages that are lost, repeated, late and
+//! reordered, and clocks that drift as far as allowed.
 //!
 //! The rival may do anything, so what holds against it holds for any two holders.
 
@@ -32,15 +32,16 @@ pub(crate) struct Bounds {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Explored {
     pub(crate) states: usize,
-    /// States in which the holder may act, those of them after a gap, and those in which the rival holds the lease.
+    /// States in which the holder may act, those of them after a gap, and those in which the rival
+    /// holds the lease.
     pub(crate) held: usize,
     pub(crate) resumed: usize,
     pub(crate) taken: usize,
 }
 
 const TTL: u64 = 4_000;
-/// Milliseconds that the clocks of the holder and of the lock service count in a second. The drift is as large as
-/// allowed.
+/// Milliseconds that the clocks of the holder and of the lock service count in a second. The drift
+/// is as large as allowed.
 const SLOW: u64 = 800;
 const FAST: u64 = 1_200;
 

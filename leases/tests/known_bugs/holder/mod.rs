@@ -25,8 +25,8 @@ fn trap_32_every_schedule_of_a_small_world() {
         };
         explore(bounds)
     };
-    // A long run, one with many messages, one with repeated messages, and one with a holder that gives up and starts
-    // again.
+    // A long run, one with many messages, one with repeated messages, and one with a holder that
+    // gives up and starts again.
     let long = explore(6, 1, 0, 0);
     let all = [
         long,
@@ -52,7 +52,8 @@ fn holder() -> LeaseHolder {
     holder
 }
 
-/// Cilium #42920: the callback that should stop the work blocked, and so did the thread that would have noticed.
+/// Cilium #42920: the callback that should stop the work blocked, and so did the thread that would
+/// have noticed.
 #[test]
 fn trap_31_a_blocked_event_loop_cannot_keep_the_flag_true() {
     let holder = holder();

@@ -1,5 +1,5 @@
-//! Holders and a lock service, each with its own clock, a network that loses, delays, repeats and reorders messages,
-//! and the true time, which none of them knows.
+//! Holders and a lock service, each with its own clock, a network that loses, delays, repeats and
+//! reorders messages, and the true time, which none of them knows.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -140,7 +140,8 @@ impl World {
         );
     }
 
-    /// Time passes. At each step, a player that believes that it may act must hold the lease at the lock service.
+    /// Time passes. At each step, a player that believes that it may act must hold the lease at the
+    /// lock service.
     pub(crate) fn run(&mut self, for_long: Truth, step: Truth) {
         let end = self.truth + for_long;
         while self.truth < end {

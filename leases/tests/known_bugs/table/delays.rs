@@ -105,8 +105,8 @@ fn trap_25_a_reader_that_crashed_delays_the_writer() {
     assert_eq!(delayed(&mut table, 15, "wim"), None);
 }
 
-/// One of several readers crashes. The others keep the lease, and more can join them. When the last one has left, the
-/// lock delay of the crashed one applies.
+/// One of several readers crashes. The others keep the lease, and more can join them. When the last
+/// one has left, the lock delay of the crashed one applies.
 #[test]
 fn trap_25_the_lock_delay_of_a_crashed_reader_starts_after_the_last_reader() {
     for is_noticed in [false, true] {
@@ -134,7 +134,8 @@ fn trap_25_the_lock_delay_of_a_crashed_reader_starts_after_the_last_reader() {
     }
 }
 
-/// A steal takes the grant that was seen, or nothing: somebody else may have got the lease in between.
+/// A steal takes the grant that was seen, or nothing: somebody else may have got the lease in
+/// between.
 #[test]
 fn a_steal_ends_only_the_grant_that_was_seen() {
     let mut table = LeaseTable::new(limits(StealPolicy::Anybody));

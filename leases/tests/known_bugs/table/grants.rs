@@ -33,7 +33,8 @@ fn taken_over() -> (LeaseTable, Grant, Grant) {
     (table, old, new)
 }
 
-/// M. Kleppmann, "How to do distributed locking", 2016: a garbage collection takes longer than the lease.
+/// M. Kleppmann, "How to do distributed locking", 2016: a garbage collection takes longer than the
+/// lease.
 #[test]
 fn trap_01_a_pause_past_expiry_then_a_write_with_the_old_token() {
     let (_, old, new) = taken_over();
@@ -56,7 +57,8 @@ fn trap_02_an_old_write_before_the_first_new_one_lands_unless_the_fence_was_rais
     assert!(raised.check_and_raise(new.token).is_ok());
 }
 
-/// PaxosLease revisited, "stale owner open": the owner of the last lease does not hold the current one.
+/// PaxosLease revisited, "stale owner open": the owner of the last lease does not hold the current
+/// one.
 #[test]
 fn trap_03_expired_then_acquired_again_by_the_same_owner_is_a_new_grant() {
     let mut table = table();
@@ -146,7 +148,8 @@ fn trap_08_a_clock_that_jumps_back_neither_revives_nor_extends_a_lease() {
     assert_eq!(acquire(&mut table, 105, "bob", 1).expires_at, at(120));
 }
 
-/// The etcd client, Curator's LOST timer and the PaxosLease of 2012 count from the answer. See also node-redlock #166.
+/// The etcd client, Curator's LOST timer and the PaxosLease of 2012 count from the answer. See also
+/// node-redlock #166.
 #[test]
 fn trap_10_a_grant_that_arrives_after_its_safe_time_is_never_valid() {
     let mut table = table();
@@ -157,8 +160,8 @@ fn trap_10_a_grant_that_arrives_after_its_safe_time_is_never_valid() {
     assert!(!safe.is_safe(arrived_at));
 }
 
-/// A retry gets the grant of the first attempt, which has been running since. If the holder counted the full time to
-/// live from the retry, it would outlast its lease.
+/// A retry gets the grant of the first attempt, which has been running since. If the holder counted
+/// the full time to live from the retry, it would outlast its lease.
 #[test]
 fn trap_17_the_answer_to_a_retry_has_the_remaining_time() {
     let mut table = table();
@@ -169,8 +172,8 @@ fn trap_17_the_answer_to_a_retry_has_the_remaining_time() {
     assert_eq!(safe.deadline(), at(10));
 }
 
-/// The answer took longer than the old deadline. The holder held nothing in between, and the renewal has a new
-/// deadline.
+/// The answer took longer than the old deadline. The holder held nothing in between, and the
+/// renewal has a new deadline.
 #[test]
 fn trap_11_a_slow_renewal_leaves_a_gap_in_which_the_holder_is_not_valid() {
     let mut table = table();
@@ -208,7 +211,8 @@ fn trap_14_a_change_of_leader_ends_no_lease_early() {
     }
 }
 
-/// etcd #9496, #9699: a change of leader does no work for any lease, and extends each by at most the outage.
+/// etcd #9496, #9699: a change of leader does no work for any lease, and extends each by at most
+/// the outage.
 #[test]
 fn trap_14_a_change_of_leader_touches_no_lease_and_adds_no_more_than_the_outage() {
     let mut table = many(200, |number| Duration::from_secs(10 + number));
@@ -230,7 +234,8 @@ fn trap_14_a_change_of_leader_touches_no_lease_and_adds_no_more_than_the_outage(
     }
 }
 
-/// Leaders change more often than a lease expires, and there are no commands but those for the name of a dead holder.
+/// Leaders change more often than a lease expires, and there are no commands but those for the name
+/// of a dead holder.
 #[test]
 fn trap_14_the_lease_of_the_dead_ends_however_often_leaders_change() {
     const EVERY: Duration = Duration::from_secs(60);
@@ -263,8 +268,8 @@ fn trap_14_the_lease_of_the_dead_ends_however_often_leaders_change() {
     assert!(ended <= 3_600 + leaders * (OUTAGE + EVERY.as_secs()) + EVERY.as_secs());
 }
 
-/// Commands of an old leader arrive late, with instants of the past. They end nothing, not even a lease that was
-/// renewed meanwhile.
+/// Commands of an old leader arrive late, with instants of the past. They end nothing, not even a
+/// lease that was renewed meanwhile.
 #[test]
 fn trap_15_late_commands_of_an_old_leader_end_no_lease() {
     let mut table = table();
@@ -310,8 +315,8 @@ fn trap_16_an_expiry_and_a_renewal_in_either_order_have_one_winner_on_all_replic
     }
 }
 
-/// Ongaro's dissertation, figure 6.2, and Hazelcast's invocation ids: a lost answer must not lock the client out of its
-/// own lease.
+/// Ongaro's dissertation, figure 6.2, and Hazelcast's invocation ids: a lost answer must not lock
+/// the client out of its own lease.
 #[test]
 fn trap_17_a_retry_of_acquire_gets_the_same_grant() {
     let mut table = table();
@@ -469,8 +474,8 @@ fn many(count: u64, ttl: impl Fn(u64) -> Duration) -> LeaseTable {
     table
 }
 
-/// etcd ends at most 500 leases per tick. Here the caller chooses how many to end. The others have expired all the
-/// same, and renewals continue in between.
+/// etcd ends at most 500 leases per tick. Here the caller chooses how many to end. The others have
+/// expired all the same, and renewals continue in between.
 #[test]
 fn trap_28_a_million_leases_that_expire_together_end_in_slices() {
     const COUNT: u64 = 4_000;
@@ -532,7 +537,8 @@ fn trap_29_leases_that_are_renewed_released_and_acquired_while_they_expire() {
             .is_err()
     );
     while table.sort_ended(1) {}
-    // The lease is among the expired ones. It cannot be renewed or released, and does not block its name.
+    // The lease is among the expired ones. It cannot be renewed or released, and does not block its
+    // name.
     assert!(
         table
             .renew(at(10), "lease 1", FencingToken(2), TTL)

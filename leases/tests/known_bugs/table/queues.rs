@@ -242,7 +242,8 @@ fn trap_18_a_request_that_stopped_waiting_is_not_granted() {
     }
 }
 
-/// A lease has expired, but was not ended. The next request ends it, and the first in the queue gets the lease.
+/// A lease has expired, but was not ended. The next request ends it, and the first in the queue
+/// gets the lease.
 #[test]
 fn trap_16_a_new_request_after_an_expiry_comes_after_the_queue() {
     let mut table = table();
@@ -312,7 +313,8 @@ fn waiting_requests_count_towards_the_limit_of_leases() {
     ));
     table.release(at(1), NAME, ann).unwrap();
     assert_eq!(holders(&table, 1), ["bob", "cid"]);
-    // Forgetting Ann's grant makes no room, because Bob and Cid hold the same name. Forgetting Bob's does.
+    // Forgetting Ann's grant makes no room, because Bob and Cid hold the same name. Forgetting
+    // Bob's does.
     assert!(table.acquire_with(at(1), &other).is_err());
     let bob = table.get(at(1), NAME).unwrap().token;
     table.release(at(1), NAME, bob).unwrap();
@@ -341,8 +343,8 @@ fn trap_18_a_request_that_stopped_waiting_starts_again_at_the_end() {
     }
 }
 
-/// The lease of the other name has expired, but was not ended. Making room grants it to a waiting request, which uses
-/// up a token.
+/// The lease of the other name has expired, but was not ended. Making room grants it to a waiting
+/// request, which uses up a token.
 #[test]
 fn trap_20_making_room_grants_no_token_twice() {
     let limits = Limits {

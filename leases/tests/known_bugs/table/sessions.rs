@@ -62,8 +62,8 @@ fn trap_28_the_leases_of_a_session_end_with_it_and_are_freed_in_slices() {
     assert_eq!(table.get(at(15), "lease 900").unwrap().token, taken.token);
 }
 
-/// A session loses its last lease while it is being cleaned up. A replica that was restored in between must continue in
-/// the same order.
+/// A session loses its last lease while it is being cleaned up. A replica that was restored in
+/// between must continue in the same order.
 #[test]
 fn trap_16_slices_are_the_same_on_a_replica_that_was_restored_between_them() {
     let mut table = LeaseTable::new(Limits::default());
@@ -112,7 +112,8 @@ fn trap_19_no_session_has_the_id_of_another() {
     assert_eq!(table.session(at(4), second).unwrap().expires_at, at(13));
 }
 
-/// Closing a session releases its leases: there is no lock delay, and the next holder gets them immediately.
+/// Closing a session releases its leases: there is no lock delay, and the next holder gets them
+/// immediately.
 #[test]
 fn trap_25_closing_a_session_releases_its_leases() {
     let (mut table, session) = with_leases(Limits::default(), 1);

@@ -490,7 +490,8 @@ impl Model {
         own.map(|(holder, name)| (holder.token, name)).min()
     }
 
-    /// In order of time. At the same time, leases and sessions come first, by token, and then the alarms.
+    /// In order of time. At the same time, leases and sessions come first, by token, and then the
+    /// alarms.
     fn first_due(&self, now: u64) -> Option<Due> {
         let mut due = Vec::new();
         for (number, name) in self.names.iter().enumerate() {

@@ -69,7 +69,8 @@ impl Subscriber for Lines {
 
 #[tokio::test(start_paused = true)]
 async fn each_grant_release_loss_takeover_and_revocation_is_an_event() {
-    // While only one subscriber exists, `tracing` lets the first thread that reaches an event disable it for all threads.
+    // While only one subscriber exists, `tracing` lets the first thread that reaches an event
+    // disable it for all threads.
     let _second = Dispatch::new(NoSubscriber::new());
     let lines = Arc::default();
     let _default = tracing::subscriber::set_default(Lines(Arc::clone(&lines)));

@@ -1,5 +1,5 @@
-//! The cells in `cells/` were written by commit 30c7e66, while the store's clock showed [`EPOCH`]. Processes of that release
-//! share their cells with today's.
+//! The cells in `cells/` were written by commit 30c7e66, while the store's clock showed [`EPOCH`].
+//! Processes of that release share their cells with today's.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,7 +95,8 @@ async fn todays_cells_have_the_bytes_of_the_release() {
     assert_eq!(value().await, with_own_grant(RELEASED));
 }
 
-/// The release restores the table with the default limits, calls itself `-`, and names its grant only by the token.
+/// The release restores the table with the default limits, calls itself `-`, and names its grant
+/// only by the token.
 #[tokio::test(start_paused = true)]
 async fn a_holder_of_the_release_can_be_revoked_and_respects_named_owners() {
     let store = store_with(HELD.into()).await;

@@ -108,7 +108,8 @@ async fn a_revoked_holder_stops_at_its_next_renewal_and_its_release_frees_nothin
     }
 }
 
-/// The holder is cut off, so it never learns of the revocation. The last moment is less than the shortest time to live.
+/// The holder is cut off, so it never learns of the revocation. The last moment is less than the
+/// shortest time to live.
 #[tokio::test(start_paused = true)]
 async fn a_revocation_lasts_as_long_as_the_grant_would_have() {
     for after in [Duration::ZERO, TTL / 2, TTL - Duration::from_millis(1)] {

@@ -81,7 +81,8 @@ async fn l3_the_lease_is_renewed_while_the_program_blocks_its_runtime() {
     block_until("two renewals", || store.writes() >= writes + 2);
 }
 
-/// The holder is cut off. Another process asks again and again, and must not get the lease while the first one holds it.
+/// The holder is cut off. Another process asks again and again, and must not get the lease while
+/// the first one holds it.
 async fn take_over(store: &BreakableCells, lease: &Lease) {
     store.set(State::Hangs);
     let other = process(&BreakableCells::new(store.inner.clone()));
@@ -133,8 +134,8 @@ async fn t2_a_repeated_request_does_not_make_the_holder_believe_in_a_longer_leas
     }
 }
 
-/// Renewals that share the connections of the application wait behind its queries (controller-runtime #3092, kueue
-/// #15537, cilium #24267).
+/// Renewals that share the connections of the application wait behind its queries
+/// (controller-runtime #3092, kueue #15537, cilium #24267).
 #[tokio::test]
 async fn l1_the_store_is_opened_on_the_renewing_thread() {
     let own = std::thread::current().id();
@@ -173,7 +174,8 @@ async fn l4_errors_do_not_end_the_renewals() {
     }
 }
 
-/// A failed renewal was only logged (redisson #4698), and a flag still said "leader" (wolverine #2602).
+/// A failed renewal was only logged (redisson #4698), and a flag still said "leader" (wolverine
+/// #2602).
 #[tokio::test(start_paused = true)]
 async fn l5_l12_work_is_dropped_before_somebody_else_can_hold_the_lease() {
     for store in stores() {
@@ -199,7 +201,8 @@ async fn l5_l12_work_is_dropped_before_somebody_else_can_hold_the_lease() {
     }
 }
 
-/// Release and renewal crossed, and successors waited for a whole lease (kubernetes #131867, #112023).
+/// Release and renewal crossed, and successors waited for a whole lease (kubernetes #131867,
+/// #112023).
 #[tokio::test(start_paused = true)]
 async fn l6_a_release_during_a_renewal_frees_the_lease() {
     for store in stores() {
@@ -256,8 +259,8 @@ async fn l7_the_work_is_dropped_before_the_release() {
     assert_eq!(at_drop.load(Ordering::SeqCst), 1);
 }
 
-/// Two replicas on one host both led, because the host's name was their identity (kubernetes #22775, #61151). Two tasks of
-/// one process are two holders, too.
+/// Two replicas on one host both led, because the host's name was their identity (kubernetes
+/// #22775, #61151). Two tasks of one process are two holders, too.
 #[tokio::test(start_paused = true)]
 async fn l8_l20_nobody_shares_a_lease_by_having_the_same_name() {
     for store in stores() {
@@ -290,7 +293,8 @@ async fn l9_the_record_says_how_long_the_lease_lasts() {
     }
 }
 
-/// The record was renewed while somebody waited, who did not start to count again (dynamodb-lock-client #94).
+/// The record was renewed while somebody waited, who did not start to count again
+/// (dynamodb-lock-client #94).
 #[tokio::test(start_paused = true)]
 async fn l10_a_lease_that_is_renewed_is_never_taken_over() {
     for store in stores() {
@@ -301,7 +305,8 @@ async fn l10_a_lease_that_is_renewed_is_never_taken_over() {
     }
 }
 
-/// Each call without waiting began a new observation, and never got a dead lease (dynamodb-lock-client #93, #114).
+/// Each call without waiting began a new observation, and never got a dead lease
+/// (dynamodb-lock-client #93, #114).
 #[tokio::test(start_paused = true)]
 async fn l11_callers_that_never_wait_get_a_dead_lease() {
     for store in stores() {
@@ -317,8 +322,8 @@ async fn l11_callers_that_never_wait_get_a_dead_lease() {
     }
 }
 
-/// Advisory locks stack, so a renewal made them unreleasable (wolverine #2691), and a cancelled task leaked one
-/// (greptimedb #7670).
+/// Advisory locks stack, so a renewal made them unreleasable (wolverine #2691), and a cancelled
+/// task leaked one (greptimedb #7670).
 #[tokio::test(start_paused = true)]
 async fn l14_one_release_is_enough_and_cancelled_requests_leave_nothing() {
     for store in stores() {
@@ -360,7 +365,8 @@ async fn l15_a_record_of_a_newer_release_is_an_error_and_not_a_free_lease() {
     );
 }
 
-/// A job of a dead node stayed locked for 12 hours (ShedLock #1587). And `Drop` cannot wait, so it hands the release over.
+/// A job of a dead node stayed locked for 12 hours (ShedLock #1587). And `Drop` cannot wait, so it
+/// hands the release over.
 #[tokio::test(start_paused = true)]
 async fn l17_l19_a_panic_releases_the_lease_at_once() {
     for store in stores() {

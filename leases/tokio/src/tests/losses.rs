@@ -94,7 +94,8 @@ async fn a_holder_keeps_its_lease_if_only_renewals_are_lost() {
     }
 }
 
-/// Otherwise this holder would keep a lease that it cannot use from those whose tokens are large enough.
+/// Otherwise this holder would keep a lease that it cannot use from those whose tokens are large
+/// enough.
 #[tokio::test(start_paused = true)]
 async fn a_holder_that_the_fence_refuses_releases_the_lease_and_passes_when_the_clock_has_caught_up()
  {
@@ -116,7 +117,8 @@ async fn a_holder_that_the_fence_refuses_releases_the_lease_and_passes_when_the_
     assert!(leases.acquire("job").await.is_ok());
 }
 
-/// The holder knows the token of its first grant, and would ignore every smaller one until the clock has caught up.
+/// The holder knows the token of its first grant, and would ignore every smaller one until the
+/// clock has caught up.
 #[tokio::test(start_paused = true)]
 async fn a_request_whose_late_grant_is_lost_gets_a_larger_token() {
     let store = used(MemoryCells::new()).await;
@@ -124,7 +126,8 @@ async fn a_request_whose_late_grant_is_lost_gets_a_larger_token() {
     let slow = BreakableCells::new(Arc::clone(&store));
     slow.set(State::Slow(Duration::from_millis(100)));
     let failovers = async {
-        // Between the load and the write. The grant has expired when it arrives, so its holder tries to renew it.
+        // Between the load and the write. The grant has expired when it arrives, so its holder
+        // tries to renew it.
         sleep(Duration::from_millis(120)).await;
         store.move_clock_forward(TTL);
         sleep(Duration::from_millis(50)).await;

@@ -1,8 +1,8 @@
 //! Many processes with wrong clocks and bad connections want the same lease.
 //!
-//! Each one writes to a resource with a fence while it holds the lease. Some are paused between the check and the write,
-//! and some die. In some runs, the store fails over to servers that have missed writes, or whose clocks differ. In others, an
-//! operator revokes leases.
+//! Each one writes to a resource with a fence while it holds the lease. Some are paused between the
+//! check and the write, and some die. In some runs, the store fails over to servers that have
+//! missed writes, or whose clocks differ. In others, an operator revokes leases.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -62,7 +62,8 @@ struct Seen {
 /// The wall clock at the start of a simulation.
 pub(super) const EPOCH: WallTime = WallTime::from_millis(1_800_000_000_000);
 
-/// `speed` is what the monotonic clock counts in a second, in microseconds. The wall clock starts at `wall`.
+/// `speed` is what the monotonic clock counts in a second, in microseconds. The wall clock starts
+/// at `wall`.
 pub(super) fn clock(speed: u64, offset: u64, wall: WallTime) -> OwnClock {
     let started = tokio::time::Instant::now();
     let now = move || {
@@ -95,7 +96,8 @@ impl World {
         clock(speed, random.below(1 << 40), wall)
     }
 
-    /// At most one process believes that it holds the lease, except for one time to live after a failover.
+    /// At most one process believes that it holds the lease, except for one time to live after a
+    /// failover.
     fn check_that_one_holds(&self) {
         let mut state = self.state.lock().unwrap();
         state.terms.retain(Term::is_held);
@@ -204,7 +206,8 @@ impl Life {
 async fn run_process(world: Arc<World>, number: u64, mut random: SplitMix64) {
     let mut life = Life::begin(&world, &mut random);
     for round in 0..ROUNDS {
-        // An operation without an answer may still be executed, so the next one belongs to another client.
+        // An operation without an answer may still be executed, so the next one belongs to another
+        // client.
         let process = number * 1_000 + round;
         sleep(Duration::from_millis(random.below(5_000))).await;
         let called = world.now();
@@ -382,7 +385,8 @@ fn simulate_seeds(failovers: Failovers, revokes: bool) {
     }
 }
 
-/// The holder's clock is as slow as it may be, and that of its successor as fast. The margin of the lease remains.
+/// The holder's clock is as slow as it may be, and that of its successor as fast. The margin of the
+/// lease remains.
 #[tokio::test(start_paused = true)]
 async fn drift_does_not_shorten_the_margin() {
     for cells in [MemoryCells::new(), MemoryCells::without_clock()] {

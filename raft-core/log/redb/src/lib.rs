@@ -1,4 +1,5 @@
-//! The log of a Raft member in a [redb](https://docs.rs/redb) database. To keep it in your own database, copy this file and change it.
+//! The log of a Raft member in a [redb](https://docs.rs/redb) database. To keep it in your own
+//! database, copy this file and change it.
 //!
 //! ```
 //! use quorate_raft_core::{HardState, Persist, Term};
@@ -54,7 +55,8 @@ impl RedbLog {
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let path = absolute(path)?;
         if !path.exists() {
-            // redb cannot open a file if a crash has interrupted its creation. So the file gets its name when it is complete.
+            // redb cannot open a file if a crash has interrupted its creation. So the file gets its
+            // name when it is complete.
             let new = path.with_extension("new");
             let _ = fs::remove_file(&new);
             drop(Database::create(&new)?);
@@ -62,14 +64,16 @@ impl RedbLog {
         }
         let mut builder = Builder::new();
         let database = builder.set_check_integrity_on_open(true).open(&path)?;
-        // A crash can lose a new file if its directory is not synced, and redb syncs only the file. Windows has no such call.
+        // A crash can lose a new file if its directory is not synced, and redb syncs only the file.
+        // Windows has no such call.
         if cfg!(unix) {
             File::open(path.parent().unwrap_or(&path))?.sync_all()?;
         }
         Self::new(database, &path)
     }
 
-    /// Keeps the log in this database, to which nothing else can write. `path` is for error messages.
+    /// Keeps the log in this database, to which nothing else can write. `path` is for error
+    /// messages.
     pub fn new(database: Database, path: &Path) -> Result<Self, StoreError> {
         Ok(Self {
             transaction: Some(database.begin_write()?),

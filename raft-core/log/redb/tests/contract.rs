@@ -1,4 +1,5 @@
-//! The log keeps the rules of a store: on a disk that loses its power or fails, and when its process is killed.
+//! The log keeps the rules of a store: on a disk that loses its power or fails, and when its
+//! process is killed.
 // The tests use files.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 

@@ -80,7 +80,8 @@ impl Content {
         self.differences(found).iter().all(Option::is_none)
     }
 
-    /// Compares the hard state, the snapshot, the identity and the entries. Describes those that a store with this content must not return.
+    /// Compares the hard state, the snapshot, the identity and the entries. Describes those that a
+    /// store with this content must not return.
     pub(super) fn differences(&self, found: &Self) -> [Option<String>; 4] {
         let hard_state = || {
             let (found, expected) = (vote(found.hard_state), vote(self.hard_state));

@@ -12,7 +12,8 @@ use crate::{LogStore, StoreError};
 pub(super) struct History {
     /// The number of the last step.
     pub(super) step: u64,
-    /// The content after the last sync, and after each later step. The last one is the current content.
+    /// The content after the last sync, and after each later step. The last one is the current
+    /// content.
     states: Vec<Content>,
     /// The steps after the last sync.
     unsynced: Vec<Step>,

@@ -29,11 +29,13 @@ const SEED: &str = "QUORATE_CONTRACT_SEED";
 const SYNCED: &str = "synced after step ";
 const FAILED: &str = "failed: ";
 
-/// Starts a process that writes to the store, kills it at a random moment, and checks that the store has everything that was synced. Repeats
-/// this ten times. Also checks that the store cannot be opened twice.
+/// Starts a process that writes to the store, kills it at a random moment, and checks that the
+/// store has everything that was synced. Repeats this ten times. Also checks that the store cannot
+/// be opened twice.
 ///
-/// The process is this test program, which runs only the test with the name `test`. So pass the name of the test that calls this function,
-/// with its modules. `open` opens the store in a directory, which is empty at first.
+/// The process is this test program, which runs only the test with the name `test`. So pass the
+/// name of the test that calls this function, with its modules. `open` opens the store in a
+/// directory, which is empty at first.
 ///
 /// ```no_run
 /// use quorate_raft_log::{Log, LogOptions, contract};
@@ -102,7 +104,8 @@ fn write_until_killed<S: LogStore>(
     }
 }
 
-/// Prints a line past the test harness, which captures `println!`. One call writes all of it, so that a kill cannot cut it.
+/// Prints a line past the test harness, which captures `println!`. One call writes all of it, so
+/// that a kill cannot cut it.
 fn print(begin: &str, rest: &dyn Display) -> io::Result<()> {
     let line = format!("\n{begin}{rest}\n");
     let mut out = io::stdout();

@@ -41,10 +41,11 @@ const STEPS: usize = 400;
 /// How often [`check_failures`] lets the disk fail.
 const FAILURES: usize = 20;
 
-/// Makes 400 random calls that a node could make, and compares the store with a model after each. Often drops the store, with or without a
-/// sync, and opens it again.
+/// Makes 400 random calls that a node could make, and compares the store with a model after each.
+/// Often drops the store, with or without a sync, and opens it again.
 ///
-/// `open` opens the same store each time, which is new at first. If it is on a simulated disk, `open` can lose what is not synced.
+/// `open` opens the same store each time, which is new at first. If it is on a simulated disk,
+/// `open` can lose what is not synced.
 ///
 /// # Errors
 ///
@@ -71,7 +72,8 @@ where
     Ok(())
 }
 
-/// Like [`check`], on a disk that fails. `fail(true)` lets all writes to the disk fail, and `fail(false)` lets them succeed again.
+/// Like [`check`], on a disk that fails. `fail(true)` lets all writes to the disk fail, and
+/// `fail(false)` lets them succeed again.
 ///
 /// After a failure, no sync may succeed until the store is opened again, although the disk works.
 ///

@@ -23,7 +23,8 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// A call that is legal for a store with this content. Depends only on `random`, the hard state, the snapshot and the entries after it.
+    /// A call that is legal for a store with this content. Depends only on `random`, the hard
+    /// state, the snapshot and the entries after it.
     pub(super) fn draw(content: &Content, random: &mut SplitMix64) -> Self {
         let (last, snapshot) = (content.last().index, content.newest_snapshot().index);
         let after_snapshot = last.0.saturating_sub(snapshot.0);
@@ -162,7 +163,8 @@ fn members(position: Position) -> Membership {
     let voter = NodeId(1 + position.index.0);
     // A single voter is always valid.
     let plain = Membership::of_voters([voter]).unwrap_or_default();
-    // Only a leader and the decoder can add records, so they are appended to the bytes: the flag, no contacts, one removed member.
+    // Only a leader and the decoder can add records, so they are appended to the bytes: the flag,
+    // no contacts, one removed member.
     let mut bytes = BytesMut::new();
     encode_membership(&plain, &mut bytes);
     bytes[0] |= 4;

@@ -1,4 +1,5 @@
-//! The seam between the drivers and their files: the real [`System`], or a simulated disk that loses power.
+//! The seam between the drivers and their files: the real [`System`], or a simulated disk that
+//! loses power.
 
 mod simulated;
 mod system;
@@ -11,7 +12,8 @@ use std::path::Path;
 pub use simulated::{Fate, Operation, Simulated};
 pub use system::{System, create_directory, read_exact_at, sync_directory, write_all_at};
 
-/// Files and directories. A change of a name is durable only after [`sync_directory`](Self::sync_directory).
+/// Files and directories. A change of a name is durable only after
+/// [`sync_directory`](Self::sync_directory).
 pub trait FileSystem: Debug + Send + Sync {
     /// Opens a file.
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Box<dyn OpenFile>>;
@@ -27,8 +29,8 @@ pub trait FileSystem: Debug + Send + Sync {
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in a directory durable.
     fn sync_directory(&self, path: &Path) -> io::Result<()>;
-    /// Creates a file if it does not exist, and locks it until the result is dropped. Fails with [`io::ErrorKind::WouldBlock`] if it
-    /// is locked.
+    /// Creates a file if it does not exist, and locks it until the result is dropped. Fails with
+    /// [`io::ErrorKind::WouldBlock`] if it is locked.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Debug + Send + Sync>>;
     /// The room on the disk that has this path.
     fn free_bytes(&self, path: &Path) -> io::Result<u64>;
@@ -37,7 +39,8 @@ pub trait FileSystem: Debug + Send + Sync {
 }
 
 impl dyn FileSystem {
-    /// Creates a directory and its parents if they do not exist, and makes them durable. An error names the path.
+    /// Creates a directory and its parents if they do not exist, and makes them durable. An error
+    /// names the path.
     pub fn establish(&self, path: &Path) -> io::Result<()> {
         crate::directories::establish(self, path).map_err(io::Error::other)
     }

@@ -120,8 +120,9 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // Closing is not enough. While another thread starts a process, the child has a copy of the descriptor, and the copy keeps
-        // the lock. If unlocking fails, closing the last copy releases the lock.
+        // Closing is not enough. While another thread starts a process, the child has a copy of the
+        // descriptor, and the copy keeps the lock. If unlocking fails, closing the last copy
+        // releases the lock.
         let _ = FileExt::unlock(&self.0);
     }
 }
@@ -172,12 +173,14 @@ pub fn write_all_at(file: &File, mut bytes: &[u8], mut offset: u64) -> io::Resul
     Ok(())
 }
 
-/// Creates a directory and its parents if they do not exist, and makes them durable. An error names the path.
+/// Creates a directory and its parents if they do not exist, and makes them durable. An error names
+/// the path.
 pub fn create_directory(path: &Path) -> io::Result<()> {
     <dyn FileSystem>::establish(&System, path)
 }
 
-/// Makes creations, renames and removals in a directory durable. Windows has no such call, so there a crash can undo the newest of them.
+/// Makes creations, renames and removals in a directory durable. Windows has no such call, so there
+/// a crash can undo the newest of them.
 pub fn sync_directory(path: &Path) -> io::Result<()> {
     if cfg!(unix) {
         File::open(path)?.sync_all()?;
@@ -189,7 +192,8 @@ pub fn sync_directory(path: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// The clone stands for a child process, which has copies of all descriptors between `fork` and `exec`.
+    /// The clone stands for a child process, which has copies of all descriptors between `fork` and
+    /// `exec`.
     #[test]
     fn a_drop_unlocks_the_file_although_a_copy_of_the_descriptor_exists() {
         let directory = tempfile::tempdir().unwrap();

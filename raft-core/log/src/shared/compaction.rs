@@ -1,10 +1,11 @@
 //! Removing the old files of a shared log.
 //!
-//! A file can go when no group needs a frame in it. A quiet group would keep its file for ever, and all later ones (raft-engine #193).
-//! So while less than half of the log is needed, the groups with the oldest frames are written again at its end.
+//! A file can go when no group needs a frame in it. A quiet group would keep its file for ever, and
+//! all later ones (raft-engine #193). So while less than half of the log is needed, the groups with
+//! the oldest frames are written again at its end.
 //!
-//! No group can sync during a step of a compaction, so each step is small. The groups write between the steps, but a frame that is not
-//! needed never becomes needed again.
+//! No group can sync during a step of a compaction, so each step is small. The groups write between
+//! the steps, but a frame that is not needed never becomes needed again.
 
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ use crate::StoreError;
 /// A compaction is due when the groups have written or removed this many segments.
 const EVERY_SEGMENTS: u64 = 2;
 
-/// A compaction copies as much as the groups have written or removed. After this many segments, it begins no further group.
+/// A compaction copies as much as the groups have written or removed. After this many segments, it
+/// begins no further group.
 const MAX_COPIED_SEGMENTS: u64 = 4;
 
 /// A step copies this much, or as much as the groups have written since the last step.
@@ -95,7 +97,8 @@ impl Shared {
         back.log.check_health()?;
         match phase {
             Phase::Copy(copying) if !copying.groups.is_empty() => self.copy_some(back, copying)?,
-            // The log would keep the older heads, which lack the latest purges. A group would then find a gap in its entries.
+            // The log would keep the older heads, which lack the latest purges. A group would then
+            // find a gap in its entries.
             Phase::Copy(_) if back.log.snapshot == Some(position(self.front().last)) => {
                 return Ok(false);
             }
@@ -138,7 +141,8 @@ impl Shared {
         back.sync()
     }
 
-    /// Writes the next frames of a group again, as one frame. Returns their size, or `None` if the group has no more up to `through`.
+    /// Writes the next frames of a group again, as one frame. Returns their size, or `None` if the
+    /// group has no more up to `through`.
     fn copy_piece(
         &self,
         back: &mut Back,
@@ -189,7 +193,8 @@ impl Shared {
         Ok(copy)
     }
 
-    /// Saves what the groups need besides their frames. Returns the frame before the oldest one that is needed.
+    /// Saves what the groups need besides their frames. Returns the frame before the oldest one
+    /// that is needed.
     fn save_heads(&self, back: &mut Back) -> Result<Place, StoreError> {
         // A head must not contain a part of a frame that could still be lost.
         let (pending, heads, oldest) = {

@@ -124,7 +124,8 @@ impl Content {
 
     /// The number of spans that end before `index`.
     fn spans_before(&self, index: Index) -> usize {
-        // New entries usually follow all spans, and a search would wait for the memory several times.
+        // New entries usually follow all spans, and a search would wait for the memory several
+        // times.
         if self.spans.back().is_none_or(|span| span.last < index) {
             return self.spans.len();
         }
@@ -142,7 +143,8 @@ impl Content {
         }
     }
 
-    /// The oldest frame that is needed. While a group is partly copied, it is not that of the first entries.
+    /// The oldest frame that is needed. While a group is partly copied, it is not that of the first
+    /// entries.
     pub(super) fn oldest(&self) -> Option<Place> {
         let entries = self.spans.iter().map(|span| span.place);
         entries.chain(self.snapshot).min()
@@ -154,7 +156,8 @@ impl Content {
         entries.sum::<u64>() + self.snapshot_bytes as u64
     }
 
-    /// The snapshot if it is in a frame up to `through`. Otherwise, the first entries in such frames, of at most `max_bytes` or one frame.
+    /// The snapshot if it is in a frame up to `through`. Otherwise, the first entries in such
+    /// frames, of at most `max_bytes` or one frame.
     pub(super) fn piece(&self, through: Place, max_bytes: u64) -> Option<Piece> {
         if let Some(place) = self.snapshot.filter(|place| *place <= through) {
             let bytes = self.snapshot_bytes;

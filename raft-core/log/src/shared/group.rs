@@ -58,7 +58,8 @@ impl GroupLog {
         self.group
     }
 
-    /// Begins an empty log with a snapshot, whose members are the founders. A crash leaves all arguments, or none.
+    /// Begins an empty log with a snapshot, whose members are the founders. A crash leaves all
+    /// arguments, or none.
     #[doc(hidden)]
     pub fn found(&mut self, id: NodeId, first: Snapshot, metadata: Bytes) {
         let identity = Identity {
@@ -80,7 +81,8 @@ impl GroupLog {
         read(&self.shared.front().groups[self.key].content)
     }
 
-    /// Reads the frame that `find` selects. Unless it is preloaded, this locks the files, and leaves the lock in `back` for further frames.
+    /// Reads the frame that `find` selects. Unless it is preloaded, this locks the files, and
+    /// leaves the lock in `back` for further frames.
     fn read<'a, T>(
         &'a self,
         back: &mut Option<MutexGuard<'a, Back>>,

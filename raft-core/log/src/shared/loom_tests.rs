@@ -78,8 +78,8 @@ fn a_group_is_either_opened_or_removed_first() {
     });
 }
 
-/// Runs `meanwhile` on group 1, while another thread copies the entries 1 and 2 of that group and removes their file. `meanwhile`
-/// returns the entries that the group must have in the end.
+/// Runs `meanwhile` on group 1, while another thread copies the entries 1 and 2 of that group and
+/// removes their file. `meanwhile` returns the entries that the group must have in the end.
 fn during_a_compaction(meanwhile: fn(&mut GroupLog) -> Vec<Entry>) {
     let prepared = Arc::new(TestDisk::default());
     let disk = Arc::clone(&prepared);

@@ -33,9 +33,11 @@ pub use group::GroupLog;
 
 /// One log for all Raft groups of a process.
 ///
-/// With a log for each group, every group syncs the disk by itself. Here, one sync makes the writes of all groups durable that wait for it.
+/// With a log for each group, every group syncs the disk by itself. Here, one sync makes the writes
+/// of all groups durable that wait for it.
 ///
-/// [`group`](Self::group) returns the log of one group. It is a [`LogStore`](crate::LogStore). `Host` of `quorate-raft-node` runs its groups on these.
+/// [`group`](Self::group) returns the log of one group. It is a [`LogStore`](crate::LogStore).
+/// `Host` of `quorate-raft-node` runs its groups on these.
 ///
 /// ```
 /// use quorate_raft_core::multi::GroupId;
@@ -63,8 +65,10 @@ pub use group::GroupLog;
 ///
 /// * After a failed write or sync, all groups refuse to sync until the whole log is opened again.
 /// * Snapshots are small: a node keeps the bytes of large ones in files of its own.
-/// * After [`open`](Self::open), up to 256 KiB of the newest writes of each group stay in memory until its log is first synced or dropped.
-/// * While one group reads old entries, or takes a step in [freeing space](crate::LogStore::free_space), the others cannot sync.
+/// * After [`open`](Self::open), up to 256 KiB of the newest writes of each group stay in memory
+///   until its log is first synced or dropped.
+/// * While one group reads old entries, or takes a step in [freeing
+///   space](crate::LogStore::free_space), the others cannot sync.
 #[derive(Clone, Debug)]
 pub struct SharedLog(Arc<Shared>);
 
@@ -73,7 +77,8 @@ pub struct SharedLog(Arc<Shared>);
 struct Shared {
     front: Mutex<Front>,
     back: Mutex<Back>,
-    /// Held while waiting for `back`. So a thread that compacts cannot take `back` again before the waiting one.
+    /// Held while waiting for `back`. So a thread that compacts cannot take `back` again before the
+    /// waiting one.
     turn: Mutex<()>,
     disk: Arc<LockedDirectory>,
     max_frame_bytes: usize,
@@ -89,7 +94,8 @@ struct Front {
     last: Place,
     /// The size of the frames that the groups have written since the start.
     written_bytes: u64,
-    /// The size of the frames that the groups have written or removed since the last compaction began. At the start, the whole log.
+    /// The size of the frames that the groups have written or removed since the last compaction
+    /// began. At the start, the whole log.
     changed_bytes: u64,
     /// A [`Compaction`] exists. Only that type changes this.
     is_compacting: bool,
@@ -105,17 +111,20 @@ struct Back {
 /// The owner of a shared log, so that no single member starts on it.
 pub(crate) const OWNER: NodeId = NodeId(u64::MAX);
 
-/// Frames that are written in one record. To read one of them, the whole record is read and decoded.
+/// Frames that are written in one record. To read one of them, the whole record is read and
+/// decoded.
 const RECORD_BYTES: usize = 2 << 10;
 
-/// The frames of a group are far apart, so the log must find almost every record without reading others.
+/// The frames of a group are far apart, so the log must find almost every record without reading
+/// others.
 const SPAN_BYTES: u64 = 1 << 10;
 
 /// At the start, half a segment of frames is read at once, but at most this much.
 const PIECE_BYTES: u64 = 4 << 20;
 
 impl SharedLog {
-    /// Opens the shared log in `directory`, or creates one if there is none. Refuses the log of a single member.
+    /// Opens the shared log in `directory`, or creates one if there is none. Refuses the log of a
+    /// single member.
     ///
     /// # Errors
     ///
@@ -225,7 +234,8 @@ impl SharedLog {
         self.0.sync(last)
     }
 
-    /// Returns the metadata that [`set_metadata`](Self::set_metadata) saved last for the group, or empty bytes.
+    /// Returns the metadata that [`set_metadata`](Self::set_metadata) saved last for the group, or
+    /// empty bytes.
     #[doc(hidden)]
     pub fn metadata(&self, group: GroupId) -> Bytes {
         let front = self.0.front();
@@ -233,7 +243,8 @@ impl SharedLog {
         slot.map_or_else(Bytes::new, |slot| slot.content.metadata.clone())
     }
 
-    /// Saves a few bytes with a group, and creates the group if it is new. They are durable after the next sync, and stay in memory.
+    /// Saves a few bytes with a group, and creates the group if it is new. They are durable after
+    /// the next sync, and stay in memory.
     #[doc(hidden)]
     pub fn set_metadata(&self, group: GroupId, metadata: Bytes) {
         let mut front = self.0.front();
@@ -245,8 +256,8 @@ impl SharedLog {
         front.push(group, Some(key), &frame);
     }
 
-    /// Removes everything of a group, durably. The id can be used again for a member that joins the group later, as after the loss of a
-    /// disk.
+    /// Removes everything of a group, durably. The id can be used again for a member that joins the
+    /// group later, as after the loss of a disk.
     ///
     /// # Errors
     ///
@@ -337,7 +348,8 @@ impl Shared {
         self.back.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes all frames up to `place` durable. While one thread syncs, the others wait here, and the next one syncs for all of them.
+    /// Makes all frames up to `place` durable. While one thread syncs, the others wait here, and
+    /// the next one syncs for all of them.
     fn sync(&self, place: Place) -> Result<(), StoreError> {
         let mut back = self.back();
         back.log.check_health()?;
@@ -395,7 +407,8 @@ impl Back {
                 ..Persist::default()
             });
             if let Err(error) = written {
-                // The frames are lost, although the log may still work. No later frame may take their places.
+                // The frames are lost, although the log may still work. No later frame may take
+                // their places.
                 self.log.poison = Some(error.to_string());
                 return Err(error.into());
             }

@@ -1,7 +1,7 @@
 //! The newest frames of a group, kept from the opening of the log until the group has started.
 //!
-//! Opening the log reads all frames in order. To read one again would take several system calls, and wait for the syncs of the groups that
-//! run already.
+//! Opening the log reads all frames in order. To read one again would take several system calls,
+//! and wait for the syncs of the groups that run already.
 
 use std::collections::VecDeque;
 

@@ -14,7 +14,8 @@ fn segments(disk: &TestDisk) -> usize {
     names.filter(|name| name.starts_with("segment-")).count()
 }
 
-/// A shared log with two groups. The first has `needed` entries. Behind them are many segments with `purged` entries of the second.
+/// A shared log with two groups. The first has `needed` entries. Behind them are many segments with
+/// `purged` entries of the second.
 fn quiet_and_busy(disk: &TestDisk, needed: u64, purged: u64) -> (GroupLog, GroupLog) {
     let log = open_shared(disk).unwrap();
     let quiet = interleave(&log, 1, needed).remove(0);

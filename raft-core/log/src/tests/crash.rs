@@ -131,7 +131,8 @@ fn a_record_after_a_torn_one_is_removed_and_never_comes_back() {
     let (mut log, opened) = open(&disk).unwrap();
     assert_eq!(opened.recovered.last, Index(1));
     assert!(opened.torn_bytes > 0);
-    // This record has the length and the number of the lost one, and ends where the removed one began.
+    // This record has the length and the number of the lost one, and ends where the removed one
+    // began.
     log.write(&entries(2, 2..=2)).unwrap();
     log.sync().unwrap();
     drop(log);
@@ -186,8 +187,8 @@ fn after_a_failed_sync_the_log_refuses_all_calls() {
     assert_eq!(disk.operations(), before);
 }
 
-/// After a failed sync, the operating system marks the pages as written, and the next process reads them from the cache.
-/// Opening the log must make them durable.
+/// After a failed sync, the operating system marks the pages as written, and the next process reads
+/// them from the cache. Opening the log must make them durable.
 #[test]
 fn entries_that_a_restarted_process_finds_survive_a_power_failure() {
     let last_after_crashes = |disk: &TestDisk| -> Vec<u64> {
@@ -213,8 +214,9 @@ fn entries_that_a_restarted_process_finds_survive_a_power_failure() {
     assert!(was_forgotten);
 }
 
-/// Opening a log erases a torn end. If the sync fails, it is erased only in the cache, and the next start finds nothing to
-/// erase. If a new record has the length of the torn one, the old record after it must still not come back.
+/// Opening a log erases a torn end. If the sync fails, it is erased only in the cache, and the next
+/// start finds nothing to erase. If a new record has the length of the torn one, the old record
+/// after it must still not come back.
 #[test]
 fn a_torn_end_never_comes_back_even_if_erasing_it_failed_once() {
     let vote = |term| Persist {

@@ -192,7 +192,8 @@ fn the_log_works_after_its_spare_files_are_deleted() {
     assert_eq!(open(&disk).unwrap().1.recovered.last, Index(index));
 }
 
-/// The salt shows that the record is from an earlier use of the file, even if its number and position fit.
+/// The salt shows that the record is from an earlier use of the file, even if its number and
+/// position fit.
 #[test]
 fn a_record_with_another_salt_is_ignored() {
     for (other, last) in [(0, 4), (1, 3)] {

@@ -1,4 +1,5 @@
-//! Random operations, crashes and failures. The recovered log must be in one of the possible states.
+//! Random operations, crashes and failures. The recovered log must be in one of the possible
+//! states.
 
 use proptest::prelude::*;
 use quorate_clocks::SplitMix64;

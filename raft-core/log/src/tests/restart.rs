@@ -1,6 +1,7 @@
 //! A process fails or is killed, the next one starts on its cache, and then the power fails.
 //!
-//! The second process sees bytes and names that are not durable. It must sync them before it relies on them.
+//! The second process sees bytes and names that are not durable. It must sync them before it relies
+//! on them.
 
 use std::fmt::Debug;
 
@@ -14,7 +15,8 @@ use crate::{LogStore, StoreError};
 
 /// Stops `work` at each of its operations, and then stops the next start at each of its operations.
 ///
-/// `work` notes the last index that was acknowledged. `start` returns the last index, and everything else that it has found.
+/// `work` notes the last index that was acknowledged. `start` returns the last index, and
+/// everything else that it has found.
 fn at_every_operation<T: Debug + PartialEq>(
     work: impl Fn(&TestDisk, &mut u64) -> Result<(), StoreError>,
     start: impl Fn(&TestDisk) -> Result<(u64, T), StoreError>,

@@ -1,4 +1,5 @@
-//! Runs each bank as three processes. They are killed and replaced while clients check the response to every transfer.
+//! Runs each bank as three processes. They are killed and replaced while clients check the response
+//! to every transfer.
 
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
@@ -67,7 +68,8 @@ struct Progress {
     is_over: AtomicBool,
 }
 
-/// Moves money between two accounts of its own. A transfer that is lost or runs twice changes the next responses.
+/// Moves money between two accounts of its own. A transfer that is lost or runs twice changes the
+/// next responses.
 async fn customer(bank: Client<Bank>, number: usize, progress: Arc<Progress>) {
     let names = [format!("a{number}"), format!("b{number}")];
     let mut balances = [100_u64, 100];

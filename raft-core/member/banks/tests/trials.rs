@@ -1,4 +1,5 @@
-//! Runs the banks on disk in simulated clusters, where they crash, go back to their last sync, and are copied to other members.
+//! Runs the banks on disk in simulated clusters, where they crash, go back to their last sync, and
+//! are copied to other members.
 
 /// The sum of the model is what the account `b` has received.
 macro_rules! trial {

@@ -1,5 +1,6 @@
-//! A key-value store on three hosts. While clients use it, its range is split, and the new range moves to a fourth host. At the end, a
-//! checker judges whether all that the clients saw is linearizable.
+//! A key-value store on three hosts. While clients use it, its range is split, and the new range
+//! moves to a fourth host. At the end, a checker judges whether all that the clients saw is
+//! linearizable.
 //!
 //! All hosts are in this process. In yours, each process has one.
 //!
@@ -99,7 +100,8 @@ async fn main() -> Outcome {
     Ok(())
 }
 
-/// Creates the child of a frozen range, if this is its first host. Also call it for each range after a start.
+/// Creates the child of a frozen range, if this is its first host. Also call it for each range
+/// after a start.
 async fn finish_split(host: &Groups<Range>, parent: &Member<Range>) -> Result<(), Error> {
     let frozen = parent.read(ReadLevel::Linearizable, |range, _| {
         let (from, child) = range.children.iter().find(|(_, child)| !child.is_created)?;
@@ -147,7 +149,8 @@ async fn client(
                 Some(value) => range.write(Command::Put(key.clone(), value)).await,
                 None => range.read(Command::Get(key.clone())).await,
             };
-            // Only these two answers show that the command has not run, so only they allow another attempt.
+            // Only these two answers show that the command has not run, so only they allow another
+            // attempt.
             match answer {
                 Ok(Response::Wait) => tokio::time::sleep(Duration::from_millis(5)).await,
                 Ok(Response::Moved(child)) => *id = child,

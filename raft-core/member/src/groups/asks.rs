@@ -19,10 +19,12 @@ pub(super) const PAUSE: Duration = Duration::from_millis(50);
 /// A host that has not answered after this time is asked again.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The body of a call with [`Topic::Groups`]. `host` is the id that the caller expects at the address.
+/// The body of a call with [`Topic::Groups`]. `host` is the id that the caller expects at the
+/// address.
 #[derive(Deserialize, Serialize)]
 pub(super) enum Ask {
-    /// Keeps an unused id for `founder`, whose first state has this [`App::VERSION`](crate::App::VERSION).
+    /// Keeps an unused id for `founder`, whose first state has this
+    /// [`App::VERSION`](crate::App::VERSION).
     Reserve {
         host: NodeId,
         founder: NodeId,
@@ -74,7 +76,8 @@ impl<A: Stored> Table<A> {
     }
 }
 
-/// Repeats a request until the host agrees or refuses, or until the deadline. It changes no group, so a failure is `NotDone` or `Refused`.
+/// Repeats a request until the host agrees or refuses, or until the deadline. It changes no group,
+/// so a failure is `NotDone` or `Refused`.
 pub(super) async fn insist(
     link: &Link,
     address: &str,

@@ -1,8 +1,11 @@
 //! Creating a group.
 //!
-//! 1. Each host reserves the id, in the order of the hosts' ids. So of two calls that share a host, exactly one goes on.
-//! 2. The first host founds the group alone. One write saves the first state and the list of the hosts.
-//! 3. That host adds the others, as in a move. It repeats this step after each start, until it has recorded the end.
+//! 1. Each host reserves the id, in the order of the hosts' ids. So of two calls that share a host,
+//!    exactly one goes on.
+//! 2. The first host founds the group alone. One write saves the first state and the list of the
+//!    hosts.
+//! 3. That host adds the others, as in a move. It repeats this step after each start, until it has
+//!    recorded the end.
 
 use std::sync::Arc;
 
@@ -16,7 +19,8 @@ use crate::any_node::{AnyNode, on_node};
 use crate::replica::{Replica, State};
 use crate::{Error, Member, Stored, lock};
 
-/// A restart forgets it. If two groups then get the same id, the host joins one and refuses the other.
+/// A restart forgets it. If two groups then get the same id, the host joins one and refuses the
+/// other.
 pub(super) struct Reservation {
     founder: NodeId,
     until: Instant,
@@ -221,7 +225,8 @@ impl<A: Stored> Table<A> {
                 return false;
             };
             let members = raft.membership;
-            // The program may have changed the members meanwhile, for example to replace a host that is lost.
+            // The program may have changed the members meanwhile, for example to replace a host
+            // that is lost.
             let has_enough = members.voters().members().len() >= hosts.len();
             if has_enough || members.is_voter(host) || members.removed().contains(&host) {
                 continue;

@@ -1,6 +1,7 @@
 //! Many groups in one process.
 //!
-//! The [`table`] has this host's copies. Hosts call each other ([`asks`]) to [`create`] a group and for [`moves`].
+//! The [`table`] has this host's copies. Hosts call each other ([`asks`]) to [`create`] a group and
+//! for [`moves`].
 
 mod asks;
 mod create;
@@ -35,14 +36,17 @@ pub struct Groups<A> {
 }
 
 impl<A: Stored> Groups<A> {
-    /// Opens the host, and restarts all groups in its directory. Call it inside a tokio runtime with I/O and time.
+    /// Opens the host, and restarts all groups in its directory. Call it inside a tokio runtime
+    /// with I/O and time.
     ///
-    /// [`Settings::founders`] is the table of the hosts' addresses. It founds nothing, and may differ between hosts and between starts.
-    /// `join` and `replaces` must be empty. `tune` changes the options of every group, from the defaults of a host: an election timeout
-    /// of 2 s and a heartbeat every 400 ms. All hosts need the same two times.
+    /// [`Settings::founders`] is the table of the hosts' addresses. It founds nothing, and may
+    /// differ between hosts and between starts. `join` and `replaces` must be empty. `tune` changes
+    /// the options of every group, from the defaults of a host: an election timeout of 2 s and a
+    /// heartbeat every 400 ms. All hosts need the same two times.
     ///
-    /// A group whose state cannot be opened does not fail the call. [`next_event`](Self::next_event) reports it. A directory with the
-    /// groups of another host fails the call.
+    /// A group whose state cannot be opened does not fail the call.
+    /// [`next_event`](Self::next_event) reports it. A directory with the groups of another host
+    /// fails the call.
     pub async fn open(settings: Settings) -> Result<Self, Error> {
         if !settings.join.is_empty() || settings.replaces.is_some() {
             return Err(Error::Start(
@@ -87,11 +91,13 @@ impl<A: Stored> Groups<A> {
         self.table.host.id()
     }
 
-    /// Creates a group on `hosts`, with `first` as its state. Call it on the first of `hosts`. The others must run, and be in this host's
-    /// [`Settings::founders`]. The call returns when all of them have the state and vote.
+    /// Creates a group on `hosts`, with `first` as its state. Call it on the first of `hosts`. The
+    /// others must run, and be in this host's [`Settings::founders`]. The call returns when all of
+    /// them have the state and vote.
     ///
-    /// `first` can have any size. For a state on disk, open it in a directory of your own, and delete that directory after the call.
-    /// The host ends its open transaction with [`Stored::commit`], and takes a [`Stored::copy`].
+    /// `first` can have any size. For a state on disk, open it in a directory of your own, and
+    /// delete that directory after the call. The host ends its open transaction with
+    /// [`Stored::commit`], and takes a [`Stored::copy`].
     ///
     /// A repeated call with the same `hosts` returns the existing group, and drops `first`.
     ///
@@ -116,19 +122,23 @@ impl<A: Stored> Groups<A> {
         self.table.member(id).ok()
     }
 
-    /// The groups of which this host has a copy, sorted by id. This includes copies that have failed.
+    /// The groups of which this host has a copy, sorted by id. This includes copies that have
+    /// failed.
     pub fn ids(&self) -> Vec<GroupId> {
         self.table.all().iter().map(|group| group.id).collect()
     }
 
-    /// Waits until a group starts or ends on this host, and returns its member or the cause of its end. `None` after a shutdown.
+    /// Waits until a group starts or ends on this host, and returns its member or the cause of its
+    /// end. `None` after a shutdown.
     ///
-    /// The first events name the groups that [`open`](Self::open) has found. [`Error::Removed`] means that the copy is deleted. After any
-    /// other error, the copy stays, and the next `open` starts it again.
+    /// The first events name the groups that [`open`](Self::open) has found. [`Error::Removed`]
+    /// means that the copy is deleted. After any other error, the copy stays, and the next `open`
+    /// starts it again.
     ///
-    /// At most one event waits for each group, and it has the newest state. So a slow reader misses steps, but never keeps a wrong view:
-    /// a member replaces the one before. If more than 1,024 events wait, a group that has come and gone between two calls has none.
-    /// Each event goes to one caller, and dropping the future loses none.
+    /// At most one event waits for each group, and it has the newest state. So a slow reader misses
+    /// steps, but never keeps a wrong view: a member replaces the one before. If more than 1,024
+    /// events wait, a group that has come and gone between two calls has none. Each event goes to
+    /// one caller, and dropping the future loses none.
     pub async fn next_event(&self) -> Option<(GroupId, Result<Member<A>, Error>)> {
         let mut stopped = self.stop.subscribe();
         tokio::select! {
@@ -138,9 +148,11 @@ impl<A: Stored> Groups<A> {
         }
     }
 
-    /// Stops this host's member of a group, and deletes its copy **without asking the group**. Succeeds for an unknown id, too.
+    /// Stops this host's member of a group, and deletes its copy **without asking the group**.
+    /// Succeeds for an unknown id, too.
     ///
-    /// To delete a group, call it on each of its hosts. To take one host out of a group, use [`change`](crate::Roster::change).
+    /// To delete a group, call it on each of its hosts. To take one host out of a group, use
+    /// [`change`](crate::Roster::change).
     pub async fn delete(&self, id: GroupId) -> Result<(), Error> {
         match self.table.get(id) {
             Some(group) => self.table.delete(&group).await,
@@ -148,15 +160,16 @@ impl<A: Stored> Groups<A> {
         }
     }
 
-    /// Stops all members, closes the port and unlocks the directory. Leaders first hand over, all at the same time.
+    /// Stops all members, closes the port and unlocks the directory. Leaders first hand over, all
+    /// at the same time.
     pub async fn shutdown(&self) {
         self.stop.send_replace(true);
         // Nothing is ever sent, so this ends with an error.
         let _ = self.running.clone().changed().await;
     }
 
-    /// Waits for `stop`, such as `tokio::signal::ctrl_c()`, and then [shuts down](Self::shutdown). Returns earlier after a shutdown
-    /// through another handle, but not after the end of a group.
+    /// Waits for `stop`, such as `tokio::signal::ctrl_c()`, and then [shuts down](Self::shutdown).
+    /// Returns earlier after a shutdown through another handle, but not after the end of a group.
     pub async fn run_until(&self, stop: impl Future) {
         let mut running = self.running.clone();
         tokio::select! {

@@ -1,7 +1,8 @@
 //! How a host gets a copy of a group, and how it learns that the group has left.
 //!
-//! A host starts or deletes a copy only after a current read in the group has shown its [`Standing`]. Most removed members need no such
-//! read, because the leader or their own log tells them.
+//! A host starts or deletes a copy only after a current read in the group has shown its
+//! [`Standing`]. Most removed members need no such read, because the leader or their own log tells
+//! them.
 
 #[cfg(test)]
 mod tests;
@@ -38,7 +39,8 @@ pub(super) struct Standing {
     has_taken_part: bool,
 }
 
-/// Returns when `host` has a durable member that can be added to the group of `link`. The group runs at some of the `addresses`.
+/// Returns when `host` has a durable member that can be added to the group of `link`. The group
+/// runs at some of the `addresses`.
 pub(crate) async fn invite(
     link: &Link,
     (host, address): (NodeId, &str),
@@ -52,7 +54,8 @@ pub(crate) async fn invite(
     insist(link, address, ask, deadline).await
 }
 
-/// Returns when `host` has served a current read. It acknowledges a snapshot before it opens it, and the old copy must outlive that.
+/// Returns when `host` has served a current read. It acknowledges a snapshot before it opens it,
+/// and the old copy must outlive that.
 pub(crate) async fn await_state(
     link: &Link,
     (host, address): (NodeId, &str),
@@ -92,7 +95,8 @@ impl<A: Stored> Table<A> {
         })
     }
 
-    /// Asks for this host's standing, until one of the hosts can tell. Skips the `silent` ones, and adds to them.
+    /// Asks for this host's standing, until one of the hosts can tell. Skips the `silent` ones, and
+    /// adds to them.
     async fn ask_standing(
         &self,
         id: GroupId,
@@ -146,7 +150,8 @@ impl<A: Stored> Table<A> {
             Some(old) if last_entry(&old) != last => {
                 Err(Error::NotDone(format!("{id} has just reached {me}")))
             }
-            // It was removed without learning it. With its old log, it could still take that removal for a new one.
+            // It was removed without learning it. With its old log, it could still take that
+            // removal for a new one.
             Some(old) => {
                 self.delete(&old).await?;
                 self.join(id, standing.birth).await
@@ -178,8 +183,9 @@ impl<A: Stored> Table<A> {
         .await
     }
 
-    /// Deletes the copies that no leader will reach: of failed members that were replaced, of groups that have left all hosts that this
-    /// one knows as members, and of moves that were given up. Never returns.
+    /// Deletes the copies that no leader will reach: of failed members that were replaced, of
+    /// groups that have left all hosts that this one knows as members, and of moves that were given
+    /// up. Never returns.
     pub(super) async fn sweep(self: &Arc<Self>) {
         let every = self
             .options
@@ -224,11 +230,12 @@ impl<A: Stored> Table<A> {
         let Some(standing) = self.ask_standing(group.id, &addresses, silent).await else {
             return false;
         };
-        // A recovery has a new cluster id. If it was a mistake, the members that it called lost have the only current copies.
+        // A recovery has a new cluster id. If it was a mistake, the members that it called lost
+        // have the only current copies.
         let is_own = standing.birth == group.birth
             && cluster.is_none_or(|own| standing.cluster == Some(own));
-        // A copy that has received entries meanwhile may have been added after the read. That check comes last, because the first entry
-        // also ends the protection of `is_awaited`.
+        // A copy that has received entries meanwhile may have been added after the read. That check
+        // comes last, because the first entry also ends the protection of `is_awaited`.
         is_own && !standing.is_member && !is_awaited() && last_entry(group) == last
     }
 }

@@ -8,7 +8,8 @@ use tokio::sync::Notify;
 
 use crate::lock;
 
-/// Beyond this many events, groups that have come and gone are forgotten. So a program need not read the events.
+/// Beyond this many events, groups that have come and gone are forgotten. So a program need not
+/// read the events.
 const MAX_WAITING: usize = 1_024;
 
 #[derive(Default)]

@@ -17,8 +17,8 @@ pub(super) struct Record {
     pub(super) is_creating: bool,
 }
 
-/// The call that has created a group. It tells two groups with the same id apart. A cluster id cannot: it comes later, and a recovery
-/// changes it.
+/// The call that has created a group. It tells two groups with the same id apart. A cluster id
+/// cannot: it comes later, and a recovery changes it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(super) struct Birth {
     pub(super) random: u64,

@@ -18,7 +18,8 @@ use crate::entry::SessionLimits;
 use crate::replica::State;
 use crate::{Error, Member, Stored, lock};
 
-/// Groups share this many locks. So at most this many threads of the program's runtime wait for files.
+/// Groups share this many locks. So at most this many threads of the program's runtime wait for
+/// files.
 const LOCKS: usize = 64;
 
 pub(super) struct Table<A> {
@@ -119,7 +120,8 @@ impl<A: Stored> Table<A> {
         }
     }
 
-    /// Runs `work` on a thread that may block, under the lock of a group. Once `work` has begun, dropping the future does not stop it.
+    /// Runs `work` on a thread that may block, under the lock of a group. Once `work` has begun,
+    /// dropping the future does not stop it.
     pub(super) async fn exclusive<T: Send + 'static>(
         self: &Arc<Self>,
         id: GroupId,
@@ -149,7 +151,8 @@ impl<A: Stored> Table<A> {
         record: Record,
         node: Result<AnyNode, Error>,
     ) -> Arc<Group<A>> {
-        // A joining host asks the contacts about the group. The members may not have recorded this host's address yet.
+        // A joining host asks the contacts about the group. The members may not have recorded this
+        // host's address yet.
         let contacts = vec![self.options.address.clone()];
         let limits = SessionLimits::default();
         let life = Life {

@@ -42,7 +42,8 @@ impl Roster {
         }
     }
 
-    /// Asks each known address at most once, until a leader answers. Fails with `NotDone`, `Unknown` or `Refused`.
+    /// Asks each known address at most once, until a leader answers. Fails with `NotDone`,
+    /// `Unknown` or `Refused`.
     pub(super) async fn ask(&self, wish: &Wish, deadline: Instant) -> Result<(), Error> {
         // Even the last attempt gets the time for a commit.
         let wait = || deadline.since(self.link.env.now()).clamp(TURN / 4, TURN);

@@ -1,4 +1,5 @@
-//! A node of any state, and the steps of its life that need no other process: readiness, removal and handing over.
+//! A node of any state, and the steps of its life that need no other process: readiness, removal
+//! and handing over.
 
 use std::future::pending;
 use std::time::Duration;
@@ -126,7 +127,8 @@ pub(super) fn is_removed(node: &NodeStatus) -> bool {
         && !is_earlier
 }
 
-/// Lets another voter lead, if this node leads. Takes at most an election timeout, or a few if the successor stops, too.
+/// Lets another voter lead, if this node leads. Takes at most an election timeout, or a few if the
+/// successor stops, too.
 pub async fn hand_over(node: &dyn Handle) {
     match node.hand_over().await {
         Ok(leader) => tracing::info!(leader = leader.0, "another node leads now"),

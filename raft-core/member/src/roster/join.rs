@@ -1,6 +1,7 @@
 //! How a member joins its cluster, or replaces another one.
 //!
-//! Each round starts from the member's own disk and the leader's members. So a restart completes a join after a crash at any point.
+//! Each round starts from the member's own disk and the leader's members. So a restart completes a
+//! join after a crash at any point.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -94,7 +95,8 @@ fn is_empty(node: &NodeStatus) -> bool {
 
 /// Keeps the messages of Raft from a member with an empty disk, until the leader has added it.
 ///
-/// Before that, the leader may know the member's id on another disk. Its greeting would end the member.
+/// Before that, the leader may know the member's id on another disk. Its greeting would end the
+/// member.
 #[derive(Clone, Debug)]
 pub(crate) struct Gate(Arc<AtomicBool>);
 

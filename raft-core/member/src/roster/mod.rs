@@ -28,7 +28,8 @@ use crate::groups::{await_state, invite};
 /// The time between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The part of a member that does not depend on your application: its status, its end, and changes of the members.
+/// The part of a member that does not depend on your application: its status, its end, and changes
+/// of the members.
 pub struct Roster {
     node: Box<dyn Handle>,
     link: Link,
@@ -53,12 +54,14 @@ impl Roster {
         self.node.id()
     }
 
-    /// The role, the leader, the members and the progress, as this member knew them at most 50 ms ago.
+    /// The role, the leader, the members and the progress, as this member knew them at most 50 ms
+    /// ago.
     pub fn status(&self) -> NodeStatus {
         self.node.subscribe().borrow().clone()
     }
 
-    /// Waits until this member has applied all that was committed before the call. Fails with [`Error::NotDone`] at the timeout.
+    /// Waits until this member has applied all that was committed before the call. Fails with
+    /// [`Error::NotDone`] at the timeout.
     ///
     /// A member that joins can be ready shortly before it votes.
     pub async fn ready(&self) -> Result<(), Error> {
@@ -84,17 +87,21 @@ impl Roster {
         }
     }
 
-    /// Adds, removes or replaces a member, and returns when the change is committed. Works on any member, and can be repeated.
+    /// Adds, removes or replaces a member, and returns when the change is committed. Works on any
+    /// member, and can be repeated.
     ///
-    /// `add` is an id and its `host:port`. That member gets the log as a learner, and votes when it has caught up. `remove` leaves in the
-    /// same step, so a replacement never changes the number of voters. To leave the cluster, remove your own id.
+    /// `add` is an id and its `host:port`. That member gets the log as a learner, and votes when it
+    /// has caught up. `remove` leaves in the same step, so a replacement never changes the number
+    /// of voters. To leave the cluster, remove your own id.
     ///
-    /// A member that starts with `join` or `replaces` in its settings makes this call itself. So start a replacement with `replaces`: with
-    /// `join` alone, it may vote before this call has removed the other member. In a group of [`Groups`](crate::Groups), the call starts the
-    /// new member on its host.
+    /// A member that starts with `join` or `replaces` in its settings makes this call itself. So
+    /// start a replacement with `replaces`: with `join` alone, it may vote before this call has
+    /// removed the other member. In a group of [`Groups`](crate::Groups), the call starts the new
+    /// member on its host.
     ///
-    /// The call retries until the timeout. A removal waits while the remaining voters that answer are no majority. After
-    /// [`Error::Unknown`], the new member may be left as a learner: repeat the call, or remove the learner.
+    /// The call retries until the timeout. A removal waits while the remaining voters that answer
+    /// are no majority. After [`Error::Unknown`], the new member may be left as a learner: repeat
+    /// the call, or remove the learner.
     pub async fn change(
         &self,
         add: Option<(NodeId, &str)>,
@@ -152,11 +159,11 @@ impl Roster {
         }
     }
 
-    /// Continues the cluster **without a majority**, after the `lost` members are gone for good. Call it on one survivor, while all
-    /// survivors run. It takes about five election timeouts.
+    /// Continues the cluster **without a majority**, after the `lost` members are gone for good.
+    /// Call it on one survivor, while all survivors run. It takes about five election timeouts.
     ///
-    /// **Commands that only the lost members had are lost.** The call refuses to lose more: its error names the survivor with newer
-    /// entries, or the members that really do not answer.
+    /// **Commands that only the lost members had are lost.** The call refuses to lose more: its
+    /// error names the survivor with newer entries, or the members that really do not answer.
     pub async fn recover(&self, lost: &[NodeId]) -> Result<(), Error> {
         let recovery = self.node.recover(lost);
         let recovered = self.link.env.timeout(self.link.timeout, recovery).await;
@@ -168,7 +175,8 @@ impl Roster {
         }
     }
 
-    /// Stops this member, and unlocks its directory. A leader first hands over to another voter. The member stays in the cluster.
+    /// Stops this member, and unlocks its directory. A leader first hands over to another voter.
+    /// The member stays in the cluster.
     ///
     /// Fails if a fault or a refused join had already ended the member.
     pub async fn shutdown(&self) -> Result<(), Error> {
@@ -181,8 +189,9 @@ impl Roster {
 
     /// Waits for `stop`, such as `tokio::signal::ctrl_c()`, and then [shuts down](Self::shutdown).
     ///
-    /// Returns earlier if the member ends: with [`Error::Removed`], with [`Error::Fault`], with [`Error::Start`] if the cluster refuses
-    /// its join, or with `Ok` after a shutdown through another handle.
+    /// Returns earlier if the member ends: with [`Error::Removed`], with [`Error::Fault`], with
+    /// [`Error::Start`] if the cluster refuses its join, or with `Ok` after a shutdown through
+    /// another handle.
     pub async fn run_until(&self, stop: impl Future) -> Result<(), Error> {
         tokio::select! {
             biased;
@@ -196,14 +205,16 @@ impl Roster {
         self.shutdown().await
     }
 
-    /// The status after a current read. `None` if that fails, or if a change of the members is not committed yet.
+    /// The status after a current read. `None` if that fails, or if a change of the members is not
+    /// committed yet.
     pub(crate) async fn current(&self, limit: Duration) -> Option<Status> {
         catch_up(&*self.node, &*self.link.env, limit).await.ok()?;
         let raft = self.node.fresh_status().await.ok()?.raft;
         (raft.membership_index <= raft.commit).then_some(raft)
     }
 
-    /// Waits until the node has ended, and returns the cause: `Removed`, `Fault`, `Start`, or `NotDone` after a shutdown.
+    /// Waits until the node has ended, and returns the cause: `Removed`, `Fault`, `Start`, or
+    /// `NotDone` after a shutdown.
     pub(crate) async fn end(&self) -> Error {
         let fault = tokio::select! {
             biased;

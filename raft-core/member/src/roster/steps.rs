@@ -1,4 +1,5 @@
-//! The leader's side of a change of members. A plan looks at the leader's status and names the next step; [`change`] takes it.
+//! The leader's side of a change of members. A plan looks at the leader's status and names the next
+//! step; [`change`] takes it.
 //!
 //! A plan depends on the status alone. So a request can be repeated, also at the next leader.
 
@@ -86,7 +87,8 @@ pub async fn change(
             if raft.role != Role::Leader {
                 return Err(Obstacle::NotLeader(raft.leader));
             }
-            // The status has the newest members in the log. Until they are committed, another leader can replace them.
+            // The status has the newest members in the log. Until they are committed, another
+            // leader can replace them.
             let is_complete = raft.membership_index <= raft.commit && !raft.membership.is_joint();
             reason = None;
             reason = match plan(&raft)? {
@@ -218,8 +220,8 @@ fn behind(raft: &Status, id: NodeId) -> Option<Obstacle> {
         return None;
     }
     let peer = raft.peers.iter().find(|peer| peer.id == id)?;
-    // A member that has the entry that added it can be reached in both directions. The core limits how many of the
-    // newest entries it may lack.
+    // A member that has the entry that added it can be reached in both directions. The core limits
+    // how many of the newest entries it may lack.
     let has_caught_up = peer.active && peer.matched >= raft.membership_index;
     (!has_caught_up).then_some(Obstacle::Behind {
         id,
@@ -231,7 +233,8 @@ fn behind(raft: &Status, id: NodeId) -> Option<Obstacle> {
 
 /// While the node leads, lets all learners vote when they have caught up. Ends with the node.
 ///
-/// A `Member` does not run this: a replacement would become a further voter before its predecessor leaves.
+/// A `Member` does not run this: a replacement would become a further voter before its predecessor
+/// leaves.
 pub async fn promote_learners(node: &dyn Handle) {
     let mut statuses = node.subscribe();
     loop {

@@ -20,7 +20,8 @@ pub(super) const TURN: Duration = Duration::from_secs(2);
 /// The body of a call with [`Topic::Members`](crate::calls::Topic::Members).
 #[derive(Deserialize, Serialize)]
 pub(super) struct Letter {
-    /// The caller's cluster, if it knows the id. An address can lead to another cluster with the same name.
+    /// The caller's cluster, if it knows the id. An address can lead to another cluster with the
+    /// same name.
     pub(super) cluster: Option<u128>,
     pub(super) content: Content,
 }
@@ -130,7 +131,8 @@ impl Roster {
 
     /// Removes the member that had this id on another disk, unless it still answers.
     async fn evict(&self, id: NodeId, disk: u128, deadline: Instant) -> Reply {
-        // The leader also counts a member as active for a while after its crash. Only an answer to a call is certain.
+        // The leader also counts a member as active for a while after its crash. Only an answer to
+        // a call is certain.
         let members = self.status().raft.membership;
         if let Some(old) = members.contact(id).filter(|_| is_taken(&members, id, disk)) {
             let probe = Content::Probe { id, disk };
@@ -188,7 +190,8 @@ impl Roster {
     }
 }
 
-/// Whether a member has this id on another disk than `disk`. A voter has had a disk, even if the membership does not record it.
+/// Whether a member has this id on another disk than `disk`. A voter has had a disk, even if the
+/// membership does not record it.
 fn is_taken(members: &Membership, id: NodeId, disk: u128) -> bool {
     match members.contact(id).and_then(|contact| contact.disk) {
         Some(recorded) => recorded.0 != disk,

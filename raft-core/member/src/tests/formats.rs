@@ -1,4 +1,5 @@
-//! The bytes on disk and on the wire. Other versions read them, so a change here needs a new format number.
+//! The bytes on disk and on the wire. Other versions read them, so a change here needs a new format
+//! number.
 
 use std::time::Duration;
 

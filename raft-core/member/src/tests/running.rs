@@ -112,8 +112,9 @@ async fn a_task_starts_again_if_its_token_is_replaced_between_two_looks() {
     assert_eq!(old.dropped.try_recv(), closed);
 }
 
-/// Runs `round` with the leader and the follower of a new cluster, until the leader has kept its term. A busy machine can cause an
-/// election too. Each member has its own runtime, and a write needs both members.
+/// Runs `round` with the leader and the follower of a new cluster, until the leader has kept its
+/// term. A busy machine can cause an election too. Each member has its own runtime, and a write
+/// needs both members.
 fn without_election<A: Stored>(round: impl Fn(&Settings, &Member<A>)) {
     block_until("a round without an election", || {
         let directory = tempdir().unwrap();
@@ -180,7 +181,8 @@ fn a_flood_of_calls_is_refused_while_the_leader_keeps_its_term_and_commits() {
     without_election::<Held>(|leader, follower| {
         let (held, runtime) = (QUERIES.lock().unwrap(), runtime());
         runtime.block_on(async {
-            // A small call counts as 32 KiB. Each client stays below its own 64 MiB, and together they exceed the member's 256 MiB.
+            // A small call counts as 32 KiB. Each client stays below its own 64 MiB, and together
+            // they exceed the member's 256 MiB.
             let mut flood = JoinSet::new();
             for read in [(); 5].map(|()| reader(leader)) {
                 for bytes in [LARGE; 4].into_iter().chain([1; 1_800]) {

@@ -128,7 +128,8 @@ impl<A: Stored> Hosts<A> {
     }
 }
 
-/// Lines in memory. A command has a number unless that is 0. The empty line gives the state to a child.
+/// Lines in memory. A command has a number unless that is 0. The empty line gives the state to a
+/// child.
 #[derive(Default, Deserialize, Serialize)]
 pub(super) struct Lines(pub(super) Vec<String>);
 
@@ -168,7 +169,8 @@ impl App for Newer {
     }
 }
 
-/// With this file in the directory of a host, a [`Sum`] that has been saved panics when it is opened, and fails to add 0.
+/// With this file in the directory of a host, a [`Sum`] that has been saved panics when it is
+/// opened, and fails to add 0.
 pub(super) const BROKEN: &str = "broken";
 
 /// A number on disk.

@@ -1,4 +1,5 @@
-//! How long commands wait for a state machine with a gigabyte in a redb database. Commands change random values.
+//! How long commands wait for a state machine with a gigabyte in a redb database. Commands change
+//! random values.
 //!
 //! `cargo run --release -p quorate-redb-state --example gigabyte`
 // This program uses files, and measures time.

@@ -2,8 +2,8 @@
 //!
 //! Run it with `cargo run -p quorate-redb-state`.
 //!
-//! In production, run each member in its own process, and use `quorate_tcp::TcpTransport` instead of `Memory`, as in the example
-//! `tcp` of `quorate-raft-node`.
+//! In production, run each member in its own process, and use `quorate_tcp::TcpTransport` instead
+//! of `Memory`, as in the example `tcp` of `quorate-raft-node`.
 // This program uses files.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -28,7 +28,8 @@ impl Counts {
     fn open(directory: &Path) -> Result<Self, StoreError> {
         let path = directory.join("counts.redb");
         if !path.exists() {
-            // redb cannot open a file if a crash has interrupted its creation. So the file gets its name when it is complete.
+            // redb cannot open a file if a crash has interrupted its creation. So the file gets its
+            // name when it is complete.
             let new = directory.join("new");
             File::create(&new)?;
             let database = Database::create(&new)?;
@@ -39,8 +40,8 @@ impl Counts {
             drop(database);
             fs::rename(&new, &path)?;
         }
-        // Without the check, redb trusts a file that was closed in order, and a changed bit can make this member differ from the
-        // others. The check reads the whole file.
+        // Without the check, redb trusts a file that was closed in order, and a changed bit can
+        // make this member differ from the others. The check reads the whole file.
         let mut builder = Builder::new();
         Ok(Self(builder.set_check_integrity_on_open(true).open(path)?))
     }
@@ -157,7 +158,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     assert!(node.fresh_status().await?.counters.entries_applied < 10);
     println!("{first} restarted, and counts on");
 
-    // Members that join need the first commands, too. The log lacks them, so the members receive a copy of the database.
+    // Members that join need the first commands, too. The log lacks them, so the members receive a
+    // copy of the database.
     let mut nodes = vec![node.clone()];
     for (id, transport) in [second, third].into_iter().zip(transports) {
         let joined = start(Config::joining(id), directory, transport)?;

@@ -2,8 +2,8 @@
 //!
 //! Run it with `cargo run -p quorate-sqlite-state`. It needs a C compiler for SQLite.
 //!
-//! In production, run each member in its own process, and use `quorate_tcp::TcpTransport` instead of `Memory`, as in the example
-//! `tcp` of `quorate-raft-node`.
+//! In production, run each member in its own process, and use `quorate_tcp::TcpTransport` instead
+//! of `Memory`, as in the example `tcp` of `quorate-raft-node`.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -15,9 +15,11 @@ use quorate_raft_node::{
 use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
 
-/// `counts` has how often each word was proposed, and `applied` the term and the index of the last entry that the counts contain.
+/// `counts` has how often each word was proposed, and `applied` the term and the index of the last
+/// entry that the counts contain.
 ///
-/// With these settings, a crash can lose the newest transactions. Then the node applies their commands again.
+/// With these settings, a crash can lose the newest transactions. Then the node applies their
+/// commands again.
 const OPEN: &str = "
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = NORMAL;
@@ -33,8 +35,8 @@ const SYNC: &str = "
     PRAGMA synchronous = NORMAL;
 ";
 
-/// The commands are words, and not SQL, because every member must get the same result. `random()` differs on each member, and `COMMIT`
-/// would end the transaction of a batch too early.
+/// The commands are words, and not SQL, because every member must get the same result. `random()`
+/// differs on each member, and `COMMIT` would end the transaction of a batch too early.
 const APPLY: &str = "
     INSERT INTO counts VALUES (?1, 1) ON CONFLICT DO UPDATE SET count = count + 1 RETURNING count
 ";
@@ -151,7 +153,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     assert!(node.fresh_status().await?.counters.entries_applied < 10);
     println!("{first} restarted, and counts on");
 
-    // Members that join need the first commands, too. The log lacks them, so the members receive a copy of the database.
+    // Members that join need the first commands, too. The log lacks them, so the members receive a
+    // copy of the database.
     let mut nodes = vec![node.clone()];
     for (id, transport) in [second, third].into_iter().zip(transports) {
         let joined = start(Config::joining(id), directory, transport)?;

@@ -5,9 +5,11 @@ use std::mem;
 
 use quorate_raft_core::{Entries, Position};
 
-/// Like a map, but adding the last caller and taking the first ones costs no search and no allocation for each.
+/// Like a map, but adding the last caller and taking the first ones costs no search and no
+/// allocation for each.
 pub(super) struct Callers<C> {
-    /// Ascending. A caller that is removed from the middle leaves a hole, because a new leader can replace thousands of entries there.
+    /// Ascending. A caller that is removed from the middle leaves a hole, because a new leader can
+    /// replace thousands of entries there.
     waiting: VecDeque<(Position, Option<C>)>,
     holes: usize,
 }

@@ -10,8 +10,8 @@ use super::{Driver, RecoverReply};
 use crate::command::MembersRequest;
 use crate::{ChangeFailed, Replicated, TransferFailed};
 
-/// How many election timeouts a handover waits for the next leader after this node has stepped down. Each attempt to elect one starts after
-/// one to two.
+/// How many election timeouts a handover waits for the next leader after this node has stepped
+/// down. Each attempt to elect one starts after one to two.
 const MAX_LEADERLESS: u32 = 5;
 
 pub(crate) type ChangeReply = oneshot::Sender<Result<Position, ChangeFailed>>;

@@ -12,8 +12,8 @@ use crate::mailbox::Mailbox;
 use crate::work::{Pools, Worker};
 use crate::{NodeOptions, Pace};
 
-/// For snapshots that travel in messages of Raft. A leader keeps each in memory until it has arrived, and a host that returns may need
-/// one of each group.
+/// For snapshots that travel in messages of Raft. A leader keeps each in memory until it has
+/// arrived, and a host that returns may need one of each group.
 const SENT_BYTES_PER_SECOND: u64 = 100_000_000;
 
 pub(crate) struct Common {
@@ -58,7 +58,8 @@ impl Common {
         self.disk_jobs.push((slot, DiskJob::Open(log)));
     }
 
-    /// Hands the disk the jobs of all members at once, so that its thread wakes once, and their writes share a sync.
+    /// Hands the disk the jobs of all members at once, so that its thread wakes once, and their
+    /// writes share a sync.
     pub(crate) fn send_disk_jobs(&mut self) {
         if !self.disk_jobs.is_empty() {
             let next = Vec::with_capacity(self.disk_jobs.len());

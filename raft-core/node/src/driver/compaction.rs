@@ -7,7 +7,8 @@ use crate::Replicated;
 use crate::disk::DiskJob;
 
 impl<S: Replicated> Driver<'_, S> {
-    /// Removes the entries that no member needs. A durable snapshot contains everything up to `covered`.
+    /// Removes the entries that no member needs. A durable snapshot contains everything up to
+    /// `covered`.
     pub(super) fn compact_behind(&mut self, covered: Index) {
         let (options, sizes) = (&self.common.options, &self.member.snapshots.sizes);
         let kept = Index(covered.0.saturating_sub(options.keep_entries));
@@ -69,7 +70,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Lets the log take the next step in freeing space. There can be thousands, so neither a snapshot nor a shutdown waits for them.
+    /// Lets the log take the next step in freeing space. There can be thousands, so neither a
+    /// snapshot nor a shutdown waits for them.
     pub(super) fn free_space(&mut self) {
         if !self.member.disk.is_freeing() && !self.has_to_stop() {
             self.ask_disk(DiskJob::FreeSpace);

@@ -1,4 +1,5 @@
-//! Copies of the state for followers that are too far behind: of a durable state, or in place of a damaged snapshot.
+//! Copies of the state for followers that are too far behind: of a durable state, or in place of a
+//! damaged snapshot.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,8 @@ use crate::snapshots::{SaveJob, SaveWhat, Shelf, TransferJob};
 pub(super) struct Copies {
     /// Followers that wait for the next copy.
     wanted_by: BTreeSet<NodeId>,
-    /// A copy is being made, or the copies are being removed. Both at once could leave a copy that lacks a file.
+    /// A copy is being made, or the copies are being removed. Both at once could leave a copy that
+    /// lacks a file.
     is_running: bool,
     newest: Option<Snapshot>,
 }
@@ -30,7 +32,8 @@ impl Copies {
 }
 
 impl<S: Replicated> Driver<'_, S> {
-    /// Sends the newest copy, if the log still continues it. Otherwise makes one, for all followers that need it.
+    /// Sends the newest copy, if the log still continues it. Otherwise makes one, for all followers
+    /// that need it.
     pub(super) fn copy_for(&mut self, to: NodeId) {
         let raft = &self.raft;
         let continues = |copy: &&Snapshot| {

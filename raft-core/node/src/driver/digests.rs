@@ -1,7 +1,7 @@
 //! Finds members whose state differs, although they applied the same commands.
 //!
-//! Each member tells the leader the digest of its state at the same indexes. The digests are not in the log, so a member that was down does
-//! not repeat a comparison.
+//! Each member tells the leader the digest of its state at the same indexes. The digests are not in
+//! the log, so a member that was down does not repeat a comparison.
 //!
 //! A digest of index 0 only tells the version of a member's state machine.
 
@@ -48,7 +48,8 @@ enum Found {
 }
 
 impl Digests {
-    /// Only a leader lists members, and only current ones. So the alarm ends when the member is replaced.
+    /// Only a leader lists members, and only current ones. So the alarm ends when the member is
+    /// replaced.
     pub(super) fn diverged(&self, raft: &Raft) -> Vec<(NodeId, Index)> {
         let is_listed = |id| raft.role() == Role::Leader && raft.membership().contains(id);
         let diverged = self.diverged.iter().map(|(id, index)| (*id, *index));
@@ -135,7 +136,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Returns whether the leader can be reached. If the digest is lost, the next one tells the same.
+    /// Returns whether the leader can be reached. If the digest is lost, the next one tells the
+    /// same.
     fn send_digest(&mut self, digest: StateDigest) -> bool {
         let Some(to) = self
             .raft

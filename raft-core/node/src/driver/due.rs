@@ -5,8 +5,8 @@ use quorate_clocks::SplitMix64;
 /// An interval has this many parts. Up to a quarter of them is left out.
 const PARTS: u64 = 1_024;
 
-/// Shortens each interval between two snapshots by up to a quarter. Without this, all members would take their snapshots at the same entry,
-/// and be slow at the same time.
+/// Shortens each interval between two snapshots by up to a quarter. Without this, all members would
+/// take their snapshots at the same entry, and be slow at the same time.
 #[derive(Debug)]
 pub(super) struct Due {
     random: SplitMix64,

@@ -138,7 +138,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Returns whether nothing is left to do. After a fault, the outputs of the core cannot be trusted.
+    /// Returns whether nothing is left to do. After a fault, the outputs of the core cannot be
+    /// trusted.
     fn settle(&mut self) -> bool {
         if !self.member.stop.has_failed() {
             self.drain();
@@ -147,7 +148,8 @@ impl<S: Replicated> Driver<'_, S> {
         member.stop.has_failed() || member.disk.is_idle() && member.apply.batches() == 0
     }
 
-    /// Ends one worker after the other, because a copy that is being written may still use the state. Returns whether all have ended.
+    /// Ends one worker after the other, because a copy that is being written may still use the
+    /// state. Returns whether all have ended.
     fn end_workers(&self) -> bool {
         let member = &self.member;
         let has_ended = |name: Option<_>| name.is_none_or(|name| member.stop.ended.contains(&name));

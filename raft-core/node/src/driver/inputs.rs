@@ -15,7 +15,8 @@ use crate::snapshots::SaveWhat;
 use crate::{ReadLevel, Replicated};
 
 impl<S: Replicated> Driver<'_, S> {
-    /// Begins a turn. A member that stops gets only reports: its inbox takes no commands, and its task passes no messages and no time.
+    /// Begins a turn. A member that stops gets only reports: its inbox takes no commands, and its
+    /// task passes no messages and no time.
     pub(super) fn take_inputs(&mut self, arrived: Arrived<S>, inputs: impl Iterator<Item = Input>) {
         let stop = &mut self.member.stop;
         stop.is_due |= arrived.is_abandoned;

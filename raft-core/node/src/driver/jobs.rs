@@ -1,4 +1,5 @@
-//! The jobs of the disk and of the state machine that are not done yet. Only sending a job and learning of its end change the counts.
+//! The jobs of the disk and of the state machine that are not done yet. Only sending a job and
+//! learning of its end change the counts.
 
 use quorate_raft_core::{DiskRecord, Index};
 
@@ -112,13 +113,15 @@ impl<S: Replicated> ApplyJobs<S> {
         }
     }
 
-    /// If the worker has ended, the job is dropped, and its callers learn that the node has stopped.
+    /// If the worker has ended, the job is dropped, and its callers learn that the node has
+    /// stopped.
     pub(super) fn ask(&mut self, job: ApplyJob<S>) {
         self.batches.0 += u32::from(matches!(job, ApplyJob::Apply(..) | ApplyJob::Restore(_)));
         self.worker.send(job);
     }
 
-    /// The driver learns of batches and of restored snapshots in different ways, so not always in their order.
+    /// The driver learns of batches and of restored snapshots in different ways, so not always in
+    /// their order.
     pub(super) fn note_done(&mut self, batches: usize, applied: Index) {
         self.batches.close(batches);
         self.applied = self.applied.max(applied);

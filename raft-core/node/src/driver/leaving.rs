@@ -1,4 +1,5 @@
-//! A shutdown that first hands over the leadership, so that the others need not wait for an election timeout.
+//! A shutdown that first hands over the leadership, so that the others need not wait for an
+//! election timeout.
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::Role;
@@ -10,7 +11,8 @@ use crate::Replicated;
 pub(super) struct Leaving {
     /// When the node stops in any case.
     pub(super) until: Instant,
-    /// The node has led during the shutdown. It waits for the next leader, to send its callers there.
+    /// The node has led during the shutdown. It waits for the next leader, to send its callers
+    /// there.
     has_led: bool,
 }
 
@@ -23,7 +25,8 @@ impl<S: Replicated> Driver<'_, S> {
         });
     }
 
-    /// Stops the node once another member leads and all open proposals have a result, or after an election timeout.
+    /// Stops the node once another member leads and all open proposals have a result, or after an
+    /// election timeout.
     pub(super) fn stop_when_ready(&mut self) {
         let Some(mut leaving) = self.member.stop.leaving.take() else {
             return;

@@ -1,8 +1,10 @@
-//! The driver of a member. It moves data between the Raft core, the transport and the [workers](crate::work).
+//! The driver of a member. It moves data between the Raft core, the transport and the
+//! [workers](crate::work).
 //!
-//! It works in turns. Each feeds the core what has arrived ([`inputs`]), drains it ([`outputs`]), and updates the status ([`publish`]). The
-//! turns are the same for a [single node](crate::alone) and for a group of a [host](crate::host). A turn never waits for the disk or the
-//! state machine: it limits the jobs on their way there, and the rest stays in the core.
+//! It works in turns. Each feeds the core what has arrived ([`inputs`]), drains it ([`outputs`]),
+//! and updates the status ([`publish`]). The turns are the same for a [single node](crate::alone)
+//! and for a group of a [host](crate::host). A turn never waits for the disk or the state machine:
+//! it limits the jobs on their way there, and the rest stays in the core.
 
 mod callers;
 mod changes;
@@ -61,7 +63,8 @@ pub(crate) trait Outlet {
     fn connect(&mut self, peer: NodeId, address: &str, now: Instant);
 }
 
-/// What the task has for a turn. Commands and the reports of the other workers are in the member's [`Inbox`].
+/// What the task has for a turn. Commands and the reports of the other workers are in the member's
+/// [`Inbox`].
 pub(crate) enum Input {
     Disk(DiskReport),
     Message(Received<Message>),
@@ -73,7 +76,8 @@ pub(crate) enum Input {
 #[derive(Clone, Copy)]
 pub(crate) enum Next {
     Runs {
-        /// The member needs a turn at this time even without an input, besides the timeouts of its core.
+        /// The member needs a turn at this time even without an input, besides the timeouts of its
+        /// core.
         due: Option<Instant>,
         now: Instant,
     },
@@ -186,7 +190,8 @@ impl<S: Replicated> AnyMember for Member<S> {
         common: &mut Common,
         inputs: &mut dyn Iterator<Item = Input>,
     ) -> Next {
-        // The time is read after all inputs have arrived. A follower's promise not to vote counts from it.
+        // The time is read after all inputs have arrived. A follower's promise not to vote counts
+        // from it.
         let arrived = self.inbox.0.take();
         let mut driver = Driver {
             now: common.env().now(),
@@ -235,8 +240,8 @@ impl<S: Replicated> Driver<'_, S> {
         deadlines.into_iter().flatten().min()
     }
 
-    /// Decides whether the end of a batch gets the driver a turn. Usually it changes nothing that the driver would act on, and that turn
-    /// would be one in four.
+    /// Decides whether the end of a batch gets the driver a turn. Usually it changes nothing that
+    /// the driver would act on, and that turn would be one in four.
     fn await_batches(&self) {
         let (member, inbox) = (&self.member, &self.member.inbox.0);
         let batches = member.apply.batches();

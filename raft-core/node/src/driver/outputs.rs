@@ -23,7 +23,8 @@ impl<S: Replicated> Driver<'_, S> {
         while self.drain_writes() | self.drain_transmits() | self.drain_all_events() {}
     }
 
-    /// Like [`drain`](Self::drain), and does what the inputs and the events make due: an idle group gets no next turn for that.
+    /// Like [`drain`](Self::drain), and does what the inputs and the events make due: an idle group
+    /// gets no next turn for that.
     pub(super) fn drain_and_follow_up(&mut self) {
         let mut is_due = true;
         while !self.has_to_stop() {
@@ -105,7 +106,8 @@ impl<S: Replicated> Driver<'_, S> {
         moved
     }
 
-    /// If the queue of the state machine is full, committed entries stay in the core, and only other events are returned.
+    /// If the queue of the state machine is full, committed entries stay in the core, and only
+    /// other events are returned.
     fn next_event(&mut self) -> Option<Event> {
         if self.member.apply.batches() < self.common.limits.max_batches {
             self.raft.poll_event()

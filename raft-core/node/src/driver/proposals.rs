@@ -44,7 +44,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// After the first refusal, it refuses all later commands. So no command runs without those before it.
+    /// After the first refusal, it refuses all later commands. So no command runs without those
+    /// before it.
     pub(super) fn propose_many(&mut self, proposals: Vec<(Bytes, Reply<S::Response>)>) {
         let mut proposals = proposals.into_iter();
         while let Some((command, reply)) = proposals.next() {
@@ -148,7 +149,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Refuses a proposal that the transport did not accept, in place of the leader. The command certainly never runs.
+    /// Refuses a proposal that the transport did not accept, in place of the leader. The command
+    /// certainly never runs.
     pub(super) fn refuse_unsent(&mut self, transmit: Transmit<Message>) {
         if let Message::ProposeRequest(ProposeRequest {
             term,

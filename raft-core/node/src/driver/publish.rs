@@ -49,7 +49,8 @@ impl Publisher {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Cause {
     Timeout,
-    /// A host gives both to the core of a group between its turns, so the driver cannot tell them apart.
+    /// A host gives both to the core of a group between its turns, so the driver cannot tell them
+    /// apart.
     TimeoutOrHeartbeat,
     Written,
     Request,

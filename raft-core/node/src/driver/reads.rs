@@ -36,8 +36,8 @@ pub(super) enum WaitingRead<V> {
         level: ReadLevel,
         asked_at: Instant,
     },
-    /// The closure has run, but the lease expired meanwhile. The result is valid if this node is still confirmed as the leader: then
-    /// no other leader has committed anything before.
+    /// The closure has run, but the lease expired meanwhile. The result is valid if this node is
+    /// still confirmed as the leader: then no other leader has committed anything before.
     Tell(Answer),
 }
 
@@ -145,7 +145,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Serves the reads whose entry is now committed here. Fails them if there is no leader, because this member may have been removed.
+    /// Serves the reads whose entry is now committed here. Fails them if there is no leader,
+    /// because this member may have been removed.
     pub(super) fn settle_reads_ahead(&mut self) {
         while let Some((&(index, _), _)) = self.member.reads.ahead.first_key_value()
             && (self.will_apply(index) || self.raft.leader().is_none())

@@ -1,4 +1,5 @@
-//! A recovery without a quorum, until the survivors have agreed. Then it is a [change](super::changes) like any other.
+//! A recovery without a quorum, until the survivors have agreed. Then it is a
+//! [change](super::changes) like any other.
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;

@@ -4,10 +4,11 @@ use super::Driver;
 use crate::{ProposeFailed, Replicated, TransferFailed};
 
 impl<S: Replicated> Driver<'_, S> {
-    /// Answers the open proposals and changes if this node has stepped down and is no longer a member.
+    /// Answers the open proposals and changes if this node has stepped down and is no longer a
+    /// member.
     ///
-    /// Its peers send it no further messages, not even that its removal is committed. So it can never learn the results of
-    /// uncommitted entries.
+    /// Its peers send it no further messages, not even that its removal is committed. So it can
+    /// never learn the results of uncommitted entries.
     pub(super) fn settle_if_removed(&mut self) {
         if self.raft.membership().contains(self.member.id) {
             return;

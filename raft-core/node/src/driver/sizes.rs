@@ -55,7 +55,8 @@ impl Sizes {
             .map_or(Index::ZERO, |last| self.marks[last].0)
     }
 
-    /// Forgets the entries up to `through`. Divides them into steps for the log, and returns the last index of each step.
+    /// Forgets the entries up to `through`. Divides them into steps for the log, and returns the
+    /// last index of each step.
     pub(super) fn forget(&mut self, through: Index) -> VecDeque<Index> {
         let mut steps = VecDeque::new();
         let first = self.marks.front();

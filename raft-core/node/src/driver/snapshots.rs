@@ -64,7 +64,8 @@ impl Drop for Files {
     }
 }
 
-/// The steps of a snapshot, in their order. Each waits for the report of one job, so there is one snapshot at a time.
+/// The steps of a snapshot, in their order. Each waits for the report of one job, so there is one
+/// snapshot at a time.
 #[derive(Debug, Eq, PartialEq)]
 pub(super) enum Step {
     Idle,
@@ -125,7 +126,8 @@ impl<S: Replicated> Driver<'_, S> {
         let bytes = snapshots.sizes.after(snapshots.newest);
         let by_entries = every > 0 && since >= every && bytes >= snapshots.worth_bytes();
         let by_bytes = every_bytes > 0 && bytes >= every_bytes;
-        // A joining member can have applied entries before it knows any membership, and a snapshot needs one.
+        // A joining member can have applied entries before it knows any membership, and a snapshot
+        // needs one.
         (by_entries || by_bytes || snapshots.has_decayed)
             && self.raft.membership_at(applied).is_some()
     }

@@ -1,7 +1,8 @@
 //! Large snapshots on their way between members, beside the Raft core.
 //!
-//! The leader offers a follower the files of its newest snapshot. When they have arrived and are checked, the follower installs the snapshot,
-//! and tells the leader with its next answer. Both go on after a broken connection, and after a restart.
+//! The leader offers a follower the files of its newest snapshot. When they have arrived and are
+//! checked, the follower installs the snapshot, and tells the leader with its next answer. Both go
+//! on after a broken connection, and after a restart.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,7 +53,8 @@ enum Arrived {
 
 struct Sending {
     snapshot: Snapshot,
-    /// The size of the state, if the follower runs a version that needs all of it in messages of Raft.
+    /// The size of the state, if the follower runs a version that needs all of it in messages of
+    /// Raft.
     whole_bytes: Option<u32>,
     _slot: OwnedSemaphorePermit,
 }
@@ -62,7 +64,8 @@ impl Sending {
         TransferId(self.snapshot.position.index.0)
     }
 
-    /// Whether these bytes are the state for an old follower, and not a chunk that was asked for earlier.
+    /// Whether these bytes are the state for an old follower, and not a chunk that was asked for
+    /// earlier.
     fn is_whole(&self, id: TransferId, offset: u64, bytes: &[u8]) -> bool {
         let is_all = self
             .whole_bytes
@@ -145,7 +148,8 @@ impl Transfers {
         receiving.is_some_and(|receiving| (receiving.from, receiving.id) == (from, id))
     }
 
-    /// Ends the transfer from a member, and forgets it, so that the next offer of the same snapshot counts.
+    /// Ends the transfer from a member, and forgets it, so that the next offer of the same snapshot
+    /// counts.
     fn stop_receiving(&mut self, from: NodeId) {
         if let Some(receiving) = self.receiving.take_if(|receiving| receiving.from == from) {
             self.bulk.refuse(from, receiving.id);
@@ -247,7 +251,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Receives one snapshot at a time. The first one may finish, even if the leader has changed since.
+    /// Receives one snapshot at a time. The first one may finish, even if the leader has changed
+    /// since.
     fn choose_offer(&mut self) {
         if self.transfers().offers.is_empty() || self.transfers().arrived.is_some() {
             return;
@@ -296,8 +301,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Tells the leader how far this member is. If the answer to an installed snapshot was lost, the leader offers that snapshot again
-    /// and again, and sends no entries.
+    /// Tells the leader how far this member is. If the answer to an installed snapshot was lost,
+    /// the leader offers that snapshot again and again, and sends no entries.
     fn acknowledge_committed(&mut self) {
         let commit = self.raft.commit();
         if let Some(position) = self.raft.position_at(commit) {
@@ -306,7 +311,8 @@ impl<S: Replicated> Driver<'_, S> {
                 membership: self.raft.membership().clone(),
                 data: Bytes::new(),
             };
-            // The core installs nothing that it has already, and answers the leader. If it refuses, the leader offers again.
+            // The core installs nothing that it has already, and answers the leader. If it refuses,
+            // the leader offers again.
             let _ = self.raft.install_snapshot(own, self.now);
         }
     }
@@ -424,7 +430,8 @@ impl<S: Replicated> Driver<'_, S> {
                 self.stop_sending(to);
             }
             BulkEvent::Offered { from, manifest } => {
-                // Either offer may be the late one. Without an answer, the other would be ignored for as long as it is repeated.
+                // Either offer may be the late one. Without an answer, the other would be ignored
+                // for as long as it is repeated.
                 for (_, other) in transfers.offers.extract_if(.., |(known, _)| *known == from) {
                     transfers.bulk.refuse(from, other.id);
                 }

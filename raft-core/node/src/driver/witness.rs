@@ -1,8 +1,9 @@
 //! A witness votes, but has no commands and no state.
 //!
-//! A member that joins as a witness does not know that at first: it gets entries without their commands and snapshots without data, whose
-//! memberships do not name it yet, or name an earlier member with its id. These look like the first entries and the empty snapshot of a
-//! learner. So the state machine gets nothing until something shows that this member has a state.
+//! A member that joins as a witness does not know that at first: it gets entries without their
+//! commands and snapshots without data, whose memberships do not name it yet, or name an earlier
+//! member with its id. These look like the first entries and the empty snapshot of a learner. So
+//! the state machine gets nothing until something shows that this member has a state.
 
 use std::mem;
 
@@ -45,7 +46,8 @@ impl Standing {
 }
 
 impl<S: Replicated> Member<S> {
-    /// Ends the doubt if the log shows that this member has a state, or if `is_shown`. Returns whether it has one.
+    /// Ends the doubt if the log shows that this member has a state, or if `is_shown`. Returns
+    /// whether it has one.
     pub(super) fn settle_standing(&mut self, raft: &Raft, is_shown: bool) -> bool {
         if let Standing::InDoubt { withheld } = &mut self.standing
             && (is_shown || raft.is_known_to_have_state())
@@ -58,7 +60,8 @@ impl<S: Replicated> Member<S> {
         self.standing.has_state()
     }
 
-    /// Whether the state gets these entries. If not, they have no commands, so a state that gets later ones misses nothing.
+    /// Whether the state gets these entries. If not, they have no commands, so a state that gets
+    /// later ones misses nothing.
     pub(super) fn state_gets(&mut self, raft: &Raft, entries: &Entries) -> bool {
         let is_command = |entry: EntryRef<'_>| command(entry.payload).is_some();
         self.standing.has_state() || self.settle_standing(raft, entries.iter().any(is_command))
@@ -78,7 +81,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Answers the callers that have asked before this member knew that it is a witness, and keeps its log short.
+    /// Answers the callers that have asked before this member knew that it is a witness, and keeps
+    /// its log short.
     pub(super) fn serve_as_witness(&mut self) {
         let member = &mut *self.member;
         let applied = self.raft.applied();
@@ -90,7 +94,8 @@ impl<S: Replicated> Driver<'_, S> {
             && (has_passed(options.snapshot_every, entries)
                 || has_passed(options.snapshot_every_bytes, bytes));
         let has_callers = member.proposals.placed.len() + member.reads.ahead.len() > 0;
-        // The memberships come last, because among many groups they are not in the processor's cache.
+        // The memberships come last, because among many groups they are not in the processor's
+        // cache.
         if !(has_callers || is_snapshot_due) || !self.raft.is_witness() {
             return;
         }

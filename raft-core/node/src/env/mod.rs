@@ -1,4 +1,5 @@
-//! The seam between a driver and the world: time, tasks, threads and files. A simulator replaces the real [`System`].
+//! The seam between a driver and the world: time, tasks, threads and files. A simulator replaces
+//! the real [`System`].
 
 mod system;
 mod threads;
@@ -18,7 +19,8 @@ pub use timer::{Elapsed, Timer};
 /// A future that runs by itself.
 pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Everything that a driver needs besides its transport. Random numbers come from [`FileSystem::random`].
+/// Everything that a driver needs besides its transport. Random numbers come from
+/// [`FileSystem::random`].
 pub trait Env: Debug + Send + Sync {
     /// The time of the monotonic clock.
     fn now(&self) -> Instant;
@@ -48,7 +50,8 @@ pub trait Env: Debug + Send + Sync {
 pub trait Schedule: Send + Sync {
     /// Runs a worker until [`Run::finish`] returns false.
     fn schedule(&self, worker: Arc<dyn Run>);
-    /// Delays the workers that are scheduled from now on, until [`release`](Self::release). A thread then wakes once for all of them.
+    /// Delays the workers that are scheduled from now on, until [`release`](Self::release). A
+    /// thread then wakes once for all of them.
     fn hold(&self) {}
     /// Ends a [`hold`](Self::hold).
     fn release(&self) {}
@@ -76,13 +79,16 @@ pub struct Limits {
     pub reserved_bytes: u64,
     /// The bytes of a snapshot between two syncs are a multiple of this, from 1 to 64 times.
     pub sync_step_bytes: u64,
-    /// Maximum number of writes in the queue to the disk thread. While it syncs, the core collects further entries into larger writes.
+    /// Maximum number of writes in the queue to the disk thread. While it syncs, the core collects
+    /// further entries into larger writes.
     pub max_writes: usize,
-    /// Maximum number of batches in the queue to the state machine. Further entries stay in the core.
+    /// Maximum number of batches in the queue to the state machine. Further entries stay in the
+    /// core.
     pub max_batches: usize,
     /// Maximum number of commands in the queue to the node's task. Further callers wait.
     pub max_queued: usize,
-    /// Maximum number of turns of groups whose jobs go to the threads together. More would keep the threads idle for longer.
+    /// Maximum number of turns of groups whose jobs go to the threads together. More would keep the
+    /// threads idle for longer.
     pub turns_at_once: usize,
 }
 

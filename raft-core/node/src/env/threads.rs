@@ -86,7 +86,8 @@ impl Queue {
         }
     }
 
-    /// Puts `unfinished` at the end of the queue, and waits for the first worker. Returns `None` if the pool is closed.
+    /// Puts `unfinished` at the end of the queue, and waits for the first worker. Returns `None` if
+    /// the pool is closed.
     fn exchange(&self, unfinished: Option<Arc<dyn Run>>) -> Option<Arc<dyn Run>> {
         let mut state = lock(&self.state);
         state.ready.extend(unfinished);

@@ -6,7 +6,8 @@
 //! | `removed/<id>/` | a group that is being removed |
 //! | [`tombstones`](super::tombstones) | the ids of all removed groups |
 //!
-//! A removal counts once the group has its folder in `removed`. The rest is repeated after a crash or a failure.
+//! A removal counts once the group has its folder in `removed`. The rest is repeated after a crash
+//! or a failure.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -88,7 +89,8 @@ impl Folders {
         Ok(self.forget_removals()?)
     }
 
-    /// Makes the end of all removals durable. Otherwise, a crash would remove the next member of a group, too.
+    /// Makes the end of all removals durable. Otherwise, a crash would remove the next member of a
+    /// group, too.
     fn forget_removals(&self) -> io::Result<()> {
         if self.exists(&self.removed)? {
             self.sync(&self.removed)?;

@@ -1,7 +1,8 @@
 //! Many Raft groups in one process.
 //!
-//! One task has the cores of all groups in a [`MultiRaft`], and lends each to its driver when there is work ([`task`]). The drivers are those
-//! of single nodes, with a shared log, shared threads and a shared transport ([`switch`]).
+//! One task has the cores of all groups in a [`MultiRaft`], and lends each to its driver when there
+//! is work ([`task`]). The drivers are those of single nodes, with a shared log, shared threads and
+//! a shared transport ([`switch`]).
 
 #[cfg(all(test, not(loom)))]
 mod crashes;
@@ -48,7 +49,8 @@ pub struct Host(Arc<Shared>);
 
 struct Shared {
     id: NodeId,
-    /// `None` after a shutdown. Groups start under the read lock, and are removed under the write lock.
+    /// `None` after a shutdown. Groups start under the read lock, and are removed under the write
+    /// lock.
     open: RwLock<Option<Open>>,
     /// Closed when the task has ended.
     ended: watch::Receiver<()>,
@@ -66,10 +68,11 @@ struct Open {
 }
 
 impl Host {
-    /// Opens the host in `directory`, and creates the directory if it does not exist. No group runs until you call
-    /// [`group`](Self::group).
+    /// Opens the host in `directory`, and creates the directory if it does not exist. No group runs
+    /// until you call [`group`](Self::group).
     ///
-    /// `options` are the [`NodeId`] of this host, or [`HostOptions`]. Call it inside a tokio runtime with time enabled.
+    /// `options` are the [`NodeId`] of this host, or [`HostOptions`]. Call it inside a tokio
+    /// runtime with time enabled.
     pub fn open<T>(
         directory: &Path,
         options: impl Into<HostOptions>,
@@ -97,7 +100,8 @@ impl Host {
         let groups = options.groups;
         let id = groups.raft.id;
         let mut config = MultiConfig::new(groups.raft.clone());
-        // Idle groups still share one heartbeat. Sleeping ones would lose their leases, and save only a few bytes more.
+        // Idle groups still share one heartbeat. Sleeping ones would lose their leases, and save
+        // only a few bytes more.
         config.hibernate_after = None;
         config.max_unknown = 0;
         config.max_groups = u32::MAX;
@@ -143,20 +147,24 @@ impl Host {
         self.0.id
     }
 
-    /// Starts this host's member of a group, like [`Node::open`]: for the first time, or with what the directory has of it.
+    /// Starts this host's member of a group, like [`Node::open`]: for the first time, or with what
+    /// the directory has of it.
     ///
-    /// `founders` are all first members of the group. Name none for a member that joins a running group. Later starts can name the same
-    /// founders, or none.
+    /// `founders` are all first members of the group. Name none for a member that joins a running
+    /// group. Later starts can name the same founders, or none.
     ///
-    /// `state` is the state before the first command. **It is not replicated**, so it must be the same on every member and at every start:
-    /// usually it is empty. To begin with data, for example when you split a group, use [`found`](Self::found).
+    /// `state` is the state before the first command. **It is not replicated**, so it must be the
+    /// same on every member and at every start: usually it is empty. To begin with data, for
+    /// example when you split a group, use [`found`](Self::found).
     ///
-    /// A new member is durable after the next [`sync`](Self::sync), or before it votes. Until then, a crash can take it out of
-    /// [`groups`](Self::groups).
+    /// A new member is durable after the next [`sync`](Self::sync), or before it votes. Until then,
+    /// a crash can take it out of [`groups`](Self::groups).
     ///
-    /// After [`remove`](Self::remove), founding the group here again fails with [`StartError::Removed`]: the group may live on other hosts.
+    /// After [`remove`](Self::remove), founding the group here again fails
+    /// with [`StartError::Removed`]: the group may live on other hosts.
     ///
-    /// The call reads the group's part of the log, and restores its state. The member runs until you shut it down or drop its last handle.
+    /// The call reads the group's part of the log, and restores its state. The member runs until
+    /// you shut it down or drop its last handle.
     pub fn group<S: Replicated>(
         &self,
         group: GroupId,
@@ -167,14 +175,17 @@ impl Host {
         self.with_open(|open| open.start(open.log.group(group)?, founders, state))?
     }
 
-    /// Founds a group with this host as its only member, and with `first` as its state. Then add the other members: each receives `first`
-    /// as a snapshot, at any size. `state` is an empty state, as in [`group`](Self::group), which also starts the member from then on.
+    /// Founds a group with this host as its only member, and with `first` as its state. Then add
+    /// the other members: each receives `first` as a snapshot, at any size. `state` is an empty
+    /// state, as in [`group`](Self::group), which also starts the member from then on.
     ///
-    /// For a [`Durable`](crate::Durable), `first` is a state that you have opened in a directory of your own. It gets one batch without
-    /// commands, and is [copied](crate::DurableStateMachine::copy). Delete that directory afterwards.
+    /// For a [`Durable`](crate::Durable), `first` is a state that you have opened in a directory of
+    /// your own. It gets one batch without commands, and is
+    /// [copied](crate::DurableStateMachine::copy). Delete that directory afterwards.
     ///
-    /// The call blocks until the group is durable. After a crash, the group is there completely or not at all. If this host has founded the
-    /// group before, the call starts that member and drops `first`. Found each id on one host only.
+    /// The call blocks until the group is durable. After a crash, the group is there completely or
+    /// not at all. If this host has founded the group before, the call starts that member and drops
+    /// `first`. Found each id on one host only.
     pub fn found<S: Replicated>(
         &self,
         group: GroupId,
@@ -184,7 +195,8 @@ impl Host {
         self.found_with(group, first, state, Bytes::new())
     }
 
-    /// Like [`found`](Self::found), and saves the group's [`metadata`](Self::metadata) in the same step.
+    /// Like [`found`](Self::found), and saves the group's [`metadata`](Self::metadata) in the same
+    /// step.
     #[doc(hidden)]
     pub fn found_with<S: Replicated>(
         &self,
@@ -202,26 +214,29 @@ impl Host {
                 let first = open.save_first::<S>(group, founders.clone(), first)?;
                 log.found(self.id(), first, metadata);
             }
-            // The start turns the snapshot into the directory of a state, which must not outlive its record in a crash.
+            // The start turns the snapshot into the directory of a state, which must not outlive
+            // its record in a crash.
             log.sync().map_err(StartError::Store)?;
             open.start(log, founders, state)
         })?
     }
 
-    /// Blocks until all groups that were started are durable: after a crash, [`groups`](Self::groups) lists them. It takes one sync for any
-    /// number of groups. Call it before you tell another host that a member has started here.
+    /// Blocks until all groups that were started are durable: after a crash,
+    /// [`groups`](Self::groups) lists them. It takes one sync for any number of groups. Call it
+    /// before you tell another host that a member has started here.
     pub fn sync(&self) -> Result<(), StoreError> {
         self.with_open(|open| open.log.sync())?
     }
 
-    /// A few bytes that the program keeps with this host's member of a group. Empty if there are none.
+    /// A few bytes that the program keeps with this host's member of a group. Empty if there are
+    /// none.
     #[doc(hidden)]
     pub fn metadata(&self, group: GroupId) -> Result<Bytes, StartError> {
         self.with_open(|open| open.log.metadata(group))
     }
 
-    /// Replaces the [`metadata`](Self::metadata), durably after the next [`sync`](Self::sync). A new group is then in
-    /// [`groups`](Self::groups), as a member that joins.
+    /// Replaces the [`metadata`](Self::metadata), durably after the next [`sync`](Self::sync). A
+    /// new group is then in [`groups`](Self::groups), as a member that joins.
     #[doc(hidden)]
     pub fn set_metadata(&self, group: GroupId, metadata: Bytes) -> Result<(), StartError> {
         self.with_open(|open| open.log.set_metadata(group, metadata))
@@ -238,18 +253,21 @@ impl Host {
         open.as_ref().map(work).ok_or(StartError::HostStopped)
     }
 
-    /// The groups that run here or have data in the directory, sorted by id. After a restart, call [`group`](Self::group) for each.
+    /// The groups that run here or have data in the directory, sorted by id. After a restart, call
+    /// [`group`](Self::group) for each.
     pub fn groups(&self) -> Vec<GroupId> {
         self.with_open(|open| open.log.groups()).unwrap_or_default()
     }
 
-    /// Deletes this host's member of a group: its log, its snapshots and its state on disk. Succeeds for an unknown group, too.
+    /// Deletes this host's member of a group: its log, its snapshots and its state on disk.
+    /// Succeeds for an unknown group, too.
     ///
-    /// First remove the member from its group with [`Node::change_membership`], unless you delete the group on all hosts. Then
-    /// [shut it down](Node::shutdown). The call blocks until the files are gone. After a crash, the member is there completely or not at
-    /// all.
+    /// First remove the member from its group with [`Node::change_membership`], unless you delete
+    /// the group on all hosts. Then [shut it down](Node::shutdown). The call blocks until the files
+    /// are gone. After a crash, the member is there completely or not at all.
     ///
-    /// The host remembers the id for good, in 12 bytes. To return, the member must be added to the group again, and started without founders.
+    /// The host remembers the id for good, in 12 bytes. To return, the member must be added to the
+    /// group again, and started without founders.
     pub fn remove(&self, group: GroupId) -> Result<(), RemoveFailed> {
         let mut open = self.0.open.write().unwrap_or_else(PoisonError::into_inner);
         let open = open.as_mut().ok_or(RemoveFailed::HostStopped)?;
@@ -259,10 +277,11 @@ impl Host {
         removed.map_err(|error| RemoveFailed::Disk { group, error })
     }
 
-    /// [Shuts down](Node::shutdown) all groups at the same time, closes the transport and unlocks the directory.
+    /// [Shuts down](Node::shutdown) all groups at the same time, closes the transport and unlocks
+    /// the directory.
     ///
-    /// The leaders hand over first, which takes at most an election timeout for all of them. [`Node::failed`] tells whether a group had a
-    /// fault.
+    /// The leaders hand over first, which takes at most an election timeout for all of them.
+    /// [`Node::failed`] tells whether a group had a fault.
     pub async fn shutdown(&self) {
         let open = self
             .0

@@ -20,23 +20,29 @@ use crate::{NodeOptions, StartError};
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct HostOptions {
-    /// The settings of every group. They must name no founders and no flight recorder. The snapshots over 1 MiB of all groups share
-    /// [`snapshot_bytes_per_second`](NodeOptions::snapshot_bytes_per_second); the other limits are for each group.
+    /// The settings of every group. They must name no founders and no flight recorder. The
+    /// snapshots over 1 MiB of all groups share
+    /// [`snapshot_bytes_per_second`](NodeOptions::snapshot_bytes_per_second); the other limits are
+    /// for each group.
     ///
-    /// The defaults are those of [`NodeOptions`], with three exceptions. [`Config::window_bytes`] is 1 MiB. [`Config::election_timeout`]
-    /// is 2 s and [`Config::heartbeat_interval`] is 400 ms, because each group that was used within an election timeout has heartbeats
-    /// of its own. With a few hundred groups, shorter times cost little, and replace a lost leader sooner.
+    /// The defaults are those of [`NodeOptions`], with three exceptions. [`Config::window_bytes`]
+    /// is 1 MiB. [`Config::election_timeout`] is 2 s and [`Config::heartbeat_interval`] is 400 ms,
+    /// because each group that was used within an election timeout has heartbeats of its own. With
+    /// a few hundred groups, shorter times cost little, and replace a lost leader sooner.
     pub groups: NodeOptions,
     /// The settings of the log that the groups share.
     pub log: LogOptions,
-    /// The number of threads that apply commands. A slow state machine delays other groups only while this many are slow at once. Not
-    /// used with [`apply_on_runtime`](NodeOptions::apply_on_runtime). The default is 8.
+    /// The number of threads that apply commands. A slow state machine delays other groups only
+    /// while this many are slow at once. Not used with
+    /// [`apply_on_runtime`](NodeOptions::apply_on_runtime). The default is 8.
     pub apply_threads: usize,
-    /// Whether leaders move until each host leads about the same share of its groups. Each group prefers its members in an order that
-    /// depends on its id. A member that has led for ten election timeouts hands over to a preferred one that has caught up. In a new
-    /// group, the preferred founder does not wait for an election timeout.
+    /// Whether leaders move until each host leads about the same share of its groups. Each group
+    /// prefers its members in an order that depends on its id. A member that has led for ten
+    /// election timeouts hands over to a preferred one that has caught up. In a new group, the
+    /// preferred founder does not wait for an election timeout.
     ///
-    /// Turn it off to place leaders yourself, with [`Node::transfer_leadership`](crate::Node::transfer_leadership) or
+    /// Turn it off to place leaders yourself, with
+    /// [`Node::transfer_leadership`](crate::Node::transfer_leadership) or
     /// [`Config::election_delay`]. The default is `true`.
     pub spread_leaders: bool,
 }

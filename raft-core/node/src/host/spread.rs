@@ -1,7 +1,8 @@
 //! Spreads the leaders over the hosts.
 //!
-//! Each group ranks its members by a hash of both ids (rendezvous hashing), and a leader hands over to a member of higher rank. All hosts
-//! compute the same ranks, so they need no messages, and a leadership never moves in a circle.
+//! Each group ranks its members by a hash of both ids (rendezvous hashing), and a leader hands over
+//! to a member of higher rank. All hosts compute the same ranks, so they need no messages, and a
+//! leadership never moves in a circle.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -14,8 +15,8 @@ use quorate_raft_core::{Config, Raft, Term};
 /// The groups that are checked in one heartbeat interval.
 const AT_ONCE: usize = 256;
 
-/// Election timeouts for which a member leads before it hands over, and between two attempts. Proposals fail during an attempt, and a
-/// host that shuts down must not get its groups back.
+/// Election timeouts for which a member leads before it hands over, and between two attempts.
+/// Proposals fail during an attempt, and a host that shuts down must not get its groups back.
 const PATIENCE: u32 = 10;
 
 pub(super) struct Spread {
@@ -74,7 +75,8 @@ impl Spread {
     }
 }
 
-/// Lets the founder of the highest rank stand for the first election of a group as soon as it is admitted, and not after a timeout.
+/// Lets the founder of the highest rank stand for the first election of a group as soon as it is
+/// admitted, and not after a timeout.
 pub(super) fn hasten_first_election(group: GroupId, raft: &mut Raft, now: Instant) {
     let config = raft.config();
     let founders = config.founders.members().iter();

@@ -1,7 +1,8 @@
 //! The transport that the groups of a host share.
 //!
-//! Thousands of groups can have a message for the same node at once, more than the queues of a transport take. The rest waits here, and
-//! heartbeats go first: a lost one costs many groups their leader.
+//! Thousands of groups can have a message for the same node at once, more than the queues of a
+//! transport take. The rest waits here, and heartbeats go first: a lost one costs many groups their
+//! leader.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::task::{Context, Poll};
@@ -122,7 +123,8 @@ impl Switch {
         Ok(())
     }
 
-    /// Sends the waiting messages for which there is room. Those that are refused for another reason are lost.
+    /// Sends the waiting messages for which there is room. Those that are refused for another
+    /// reason are lost.
     pub(super) fn send_backlog(&mut self) {
         self.backlog.retain(|_, waiting| {
             while let Some(transmit) = waiting.messages.pop_front() {
@@ -151,7 +153,8 @@ impl Switch {
     }
 }
 
-/// The outlet of one group, during its turn. It never disconnects a node, which other groups may need.
+/// The outlet of one group, during its turn. It never disconnects a node, which other groups may
+/// need.
 pub(super) struct Port<'a> {
     switch: &'a mut Switch,
     group: GroupId,

@@ -1,4 +1,5 @@
-//! The task of a host. It keeps the time and the heartbeats for all groups, and gives a turn to each group that has work.
+//! The task of a host. It keeps the time and the heartbeats for all groups, and gives a turn to
+//! each group that has work.
 
 use std::future::poll_fn;
 use std::mem;
@@ -21,7 +22,8 @@ use crate::env::Timer;
 /// Maximum number of messages in one round, so that they do not delay other inputs.
 const MAX_MESSAGES: usize = 4_096;
 
-/// Maximum number of groups that begin an election in one round. A busy host has long rounds, so it begins no more than it can finish.
+/// Maximum number of groups that begin an election in one round. A busy host has long rounds, so it
+/// begins no more than it can finish.
 const MAX_TIMEOUTS: usize = 32;
 
 pub(super) enum Request {
@@ -58,7 +60,8 @@ struct Group {
     /// Of its core, until it stops.
     place: u32,
     member: Box<dyn AnyMember>,
-    /// The core of a group that stops. It is out of `cores`, so that it gets no heartbeats and no timeouts.
+    /// The core of a group that stops. It is out of `cores`, so that it gets no heartbeats and no
+    /// timeouts.
     stopping: Option<RecordedRaft>,
     /// Adds the group to the driver's log lines.
     span: Span,
@@ -69,7 +72,8 @@ struct Group {
 /// The turns of one round. Its vectors are used again.
 #[derive(Default)]
 struct Work {
-    /// Each reason for a turn, with the place of its input. Sorting these is cheaper than sorting the inputs.
+    /// Each reason for a turn, with the place of its input. Sorting these is cheaper than sorting
+    /// the inputs.
     reasons: Vec<(Slot, u32)>,
     inputs: Vec<Option<Input>>,
 }
@@ -122,7 +126,8 @@ impl Task {
         self.take_time(now);
         self.switch.send_backlog();
         self.send_for_cores(now);
-        // Groups that `poll_busy` names after their turn wait for their disk or their state machine, which start the next round.
+        // Groups that `poll_busy` names after their turn wait for their disk or their state
+        // machine, which start the next round.
         while let Some(group) = self.cores.poll_busy() {
             self.add_work(group, None);
         }
@@ -193,7 +198,8 @@ impl Task {
         self.work.add(slot, None);
     }
 
-    /// Drops the input if the group does not run here. Senders repeat their messages, in case it starts later.
+    /// Drops the input if the group does not run here. Senders repeat their messages, in case it
+    /// starts later.
     fn add_work(&mut self, group: GroupId, input: Option<Input>) {
         if let Some(place) = self.cores.place(group) {
             self.work.add(self.slots[place as usize], input);
@@ -209,8 +215,8 @@ impl Task {
             if let Parcel::Group { group, message } = message {
                 self.add_work(group, Some(Input::Message(Received { from, message })));
             } else {
-                // The promise not to vote counts from this time. With one from before the heartbeat arrived, it would end before the
-                // leader's lease.
+                // The promise not to vote counts from this time. With one from before the heartbeat
+                // arrived, it would end before the leader's lease.
                 let now = self.common.env().now();
                 self.cores.handle_message(from, message, now);
             }

@@ -1,11 +1,13 @@
-//! The file `tombstones`: the groups that were removed from this host, and must not be founded here again.
+//! The file `tombstones`: the groups that were removed from this host, and must not be founded here
+//! again.
 //!
 //! | field | bytes |
 //! |---|---|
 //! | `QRTTOMBS`, version 1 | 8, 4 |
 //! | for each group, its id and the CRC-32 of the id | 8, 4 |
 //!
-//! Each record is durable before the next is written, so only the last one can be torn. Its group has lost nothing yet.
+//! Each record is durable before the next is written, so only the last one can be torn. Its group
+//! has lost nothing yet.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -103,7 +105,8 @@ impl Tombstones {
         }
         ids.for_each(|id| self.insert(id));
         self.end = ((whole + 1) * RECORD_BYTES) as u64;
-        // An earlier process may have ended before its last record was durable, and a failed sync may have dropped it.
+        // An earlier process may have ended before its last record was durable, and a failed sync
+        // may have dropped it.
         let last = if whole == 1 { 0 } else { whole * RECORD_BYTES };
         self.write(file, &bytes[last..self.end as usize], last as u64)
     }

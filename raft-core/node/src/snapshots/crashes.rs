@@ -1,4 +1,5 @@
-//! Snapshot folders on a simulated disk. A process dies at each file operation, the next one too, and then the power fails.
+//! Snapshot folders on a simulated disk. A process dies at each file operation, the next one too,
+//! and then the power fails.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -112,7 +113,8 @@ struct Promised {
     state: Option<PathBuf>,
 }
 
-/// Lets two processes `work` until they die, and then `check`s the disk after a power failure, without room.
+/// Lets two processes `work` until they die, and then `check`s the disk after a power failure,
+/// without room.
 fn crash_everywhere(
     work: &dyn Fn(&Folder, &mut Promised) -> io::Result<()>,
     check: &dyn Fn(&Folder, &Simulated, &Promised),

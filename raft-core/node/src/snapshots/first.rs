@@ -1,6 +1,7 @@
 //! The first snapshot of a founder that starts alone, with a state from elsewhere.
 //!
-//! The log begins after the snapshot. So every later member receives the snapshot, whatever state it was started with.
+//! The log begins after the snapshot. So every later member receives the snapshot, whatever state
+//! it was started with.
 
 use std::io;
 
@@ -15,7 +16,8 @@ use super::{Folder, Pace, SaveJob, SaveWhat};
 use crate::Frozen;
 use crate::env::System;
 
-/// Begins an empty log for the only founder `id`, durably. Its snapshot has `state`, and an index above `last`.
+/// Begins an empty log for the only founder `id`, durably. Its snapshot has `state`, and an index
+/// above `last`.
 pub fn found_log(log: &mut Log, id: NodeId, last: Index, state: Frozen) -> Result<(), StoreError> {
     let folder = Folder::in_directory(System::without_runtime(), &log.directory());
     let job = SaveJob {

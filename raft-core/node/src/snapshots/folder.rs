@@ -122,7 +122,8 @@ impl Folder {
         files.iter().map(open).collect()
     }
 
-    /// Returns the folder of a snapshot that the log has. If it was received, its files get their places first.
+    /// Returns the folder of a snapshot that the log has. If it was received, its files get their
+    /// places first.
     fn unpack(&self, position: Position, files: &[StateFile]) -> io::Result<PathBuf> {
         let _alone = lock(&self.unpacking);
         let folder = self.of(position);
@@ -133,7 +134,8 @@ impl Folder {
         Ok(folder)
     }
 
-    /// The directories of durable state machines. Each is named after the snapshot from which its state began.
+    /// The directories of durable state machines. Each is named after the snapshot from which its
+    /// state began.
     pub(crate) fn states(&self) -> PathBuf {
         self.path.with_file_name("states")
     }
@@ -168,10 +170,12 @@ impl Folder {
             self.files().sync_directory(&self.of(position))?;
             self.files().rename(&self.of(position), &place)?;
         }
-        // Also if an earlier process has moved the folder, because it may have ended before the sync.
+        // Also if an earlier process has moved the folder, because it may have ended before the
+        // sync.
         self.files().sync_directory(&self.states())?;
         if self.exists(&self.path)? {
-            // For file systems on which a crash can leave both names. In the other order it could leave none.
+            // For file systems on which a crash can leave both names. In the other order it could
+            // leave none.
             self.files().sync_directory(&self.path)?;
         }
         Ok(place)
@@ -239,7 +243,8 @@ impl Folder {
                 return Err(io::Error::other(what));
             };
             let file = self.files().open(&path, Mode::Read)?;
-            // Only a sync reports a failed write of the cache. The checksum would otherwise cover the damage.
+            // Only a sync reports a failed write of the cache. The checksum would otherwise cover
+            // the damage.
             file.sync()?;
             let source = Source::new(&*file, 0, u64::MAX)?;
             files.push(StateFile {
@@ -268,8 +273,8 @@ impl Folder {
         let _ = self.remove(&self.path);
     }
 
-    /// Creates the folder of a transfer, if it does not exist. Removes those of other transfers to make room, except those of snapshots
-    /// that may be `installed` and not yet unpacked.
+    /// Creates the folder of a transfer, if it does not exist. Removes those of other transfers to
+    /// make room, except those of snapshots that may be `installed` and not yet unpacked.
     pub(super) fn incoming(
         &self,
         index: Index,

@@ -1,7 +1,8 @@
-//! A snapshot that is arriving from another member. The module [`outgoing`](super::outgoing) describes its bytes.
+//! A snapshot that is arriving from another member. The module [`outgoing`](super::outgoing)
+//! describes its bytes.
 //!
-//! All of it goes to one file. The other files of the snapshot are copied out of it before the log gets the record. Afterwards, the received
-//! file becomes the first one, which needs no room.
+//! All of it goes to one file. The other files of the snapshot are copied out of it before the log
+//! gets the record. Afterwards, the received file becomes the first one, which needs no room.
 
 use std::io::{self, Read};
 use std::ops::RangeInclusive;
@@ -17,7 +18,8 @@ use super::outgoing::{LENGTH_BYTES, read_description};
 use super::source::Source;
 use super::stored::{StateFile, Stored};
 
-/// The file with everything that has arrived. No file of a state has this name. Windows allows no backslash.
+/// The file with everything that has arrived. No file of a state has this name. Windows allows no
+/// backslash.
 pub(super) const RECEIVED: &str = if cfg!(windows) {
     "received.quorate"
 } else {
@@ -35,9 +37,11 @@ pub(super) struct Incoming {
 }
 
 impl Incoming {
-    /// Begins to receive, or continues an earlier attempt. Also returns the number of bytes that need no new transfer.
+    /// Begins to receive, or continues an earlier attempt. Also returns the number of bytes that
+    /// need no new transfer.
     ///
-    /// Chunks arrive in any order, but none is more than `window` bytes after the first one that is not durable.
+    /// Chunks arrive in any order, but none is more than `window` bytes after the first one that is
+    /// not durable.
     pub(super) fn begin(
         folder: &Folder,
         manifest: Manifest,
@@ -57,7 +61,8 @@ impl Incoming {
         if length != manifest.length || incoming.check().is_err() {
             return Ok((incoming, durable));
         }
-        // After a failed sync, reads can return chunks that the disk does not have. Only a new write lets the next sync save them.
+        // After a failed sync, reads can return chunks that the disk does not have. Only a new
+        // write lets the next sync save them.
         Source::new(&*incoming.file, durable, window)?.copy_to(&*incoming.file, durable)?;
         Ok((incoming, length))
     }
@@ -77,7 +82,8 @@ impl Incoming {
         self.file.sync()
     }
 
-    /// Fails unless the disk has room to unpack the snapshot. Removes the copies of an earlier attempt.
+    /// Fails unless the disk has room to unpack the snapshot. Removes the copies of an earlier
+    /// attempt.
     pub(super) fn check_room(&self, folder: &Folder) -> io::Result<()> {
         let (_, files, _) = describe(&*self.file)?;
         let others = files.get(1..).unwrap_or_default();
@@ -90,7 +96,8 @@ impl Incoming {
         }
     }
 
-    /// Checks everything, and makes all files of the snapshot durable. Returns the record for the log.
+    /// Checks everything, and makes all files of the snapshot durable. Returns the record for the
+    /// log.
     pub(super) fn finish(&self, folder: &Folder) -> io::Result<Snapshot> {
         let (snapshot, files) = self.check()?;
         // The last chunks may be from an attempt that has ended before their sync.
@@ -102,7 +109,8 @@ impl Incoming {
 
     fn check(&self) -> io::Result<(Snapshot, Vec<StateFile>)> {
         let (snapshot, files, tag) = describe(&*self.file)?;
-        // After a power failure, a description can be readable and still have another position or other members.
+        // After a power failure, a description can be readable and still have another position or
+        // other members.
         if tag != self.tag {
             return Err(damaged());
         }
@@ -136,7 +144,8 @@ fn damaged() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "the description is damaged")
 }
 
-/// Reads the description at the end of a received file. Also returns its checksum, as in [`Manifest::tag`].
+/// Reads the description at the end of a received file. Also returns its checksum, as in
+/// [`Manifest::tag`].
 fn describe(file: &dyn OpenFile) -> io::Result<(Snapshot, Vec<StateFile>, u64)> {
     let end = file.size()?;
     let end = end.checked_sub(LENGTH_BYTES).ok_or_else(damaged)?;
@@ -208,13 +217,15 @@ fn copy_all_but_first(
     Ok(())
 }
 
-/// Turns the received file in `path` into the first file of the snapshot. Until then, a crash loses nothing.
+/// Turns the received file in `path` into the first file of the snapshot. Until then, a crash loses
+/// nothing.
 pub(super) fn cut(folder: &Folder, path: &Path, first: Option<&StateFile>) -> io::Result<()> {
     let received = path.join(RECEIVED);
     if !folder.exists(&received)? {
         return Ok(());
     }
-    // Without its description, the file is found only in this place. An earlier process may have moved it without a sync.
+    // Without its description, the file is found only in this place. An earlier process may have
+    // moved it without a sync.
     folder.files().sync_directory(folder.path())?;
     let Some(first) = first else {
         return folder.remove(&received);

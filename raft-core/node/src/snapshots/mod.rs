@@ -1,6 +1,7 @@
 //! Snapshots of any size, in the folder `snapshots` beside the log.
 //!
-//! The log keeps each snapshot as a record with little data ([`Stored`]). A small state is in the record itself, a large one in files:
+//! The log keeps each snapshot as a record with little data ([`Stored`]). A small state is in the
+//! record itself, a large one in files:
 //!
 //! | name | content |
 //! |---|---|
@@ -9,8 +10,8 @@
 //! | `copy-<index>-<term>/` | a copy of the state for other members; a start or a later snapshot removes it |
 //! | `incoming-<index>-<checksum>/` | a snapshot that is arriving from another member |
 //!
-//! A snapshot counts once the log has its record, and its files are durable before that. [`Folder::clean`] removes the files of
-//! older ones.
+//! A snapshot counts once the log has its record, and its files are durable before that.
+//! [`Folder::clean`] removes the files of older ones.
 
 #[cfg(test)]
 pub(crate) mod crashes;

@@ -33,7 +33,8 @@ pub(super) struct Outgoing {
 }
 
 impl Outgoing {
-    /// Opens and checks the files of a snapshot. They stay open, so a newer snapshot may replace them.
+    /// Opens and checks the files of a snapshot. They stay open, so a newer snapshot may replace
+    /// them.
     pub(super) fn open(folder: &Folder, shelf: Shelf, snapshot: &Snapshot) -> io::Result<Self> {
         let stored = Stored::decode(&snapshot.data).map_err(io::Error::other)?;
         let Stored::Files(listed) = stored else {

@@ -8,8 +8,8 @@ use quorate_clocks::Instant;
 use crate::env::{Env, Stop, System};
 use crate::work::lock;
 
-/// Limits how fast a node writes snapshots, so that the log's syncs on the same disk stay short. See
-/// [`NodeOptions::snapshot_bytes_per_second`](crate::NodeOptions::snapshot_bytes_per_second).
+/// Limits how fast a node writes snapshots, so that the log's syncs on the same disk stay short.
+/// See [`NodeOptions::snapshot_bytes_per_second`](crate::NodeOptions::snapshot_bytes_per_second).
 #[derive(Debug)]
 pub struct Pace {
     limit: Arc<Limit>,
@@ -65,8 +65,9 @@ impl Pace {
 
     /// The bytes to write between two syncs, from 64 KiB to 4 MiB.
     ///
-    /// A sync of the log on the same disk can wait for all these bytes. So the limit allows them in 2.5 ms. A slow disk gets the bytes of
-    /// two of its fastest syncs, or it could not reach the limit.
+    /// A sync of the log on the same disk can wait for all these bytes. So the limit allows them in
+    /// 2.5 ms. A slow disk gets the bytes of two of its fastest syncs, or it could not reach the
+    /// limit.
     pub(super) fn sync_bytes(&self) -> usize {
         let fewest = self.limit.env.limits().sync_step_bytes;
         let most = 64 * fewest;

@@ -121,7 +121,8 @@ fn panicked(panic: &(dyn Any + Send)) -> Fault {
     fault
 }
 
-/// The log may have room for a long time, so the node does not stop. The disks of the other members are probably as full.
+/// The log may have room for a long time, so the node does not stop. The disks of the other members
+/// are probably as full.
 fn warn(folder: &Folder, error: &io::Error) {
     tracing::error!(
         folder = %folder.path().display(),

@@ -6,7 +6,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::work::lock;
 
-/// Maximum number of large snapshots on their way to one node. Each takes a window of memory on both sides.
+/// Maximum number of large snapshots on their way to one node. Each takes a window of memory on
+/// both sides.
 const MAX_TO_ONE_NODE: usize = 2;
 
 /// Limits the snapshots that the groups of a host send at the same time.

@@ -27,7 +27,8 @@ pub enum Stored {
     Here(Bytes),
     /// In the folder of the snapshot.
     Files(Vec<StateFile>),
-    /// In the directory of a durable state machine, which began from the snapshot at `origin`, or empty.
+    /// In the directory of a durable state machine, which began from the snapshot at `origin`, or
+    /// empty.
     Alive { origin: Position },
 }
 

@@ -1,7 +1,8 @@
 //! Work that must not block the node's task: the log, the state machine and snapshots.
 //!
-//! Each is a [`Worker`] that does its jobs in order, on a thread of a [`Pool`]. A single node has a thread for each worker. The groups of a
-//! [`Host`](crate::Host) share their pools, and the one worker of the disk.
+//! Each is a [`Worker`] that does its jobs in order, on a thread of a [`Pool`]. A single node has a
+//! thread for each worker. The groups of a [`Host`](crate::Host) share their pools, and the one
+//! worker of the disk.
 
 #[cfg(all(test, loom))]
 mod loom_tests;

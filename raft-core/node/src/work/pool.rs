@@ -32,7 +32,8 @@ impl Pool {
         Self(Arc::new(Caller))
     }
 
-    /// Delays the workers that get jobs until the [`Hold`] is dropped. A thread then wakes once for all of them.
+    /// Delays the workers that get jobs until the [`Hold`] is dropped. A thread then wakes once for
+    /// all of them.
     #[must_use]
     pub(crate) fn hold(&self) -> Hold {
         self.0.hold();

@@ -18,7 +18,8 @@ pub(crate) trait Work: Send + 'static {
     /// Names the work in errors.
     const NAME: &'static str;
 
-    /// Whether any thread can drop it. Then an idle worker ends at once, even if all threads of its pool are busy.
+    /// Whether any thread can drop it. Then an idle worker ends at once, even if all threads of its
+    /// pool are busy.
     const IS_QUICK_TO_DROP: bool = false;
 
     fn take(&mut self, job: Self::Job) -> ControlFlow<()>;

@@ -15,7 +15,8 @@ use tempfile::TempDir;
 use super::tampering::{Tampering, Tricks};
 use super::{AnyTransport, Ledger, leader, propose};
 
-/// Sets an election timeout that no test reaches. So the leader stays, however busy the machine is. See [`Cluster::elect`].
+/// Sets an election timeout that no test reaches. So the leader stays, however busy the machine is.
+/// See [`Cluster::elect`].
 pub(crate) fn no_elections(options: &mut NodeOptions) {
     options.raft.election_timeout = Duration::from_secs(3_600);
 }
@@ -88,7 +89,8 @@ impl<S: Replicated> Cluster<S> {
         cluster
     }
 
-    /// Makes node 0 the first leader of a cluster with [`no_elections`]. Waits until all founders follow it.
+    /// Makes node 0 the first leader of a cluster with [`no_elections`]. Waits until all founders
+    /// follow it.
     pub(crate) async fn elect(&self) {
         soon("a campaign", self.node(0).campaign()).await.unwrap();
         let follows = |status: &NodeStatus| status.raft.leader == Some(NodeId(0));

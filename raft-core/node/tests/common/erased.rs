@@ -1,6 +1,7 @@
 //! One type for all transports, and one for all small state machines.
 //!
-//! The driver is compiled once for each pair of a state machine and a transport. These types keep the number of pairs small.
+//! The driver is compiled once for each pair of a state machine and a transport. These types keep
+//! the number of pairs small.
 
 use std::task::{Context, Poll};
 

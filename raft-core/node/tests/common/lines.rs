@@ -9,7 +9,8 @@ use quorate_raft_node::{
     Batch, DurableStateMachine, Index, Pace, Position, Rest, StoreError, Term,
 };
 
-/// All commands, in a file that each batch replaces. A second file is there because copies may have several.
+/// All commands, in a file that each batch replaces. A second file is there because copies may have
+/// several.
 pub(crate) struct Lines {
     file: PathBuf,
     at: Position,

@@ -26,7 +26,8 @@ pub(crate) struct Tricks {
     pub(crate) loses_entries: Vec<AtomicBool>,
     /// No node can receive files.
     pub(crate) all_are_old: AtomicBool,
-    /// The next offer of a snapshot arrives between late offers of the snapshots at [`LATE_OFFERS`].
+    /// The next offer of a snapshot arrives between late offers of the snapshots at
+    /// [`LATE_OFFERS`].
     pub(crate) has_late_offers: Vec<AtomicBool>,
     /// The first transfer that the node has refused.
     pub(crate) first_refused: Vec<OnceLock<TransferId>>,

@@ -37,7 +37,8 @@ pub(crate) struct Wire {
     beats: AtomicU64,
     /// The groups whose leadership the host has handed over, and to whom.
     pub(crate) handed_over: Mutex<BTreeSet<(GroupId, NodeId)>>,
-    /// If set, the host stands still before it gets the next shared heartbeats, and is cut off after them. Gets the time of their arrival.
+    /// If set, the host stands still before it gets the next shared heartbeats, and is cut off
+    /// after them. Gets the time of their arrival.
     pub(crate) last_beats: Mutex<Option<oneshot::Sender<Instant>>>,
 }
 
@@ -110,8 +111,8 @@ impl Cluster {
         Self::with_queues(16, adjust)
     }
 
-    /// Starts hosts whose network queues `places` messages for each. A host receives at most `places` messages each
-    /// time that it runs.
+    /// Starts hosts whose network queues `places` messages for each. A host receives at most
+    /// `places` messages each time that it runs.
     pub(crate) fn with_queues(places: usize, adjust: fn(&mut HostOptions)) -> Self {
         let mut cluster = Self {
             directory: tempfile::tempdir().unwrap(),
@@ -183,10 +184,12 @@ impl Cluster {
             .collect()
     }
 
-    /// Waits until the hosts of the running `members` have acted on all timers that are due within `timeouts` election timeouts.
+    /// Waits until the hosts of the running `members` have acted on all timers that are due within
+    /// `timeouts` election timeouts.
     ///
-    /// A clock alone cannot tell, because a busy machine may not run the hosts. So each host must receive [`HEARTBEATS`] more heartbeats
-    /// after that time, in step with the others. Returns the time before the first of them.
+    /// A clock alone cannot tell, because a busy machine may not run the hosts. So each host must
+    /// receive [`HEARTBEATS`] more heartbeats after that time, in step with the others. Returns the
+    /// time before the first of them.
     pub(crate) async fn outlast<S: Replicated>(
         &self,
         members: &[Node<S>],
@@ -211,8 +214,9 @@ impl Cluster {
         since
     }
 
-    /// Waits until all groups are idle: the hosts of `members` have exchanged only shared heartbeats for more than an election timeout.
-    /// Returns a time after which each host has received [`HEARTBEATS`] of them.
+    /// Waits until all groups are idle: the hosts of `members` have exchanged only shared
+    /// heartbeats for more than an election timeout. Returns a time after which each host has
+    /// received [`HEARTBEATS`] of them.
     pub(crate) async fn wait_idle<S: Replicated>(&self, members: &[Node<S>]) -> Instant {
         let sent = || -> u64 {
             let wires = self.wires.values();

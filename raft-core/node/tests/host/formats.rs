@@ -1,6 +1,8 @@
-//! Directories that the commit 30c7e66 has written keep opening. They are in `format-1`, and never change.
+//! Directories that the commit 30c7e66 has written keep opening. They are in `format-1`, and never
+//! change.
 //!
-//! Each member is n1, the only voter. It has added the learners n2 and n3, removed n3, and applied [`commands`].
+//! Each member is n1, the only voter. It has added the learners n2 and n3, removed n3, and applied
+//! [`commands`].
 
 mod shared_log_2;
 

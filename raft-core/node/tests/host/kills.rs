@@ -1,4 +1,5 @@
-//! A host whose process is killed again and again, while its groups commit commands, and while it creates and removes others.
+//! A host whose process is killed again and again, while its groups commit commands, and while it
+//! creates and removes others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
@@ -84,13 +85,15 @@ fn host() {
     });
 }
 
-/// Runs [`host`] in a process, and kills it after some steps. Returns the number of commands in [`SCRATCH`] after each step.
+/// Runs [`host`] in a process, and kills it after some steps. Returns the number of commands in
+/// [`SCRATCH`] after each step.
 fn run_and_kill(place: &Path, listener: &TcpListener, addresses: &str, steps: usize) -> Vec<usize> {
     let mut process = Process::start(
         this_test("host::kills::host")
             .env(PLACE, place)
             .env(ADDRESSES, addresses)
-            // The process inherits the listener, so that no other program can take its port between two starts.
+            // The process inherits the listener, so that no other program can take its port between
+            // two starts.
             .stdin(OwnedFd::from(listener.try_clone().unwrap()))
             .stdout(Stdio::piped()),
     );

@@ -21,13 +21,14 @@ use tokio::sync::oneshot;
 
 use crate::common::{AnyState, Ledger, leader};
 
-/// Room for the messages of many simultaneous elections, also if a busy machine seldom runs the receiver.
+/// Room for the messages of many simultaneous elections, also if a busy machine seldom runs the
+/// receiver.
 const LONG_QUEUES: usize = 4_096;
 
 /// Slower timers for tests with many groups.
 ///
-/// Each group without a leader sends messages at the rate of these timers. If a busy machine handles fewer, they queue for longer than an
-/// election timeout, and no election ends.
+/// Each group without a leader sends messages at the rate of these timers. If a busy machine
+/// handles fewer, they queue for longer than an election timeout, and no election ends.
 fn many_groups(options: &mut HostOptions) {
     options.groups.raft.election_timeout = Duration::from_secs(1);
     options.groups.raft.heartbeat_interval = Duration::from_millis(200);
@@ -72,12 +73,14 @@ fn long_leases(options: &mut HostOptions) {
     options.groups.raft.election_timeout = LONG_TIMEOUT;
 }
 
-/// Whether a lease that began after `since` may have ended. Until then, the group keeps its leader under any scheduling.
+/// Whether a lease that began after `since` may have ended. Until then, the group keeps its leader
+/// under any scheduling.
 fn may_have_expired(since: Instant) -> bool {
     since.elapsed() > LONG_TIMEOUT * 3 / 4
 }
 
-/// The leader and a follower of a group that was idle at `since`. Does not wait for an election. `None` if the lease may have ended.
+/// The leader and a follower of a group that was idle at `since`. Does not wait for an election.
+/// `None` if the lease may have ended.
 fn roles(members: &[Node<Ledger>], since: Instant) -> Option<(&Node<Ledger>, &Node<Ledger>)> {
     let leads = |node: &&Node<Ledger>| node.status().raft.role == Role::Leader;
     let leader = members.iter().find(leads);
@@ -89,7 +92,8 @@ fn roles(members: &[Node<Ledger>], since: Instant) -> Option<(&Node<Ledger>, &No
     Some((leader, follower.unwrap()))
 }
 
-/// Checks that a group that was idle at `since` serves reads without messages. Returns false if it was too late to tell.
+/// Checks that a group that was idle at `since` serves reads without messages. Returns false if it
+/// was too late to tell.
 async fn check_readiness(members: &[Node<Ledger>], since: Instant) -> bool {
     let Some((leader, follower)) = roles(members, since) else {
         return false;
@@ -99,7 +103,8 @@ async fn check_readiness(members: &[Node<Ledger>], since: Instant) -> bool {
     let is_fresh = matches!(age, Ok(Some(age)) if age <= since.elapsed() + LONG_TIMEOUT / 4);
     assert!(is_fresh || may_have_expired(since), "{age:?}");
     let read = leader.read(ReadLevel::Lease, |_, at| at.level_served);
-    // The status is queued behind the read, so it shows a waiting read before that can outlast the lease.
+    // The status is queued behind the read, so it shows a waiting read before that can outlast the
+    // lease.
     let does_not_wait = async {
         let waiting = leader.fresh_status().await.unwrap().open_reads;
         assert!(waiting == 0 || may_have_expired(since), "the read waits");
@@ -119,7 +124,8 @@ async fn idle_groups_share_one_heartbeat_and_stay_ready() {
     for members in &groups {
         propose(members, "x").await;
     }
-    // The leases from before the groups became idle have expired. Only shared heartbeats can have renewed them.
+    // The leases from before the groups became idle have expired. Only shared heartbeats can have
+    // renewed them.
     let mut since = cluster.wait_idle(&groups[0]).await;
     for members in &groups {
         soon("reads within a lease", async {
@@ -131,7 +137,8 @@ async fn idle_groups_share_one_heartbeat_and_stay_ready() {
     }
 }
 
-/// The follower's promise not to vote counts from this time. With an earlier one, it would end before the leader's lease.
+/// The follower's promise not to vote counts from this time. With an earlier one, it would end
+/// before the leader's lease.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_heartbeat_counts_from_its_arrival_also_if_the_host_stood_still_before() {
     let cluster = Cluster::start(long_leases);
@@ -306,7 +313,8 @@ async fn leaders_spread_to_a_host_that_comes_late() {
         FOUNDERS.into_iter().all(|id| led_by(id) >= 15)
     })
     .await;
-    // A leader tries to hand over every ten election timeouts. Handing groups around in a circle would never end.
+    // A leader tries to hand over every ten election timeouts. Handing groups around in a circle
+    // would never end.
     eventually("leaders that stay", async || {
         let before = leaders();
         cluster.outlast(&groups[0], 11).await;
@@ -354,7 +362,8 @@ async fn neither_the_first_election_nor_a_shutdown_waits_for_a_timeout() {
         let leader = soon("a leader", members[0].leader()).await.unwrap();
         let follower = members.iter().find(|node| node.id() != leader).unwrap();
         commands(follower, &first).await;
-        // The shutdown finds an open proposal, whose commit is the last thing that happens in the group.
+        // The shutdown finds an open proposal, whose commit is the last thing that happens in the
+        // group.
         let (applied, stopped) = soon("the end", async {
             tokio::join!(biased; follower.propose_anywhere("last".into()), follower.shutdown())
         })

@@ -223,7 +223,8 @@ async fn an_idle_group_keeps_its_addresses_and_tells_a_removed_member() {
     );
 }
 
-/// The two hosts are a majority of the founders, so they could found a second group with the same id.
+/// The two hosts are a majority of the founders, so they could found a second group with the same
+/// id.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_group_rejects_two_founders_that_it_has_left() {
     let mut cluster = Cluster::start(|_| {});

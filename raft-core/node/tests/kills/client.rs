@@ -25,7 +25,8 @@ impl Client {
         }
     }
 
-    /// `None` if the result is unknown. The command is not proposed again, so that it cannot run twice.
+    /// `None` if the result is unknown. The command is not proposed again, so that it cannot run
+    /// twice.
     async fn propose(&self) -> Option<Applied<usize>> {
         let command = self.proposed.fetch_add(1, Ordering::Relaxed).to_string();
         loop {
@@ -60,7 +61,8 @@ impl Client {
         }
     }
 
-    /// Proposes commands until the logs of `nodes` begin after the last entry of a member that does not run.
+    /// Proposes commands until the logs of `nodes` begin after the last entry of a member that does
+    /// not run.
     pub(crate) async fn leave_behind(self: &Arc<Self>, nodes: &[Member]) {
         let next = self.propose_surely().await.position.index;
         let mut open = JoinSet::new();

@@ -20,7 +20,8 @@ const PLACE: &str = "QUORATE_KILLED_PLACE";
 const ADDRESSES: &str = "QUORATE_KILLED_ADDRESSES";
 const INSTALLS: &str = "QUORATE_KILLED_INSTALLS";
 
-/// Starts a process that runs [`member`]. Unless it `installs` copies of the state, it stops in the middle of that.
+/// Starts a process that runs [`member`]. Unless it `installs` copies of the state, it stops in the
+/// middle of that.
 pub(super) fn start(
     place: &Path,
     listener: &TcpListener,
@@ -34,7 +35,8 @@ pub(super) fn start(
             .env(PLACE, place)
             .env(ADDRESSES, addresses.collect::<Vec<_>>().join(" "))
             .env(INSTALLS, installs.to_string())
-            // The process inherits the listener, so that no other program can take its port between two starts.
+            // The process inherits the listener, so that no other program can take its port between
+            // two starts.
             .stdin(OwnedFd::from(listener.try_clone().unwrap()))
             .stdout(Stdio::null()),
     )

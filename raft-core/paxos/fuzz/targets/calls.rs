@@ -1,5 +1,5 @@
-//! Makes calls on one node in any order, with arbitrary messages. No call may panic, the epoch of the members may never go back,
-//! and what waits must stay within the settings.
+//! Makes calls on one node in any order, with arbitrary messages. No call may panic, the epoch of
+//! the members may never go back, and what waits must stay within the settings.
 
 use bytes::Bytes;
 use quorate_clocks::{Incarnation, Instant, NodeId};

@@ -1,7 +1,8 @@
 //! Three processes add to one number. Kill any of them, and the others go on.
 //!
-//! Start each member in a terminal of its own: `cargo run -p quorate-paxos-node --example counter 1`, then `2` and `3`. They keep
-//! their files in `quorate-counter-n1` and so on, in the directory for temporary files.
+//! Start each member in a terminal of its own:
+//! `cargo run -p quorate-paxos-node --example counter 1`, then `2` and `3`. They keep their files
+//! in `quorate-counter-n1` and so on, in the directory for temporary files.
 
 use std::error::Error;
 use std::net::SocketAddr;

@@ -1,14 +1,20 @@
-//! Who may take part: a voter whose disk was lost or restored has forgotten its promises, and must not vote again.
+//! Who may take part: a voter whose disk was lost or restored has forgotten its promises, and must
+//! not vote again.
 //!
-//! 1. Each disk has a random id. After each start, a voter introduces its disk and its last lives to its peers. It takes no question
-//!    and no vote from a peer until that peer *vouches* for it: the peer remembers this disk and this life.
-//! 2. A node remembers the first disk that it hears of for each voter, durably before it says so. It remembers a newer life only if
-//!    the disk still has the life that the node knows. Introductions pass on all known disks, so joiners learn them, too.
-//! 3. A voter on a new disk takes nothing from anybody until a quorum vouches for it, itself included. Then the disk is *admitted*.
-//!    One peer that knows another disk ends the node before that, and no peer ends it afterwards.
-//! 4. A voter abstains for the rest of its life if a peer remembers a life of this very disk that the disk has lost. So after each
-//!    start it waits a moment for all voters: the first one that vouches may have missed that life.
-//! 5. A disk is known for the epoch in which its voter joined. So a node that was removed can be added again with another disk.
+//! 1. Each disk has a random id. After each start, a voter introduces its disk and its last lives
+//!    to its peers. It takes no question and no vote from a peer until that peer *vouches* for it:
+//!    the peer remembers this disk and this life.
+//! 2. A node remembers the first disk that it hears of for each voter, durably before it says so.
+//!    It remembers a newer life only if the disk still has the life that the node knows.
+//!    Introductions pass on all known disks, so joiners learn them, too.
+//! 3. A voter on a new disk takes nothing from anybody until a quorum vouches for it, itself
+//!    included. Then the disk is *admitted*. One peer that knows another disk ends the node before
+//!    that, and no peer ends it afterwards.
+//! 4. A voter abstains for the rest of its life if a peer remembers a life of this very disk that
+//!    the disk has lost. So after each start it waits a moment for all voters: the first one that
+//!    vouches may have missed that life.
+//! 5. A disk is known for the epoch in which its voter joined. So a node that was removed can be
+//!    added again with another disk.
 //!
 //! A peer without introductions vouches for everybody. It runs an older version, or another driver.
 
@@ -25,7 +31,8 @@ use crate::identity::{Identity, has_lost};
 pub(crate) struct Disks {
     /// This node's disk is not admitted.
     pub(crate) is_new: bool,
-    /// One entry for each node that was ever a voter. This node has one only if a peer knows it on another disk.
+    /// One entry for each node that was ever a voter. This node has one only if a peer knows it on
+    /// another disk.
     pub(crate) known: BTreeMap<NodeId, KnownDisk>,
 }
 
@@ -37,7 +44,8 @@ pub(crate) struct Admission {
     changes: u64,
     /// Some voters have not vouched since the start, and still have time to.
     is_starting: bool,
-    /// The epoch in which this node joined, if it is a voter. The following fields start over when it changes.
+    /// The epoch in which this node joined, if it is a voter. The following fields start over when
+    /// it changes.
     joined: Option<u64>,
     vouchers: BTreeSet<NodeId>,
     /// The peers that know this node on another disk.
@@ -95,7 +103,8 @@ impl Admission {
         }
     }
 
-    /// Ends the start, and admits a new disk if a quorum vouches for it. With `needs_all`, every voter must vouch for both.
+    /// Ends the start, and admits a new disk if a quorum vouches for it. With `needs_all`, every
+    /// voter must vouch for both.
     ///
     /// # Errors
     ///

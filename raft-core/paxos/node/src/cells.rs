@@ -1,6 +1,7 @@
 //! Cells on a node.
 //!
-//! The key of a cell has a prefix, so that cells cannot meet the caller's other keys. A value begins with:
+//! The key of a cell has a prefix, so that cells cannot meet the caller's other keys. A value
+//! begins with:
 //!
 //! | part | bytes |
 //! |---|---|
@@ -27,12 +28,15 @@ const HEADER_BYTES: usize = 25;
 /// How long a call waits for a quorum.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Cells on the members of a cluster: leases, elections and idempotency keys without a database server.
+/// Cells on the members of a cluster: leases, elections and idempotency keys without a database
+/// server.
 ///
-/// Every member can serve them, and none leads. They are the keys of the [`Node`] that begin with `cells/`: use no such key yourself.
+/// Every member can serve them, and none leads. They are the keys of the [`Node`] that begin with
+/// `cells/`: use no such key yourself.
 ///
-/// A call fails if no quorum answers within 5 s. The nodes' clocks need not agree: a cell is removed when a node has seen it
-/// unchanged for as long as it must be kept. That time can begin with the first attempt of a [`Swap`], also if a retry completes it.
+/// A call fails if no quorum answers within 5 s. The nodes' clocks need not agree: a cell is
+/// removed when a node has seen it unchanged for as long as it must be kept. That time can begin
+/// with the first attempt of a [`Swap`], also if a retry completes it.
 ///
 /// ```
 /// use quorate_leases_tokio::{LeaseError, Leases};
@@ -55,7 +59,8 @@ impl PaxosCells {
         Self { node }
     }
 
-    /// The largest value of a cell: a little less than [`Config::max_value_bytes`](crate::Config::max_value_bytes).
+    /// The largest value of a cell: a little less than
+    /// [`Config::max_value_bytes`](crate::Config::max_value_bytes).
     pub const fn max_value_bytes(&self) -> usize {
         self.node.max_value_bytes().saturating_sub(HEADER_BYTES)
     }

@@ -12,7 +12,8 @@ use redb::{Builder, Database, Error, StorageBackend};
 
 pub(crate) const FILE: &str = "registers.redb";
 
-/// The machine has all records in memory, so the cache only serves writes and searches. redb's default is 1 GiB.
+/// The machine has all records in memory, so the cache only serves writes and searches. redb's
+/// default is 1 GiB.
 const CACHE_BYTES: usize = 64 << 20;
 
 /// Where redb's header has the "god byte", according to the file format in redb's `docs/design.md`.
@@ -32,7 +33,8 @@ pub(crate) fn system_backend(_: &dyn FileSystem, path: &Path) -> io::Result<File
     Ok(FileBackend::new(file))
 }
 
-/// Creates the directory durably if it does not exist. Keeps other processes out of it, until the result is dropped.
+/// Creates the directory durably if it does not exist. Keeps other processes out of it, until the
+/// result is dropped.
 pub(crate) fn lock(
     files: &(dyn FileSystem + 'static),
     directory: &Path,
@@ -55,13 +57,15 @@ pub(crate) fn open(
 ) -> Result<Database, Error> {
     let path = directory.join(FILE);
     if files.kind(&path)?.is_none() {
-        // redb cannot open a file whose creation was interrupted, so the file gets its name when it is complete.
+        // redb cannot open a file whose creation was interrupted, so the file gets its name when it
+        // is complete.
         let unfinished = directory.join("unfinished");
         files.open(&unfinished, Mode::Create)?;
         drop(Builder::new().create_with_backend(backend(files, &unfinished)?)?);
         files.rename(&unfinished, &path)?;
     }
-    // Also if the file exists: an earlier process may have died before this sync. The file `disk` must never exist without this one.
+    // Also if the file exists: an earlier process may have died before this sync. The file `disk`
+    // must never exist without this one.
     files.sync_directory(directory)?;
     open_checked(files, backend, &path).map_err(|error| match error {
         Error::Corrupted(what) => Error::Corrupted(format!(
@@ -71,7 +75,8 @@ pub(crate) fn open(
     })
 }
 
-/// Without the check, redb trusts a file that was closed in order. A changed bit could then undo a promise.
+/// Without the check, redb trusts a file that was closed in order. A changed bit could then undo a
+/// promise.
 fn open_checked(
     files: &dyn FileSystem,
     backend: Backend<impl StorageBackend>,
@@ -108,8 +113,9 @@ fn open_checked(
 
 /// Makes all bytes durable that can be read.
 ///
-/// After a failed sync, Linux keeps the bytes in its cache, but no later sync writes them. redb would find their commit intact, and
-/// the next power failure would leave holes below all later commits.
+/// After a failed sync, Linux keeps the bytes in its cache, but no later sync writes them. redb
+/// would find their commit intact, and the next power failure would leave holes below all later
+/// commits.
 fn rewrite(file: &dyn OpenFile) -> io::Result<()> {
     let size = file.size()?;
     let mut buffer = vec![0; REWRITE_STEP_BYTES];

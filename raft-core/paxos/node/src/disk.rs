@@ -28,7 +28,8 @@ pub(crate) struct Commit {
     pub(crate) disks: Option<u64>,
 }
 
-/// Sends jobs to the worker. When this is dropped, the worker does the jobs that wait, and closes the store.
+/// Sends jobs to the worker. When this is dropped, the worker does the jobs that wait, and closes
+/// the store.
 pub(crate) struct Disk {
     worker: Arc<Worker>,
     pool: Arc<dyn Schedule>,
@@ -61,7 +62,8 @@ struct Jobs {
 struct Running {
     jobs: Jobs,
     store: Store,
-    /// Dropped after the store: the end of this channel says that the directory is free. Each commit adds one report.
+    /// Dropped after the store: the end of this channel says that the directory is free. Each
+    /// commit adds one report.
     written: mpsc::UnboundedSender<Written>,
 }
 
@@ -87,7 +89,8 @@ impl Disk {
         Ok((disk, reports))
     }
 
-    /// Takes as many writes as there is room for. Without room, the thread reports when there is some again.
+    /// Takes as many writes as there is room for. Without room, the thread reports when there is
+    /// some again.
     pub(crate) fn write(&self, next: impl FnMut() -> Option<Write<Record>>) {
         self.change(|waiting| {
             let writes = &mut waiting.jobs.writes;
@@ -95,7 +98,8 @@ impl Disk {
         });
     }
 
-    /// Saves the known disks, at the latest together with the next writes. Replaces older ones that still wait.
+    /// Saves the known disks, at the latest together with the next writes. Replaces older ones that
+    /// still wait.
     pub(crate) fn save(&self, disks: (u64, Disks)) {
         self.change(|waiting| waiting.jobs.disks = Some(disks));
     }

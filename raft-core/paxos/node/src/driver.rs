@@ -1,4 +1,5 @@
-//! The node's task. It owns the machine and the transport, and moves data between them, the callers and the disk.
+//! The node's task. It owns the machine and the transport, and moves data between them, the callers
+//! and the disk.
 
 use std::future::poll_fn;
 use std::ops::ControlFlow;
@@ -71,7 +72,8 @@ pub(crate) struct Driver<T> {
 }
 
 impl<T: Transport<Message = Message>> Driver<T> {
-    /// Runs until the node is stopped, all handles are dropped, or a fault ends it. Then frees the file and the transport.
+    /// Runs until the node is stopped, all handles are dropped, or a fault ends it. Then frees the
+    /// file and the transport.
     pub(crate) async fn run(mut self) -> Result<(), Fault> {
         let mut timer = self.env.timer();
         let end = loop {
@@ -98,7 +100,8 @@ impl<T: Transport<Message = Message>> Driver<T> {
         end
     }
 
-    /// Handles one input of each kind, so that none can starve another. Pending while no input waits and no timer is due.
+    /// Handles one input of each kind, so that none can starve another. Pending while no input
+    /// waits and no timer is due.
     fn poll_inputs(
         &mut self,
         timer: &mut dyn Timer,

@@ -22,7 +22,8 @@ pub enum Failed {
     },
     /// The change may have happened, or may happen later.
     ///
-    /// To find out, load the key with [`Read::Settled`](crate::Read::Settled). After that read, the change can no longer happen.
+    /// To find out, load the key with [`Read::Settled`](crate::Read::Settled). After that read, the
+    /// change can no longer happen.
     #[error(
         "the change may have happened, or may happen later; load the key with `Read::Settled` to find out: the node {why}"
     )]
@@ -30,12 +31,14 @@ pub enum Failed {
         /// What the node waited for.
         why: String,
     },
-    /// The node has stopped, and [`Node::failed`](crate::Node::failed) says why. Nothing was changed.
+    /// The node has stopped, and [`Node::failed`](crate::Node::failed) says why. Nothing was
+    /// changed.
     #[error("the node has stopped")]
     Stopped,
 }
 
-/// Why the members are not those that [`Node::change_members`](crate::Node::change_members) was called with.
+/// Why the members are not those that [`Node::change_members`](crate::Node::change_members) was
+/// called with.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ChangeFailed {
@@ -45,8 +48,8 @@ pub enum ChangeFailed {
     /// Another node has changed the members at the same time.
     #[error("another node has changed the members at the same time")]
     Overtaken,
-    /// The time was too short to copy all keys, or a quorum of the old or of the new voters did not answer. The node logs how far
-    /// it has come.
+    /// The time was too short to copy all keys, or a quorum of the old or of the new voters did not
+    /// answer. The node logs how far it has come.
     #[error(
         "the change of the members is not complete yet: it copies every key, and needs a quorum of the old and of the new voters. \
          Call this again with the same voters to complete it"
@@ -104,10 +107,12 @@ pub enum Fault {
     /// The disk has failed. Its content is unknown, so the node does not retry.
     #[error("cannot write to the disk: {0}. Remove the cause, and open the node again")]
     Disk(#[source] Arc<redb::Error>),
-    /// The tokio runtime was shut down before the node, or the node panicked, which is a bug in this crate or in the transport.
+    /// The tokio runtime was shut down before the node, or the node panicked, which is a bug in
+    /// this crate or in the transport.
     #[error("the tokio runtime ended before the node, or the node panicked")]
     Abandoned,
-    /// The node has a new directory, or one without the file `disk`, and a peer knows it on another disk. It has not voted.
+    /// The node has a new directory, or one without the file `disk`, and a peer knows it on another
+    /// disk. It has not voted.
     #[error(
         "{id} has run on another disk before, and has forgotten its promises. Check that its volume is mounted. If the disk is lost, \
          start a node with another id and `Config::joining`, and replace {id} with `Node::change_members`"

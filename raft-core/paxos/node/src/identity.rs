@@ -5,7 +5,8 @@
 //! | `disk` | the id of the disk, the last lives from the oldest on, a checksum | at each start, durably |
 //! | `commits` | the id of the disk, the number of commits of the database, a checksum | after each commit, without a sync |
 //!
-//! Both are written after the commit that they describe, so they are never ahead of an intact database.
+//! Both are written after the commit that they describe, so they are never ahead of an intact
+//! database.
 
 use std::io;
 use std::path::Path;
@@ -92,7 +93,8 @@ pub(crate) struct Commits {
 }
 
 impl Commits {
-    /// The database of `disk` has had at least this many commits. `0` if a power failure has torn the file.
+    /// The database of `disk` has had at least this many commits. `0` if a power failure has torn
+    /// the file.
     pub(crate) fn read(files: &dyn FileSystem, directory: &Path, disk: u64) -> io::Result<u64> {
         let bytes = read(files, &directory.join(COMMITS))?;
         match bytes.and_then(|bytes| decode(&bytes)).as_deref() {

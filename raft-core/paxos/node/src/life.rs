@@ -1,4 +1,5 @@
-//! The start of a life: checks the database against the files beside it, and counts the life in both.
+//! The start of a life: checks the database against the files beside it, and counts the life in
+//! both.
 
 use std::io;
 use std::path::Path;
@@ -27,8 +28,8 @@ struct About {
 
 /// Begins a life of node `id`. Returns `None` and changes nothing if the database has gone back.
 ///
-/// The database gets the life before the file `disk`, and names that file only after it exists. So a crash between any two steps
-/// looks neither like a restore nor like a lost file.
+/// The database gets the life before the file `disk`, and names that file only after it exists. So
+/// a crash between any two steps looks neither like a restore nor like a lost file.
 pub(crate) fn begin(
     env: &dyn Env,
     database: &Database,
@@ -66,9 +67,11 @@ pub(crate) fn begin(
             return Ok(None);
         }
     }
-    // A database that has a life and names no file is from a version without that file. Its disk counts as admitted.
+    // A database that has a life and names no file is from a version without that file. Its disk
+    // counts as admitted.
     let is_new = found.is_none() && (about.life.0 == 0 || about.disk.is_some());
-    // The calendar keeps the life above those that a lost or restored directory has forgotten. So no ballot is used twice.
+    // The calendar keeps the life above those that a lost or restored directory has forgotten. So
+    // no ballot is used twice.
     let life = Incarnation(about.life.0.max(env.wall().as_millis()).saturating_add(1));
     count_life(transaction, id, life, is_new).map_err(failed)?;
     let mut identity = found.unwrap_or_else(|| Identity::new(files));

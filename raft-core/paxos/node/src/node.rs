@@ -26,10 +26,11 @@ use crate::{ChangeFailed, Failed, Fault, OpenError, sweep};
 
 /// A running member of a cluster. Clones are handles of the same node.
 ///
-/// Every method that asks the other members takes the time that the caller waits for an answer. If the caller drops the future
-/// before, the operation goes on until then.
+/// Every method that asks the other members takes the time that the caller waits for an answer. If
+/// the caller drops the future before, the operation goes on until then.
 ///
-/// The node runs until you call [`shutdown`](Self::shutdown) or drop the last handle, or until a [`Fault`].
+/// The node runs until you call [`shutdown`](Self::shutdown) or drop the last handle, or until a
+/// [`Fault`].
 #[derive(Clone, Debug)]
 pub struct Node {
     id: NodeId,
@@ -55,17 +56,18 @@ pub enum Changed {
 impl Node {
     /// Starts a node with its records in `directory`. Creates the directory if it does not exist.
     ///
-    /// Call it inside a tokio runtime. The same call is right for the first start and for every later one: once the disk names the
-    /// members, those of `config` do not count any more.
+    /// Call it inside a tokio runtime. The same call is right for the first start and for every
+    /// later one: once the disk names the members, those of `config` do not count any more.
     ///
-    /// A node whose directory was lost or restored has forgotten its promises. This call succeeds, and the node then ends with
-    /// [`Fault::LostDisk`] or [`Fault::Restored`]: see [`failed`](Self::failed). The [crate's front page](crate#lost-and-restored-disks)
-    /// lists the cases that nobody can notice. Use [`reopen`](Self::reopen) where a volume may be missing.
+    /// A node whose directory was lost or restored has forgotten its promises. This call succeeds,
+    /// and the node then ends with [`Fault::LostDisk`] or [`Fault::Restored`]: see
+    /// [`failed`](Self::failed). The [crate's front page](crate#lost-and-restored-disks) lists the
+    /// cases that nobody can notice. Use [`reopen`](Self::reopen) where a volume may be missing.
     ///
     /// # Errors
     ///
-    /// If another process has the directory open, if it belongs to another node, if its file is damaged, or if a setting is out of
-    /// bounds.
+    /// If another process has the directory open, if it belongs to another node, if its file is
+    /// damaged, or if a setting is out of bounds.
     pub fn open<T>(directory: &Path, config: Config, transport: T) -> Result<Self, OpenError>
     where
         T: Transport<Message = Message> + Send + 'static,
@@ -73,7 +75,8 @@ impl Node {
         Self::start(directory, config, transport, false)
     }
 
-    /// Like [`open`](Self::open), but refuses a directory without records. Use it for all starts but the first.
+    /// Like [`open`](Self::open), but refuses a directory without records. Use it for all starts
+    /// but the first.
     ///
     /// # Errors
     ///
@@ -105,7 +108,8 @@ impl Node {
         )
     }
 
-    /// Like [`open`](Self::open), or like [`reopen`](Self::reopen) with `must_exist`, for a simulator.
+    /// Like [`open`](Self::open), or like [`reopen`](Self::reopen) with `must_exist`, for a
+    /// simulator.
     ///
     /// `backend` opens an existing file of `env` for redb.
     #[doc(hidden)]
@@ -207,7 +211,8 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// If no quorum answers within the given time. The error says whether the write can still happen: see [`Failed::Unknown`].
+    /// If no quorum answers within the given time. The error says whether the write can still
+    /// happen: see [`Failed::Unknown`].
     pub async fn swap(
         &self,
         key: impl Into<Bytes>,
@@ -244,13 +249,15 @@ impl Node {
 
     /// Replaces the voters, while the cluster goes on reading and writing.
     ///
-    /// Before, start the new nodes with [`Config::joining`], and tell the transports of all nodes where they are: with TCP by
-    /// [`TcpPeers::set`](https://docs.rs/quorate-tcp/latest/quorate_tcp/struct.TcpPeers.html). Afterwards, stop the nodes that are no
-    /// voters any more.
+    /// Before, start the new nodes with [`Config::joining`], and tell the transports of all nodes
+    /// where they are: with TCP by
+    /// [`TcpPeers::set`](https://docs.rs/quorate-tcp/latest/quorate_tcp/struct.TcpPeers.html).
+    /// Afterwards, stop the nodes that are no voters any more.
     ///
     /// # Errors
     ///
-    /// If the change is not complete within the given time. Call this again with the same voters, on any node, to complete it.
+    /// If the change is not complete within the given time. Call this again with the same voters,
+    /// on any node, to complete it.
     pub async fn change_members(
         &self,
         next: QuorumSet,
@@ -274,7 +281,8 @@ impl Node {
         run(&*self.env, &self.requests, what, within).await
     }
 
-    /// Stops the node and frees its directory and its transport. Callers that still wait are told whether their changes can happen.
+    /// Stops the node and frees its directory and its transport. Callers that still wait are told
+    /// whether their changes can happen.
     ///
     /// # Errors
     ///
@@ -306,7 +314,8 @@ fn changed(outcome: Outcome) -> Result<Changed, Failed> {
     }
 }
 
-/// Sends an operation to the node's task, and waits for its outcome. `requests` is dropped before that wait.
+/// Sends an operation to the node's task, and waits for its outcome. `requests` is dropped before
+/// that wait.
 pub(crate) async fn run(
     env: &(dyn Env + 'static),
     requests: impl Borrow<mpsc::Sender<Request>>,

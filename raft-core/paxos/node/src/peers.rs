@@ -1,10 +1,12 @@
 //! What a node asks its peers besides Paxos, and the messages that wait for their answers.
 //!
-//! A node asks each voter two things, and retries until it has the answers. Then an idle cluster is silent.
+//! A node asks each voter two things, and retries until it has the answers. Then an idle cluster is
+//! silent.
 //!
 //! 1. An introduction asks the peer to vouch for this node: see `admission`.
-//! 2. A *probe* is a query in this node's epoch. The machines answer it like any question: whichever is behind gets the newer members.
-//!    An answer in the same epoch says that the peer has these members on its disk.
+//! 2. A *probe* is a query in this node's epoch. The machines answer it like any question:
+//!    whichever is behind gets the newer members. An answer in the same epoch says that the peer
+//!    has these members on its disk.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
@@ -18,19 +20,22 @@ use quorate_transport::{Lane, Machine as _, Transmit};
 use crate::Fault;
 use crate::admission::{Admission, Disks};
 
-/// For this many retries, a voter that starts or has a new disk waits for all voters. A slow one may know what it has lost.
+/// For this many retries, a voter that starts or has a new disk waits for all voters. A slow one
+/// may know what it has lost.
 const PATIENCE: u32 = 2;
 
 /// Marks the ballots of introductions and probes. No node has this life.
 const NO_LIFE: Incarnation = Incarnation(0);
 
-/// The epoch of introductions never begins. So a machine whose driver passes one on answers with [`Body::Behind`].
+/// The epoch of introductions never begins. So a machine whose driver passes one on answers with
+/// [`Body::Behind`].
 const NO_EPOCH: u64 = u64::MAX;
 
 pub(crate) struct Peers {
     id: NodeId,
     admission: Admission,
-    /// The last change of the admission that the disk worker has got, and the last one that is durable.
+    /// The last change of the admission that the disk worker has got, and the last one that is
+    /// durable.
     polled: u64,
     saved: u64,
     epoch: u64,
@@ -41,7 +46,8 @@ pub(crate) struct Peers {
     /// The introductions to send, and whether each wants an answer.
     introductions: BTreeMap<NodeId, bool>,
     probes: BTreeSet<NodeId>,
-    /// Messages that the machine may not get yet. They are dropped at the limit and at the next retry, like lost messages.
+    /// Messages that the machine may not get yet. They are dropped at the limit and at the next
+    /// retry, like lost messages.
     held: VecDeque<(NodeId, Message)>,
     max_held: usize,
     retry_interval: Duration,

@@ -6,10 +6,12 @@
 //! | `about` | `format`, `node`, `life`, `disk`, `commits`, and `new` until the disk is admitted | a number each |
 //! | `disks` | a voter | the epoch in which it joined, its disk, its life |
 //!
-//! Versions without admission write only `records` and the first three numbers. They ignore the rest, so they open this format, too.
+//! Versions without admission write only `records` and the first three numbers. They ignore the
+//! rest, so they open this format, too.
 //!
-//! Times count for how long nodes have had the file open, in nanoseconds. After a restart, they continue from the newest write. So
-//! they are never ahead of the time that has really passed, whatever the calendar shows.
+//! Times count for how long nodes have had the file open, in nanoseconds. After a restart, they
+//! continue from the newest write. So they are never ahead of the time that has really passed,
+//! whatever the calendar shows.
 
 use std::fmt::Debug;
 use std::path::Path;
@@ -57,7 +59,8 @@ pub(crate) struct Opened {
 }
 
 impl Store {
-    /// Opens the file of node `id`, and begins a new life of the node. Returns `None` if the database has gone back.
+    /// Opens the file of node `id`, and begins a new life of the node. Returns `None` if the
+    /// database has gone back.
     pub(crate) fn open(
         env: &Arc<dyn Env>,
         backend: Backend<impl StorageBackend>,
@@ -158,7 +161,8 @@ pub(crate) struct Found {
 }
 
 impl Store {
-    /// Searches the keys from `from` on, at most as many as the node's queue has places for deletions. Writes wait meanwhile.
+    /// Searches the keys from `from` on, at most as many as the node's queue has places for
+    /// deletions. Writes wait meanwhile.
     pub(crate) fn find_expired(&self, from: &Bytes) -> Result<Found, Error> {
         let table = self.database.begin_read()?.open_table(RECORDS)?;
         let now = self.now();

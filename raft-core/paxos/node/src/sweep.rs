@@ -1,4 +1,5 @@
-//! Removes expired cells. Every node does this. A cell that another node has removed first is skipped.
+//! Removes expired cells. Every node does this. A cell that another node has removed first is
+//! skipped.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use crate::{cells, node};
 /// The time between two steps, each of which searches about a thousand keys.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// How long each operation of a deletion waits for a quorum. If it fails, a later step finds the cell again.
+/// How long each operation of a deletion waits for a quorum. If it fails, a later step finds the
+/// cell again.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 const FIRST: Bytes = Bytes::from_static(cells::PREFIX);
@@ -62,11 +64,13 @@ impl Sweep {
 
     /// Deletes a cell if `write` is still its newest write.
     ///
-    /// This node's own record cannot supply the version. Its write may have failed, and the chosen one may have the same version.
+    /// This node's own record cannot supply the version. Its write may have failed, and the chosen
+    /// one may have the same version.
     async fn delete(&self, key: Bytes, write: WriteId) {
         let is_expired =
             |cell: &Cell| cells::expiry_of(&cell.value).is_some_and(|(id, _)| id == write);
-        // The first read usually writes nothing. The second one replaces an outdated record, which every search would find again.
+        // The first read usually writes nothing. The second one replaces an outdated record, which
+        // every search would find again.
         for read in [Read::Newest, Read::Settled] {
             let load = Operation::Load {
                 key: key.clone(),

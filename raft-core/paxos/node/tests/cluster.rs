@@ -47,7 +47,8 @@ impl Cluster {
         Node::open(&self.directory(id), config, transport).unwrap()
     }
 
-    /// Starts the founders so that each remembers the disks of the others. Returns nodes 2 and 3; node 1 is down.
+    /// Starts the founders so that each remembers the disks of the others. Returns nodes 2 and 3;
+    /// node 1 is down.
     pub(crate) async fn found(&self) -> [Node; 2] {
         let (one, two) = (self.open(1).await, self.open(2).await);
         create(&one, "first").await;

@@ -1,4 +1,5 @@
-//! Paxos nodes with real files, in one process and in processes that are killed, and on simulated computers.
+//! Paxos nodes with real files, in one process and in processes that are killed, and on simulated
+//! computers.
 
 mod cells;
 mod cluster;

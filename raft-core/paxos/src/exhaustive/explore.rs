@@ -1,10 +1,12 @@
 //! Visits every reachable state, breadth-first.
 //!
-//! A node is deterministic, so the real machine runs only once for each pair of a node's state and an input. Node states,
-//! messages and histories are numbered, and a state of the cluster is five numbers. So millions of them fit in memory.
+//! A node is deterministic, so the real machine runs only once for each pair of a node's state and
+//! an input. Node states, messages and histories are numbered, and a state of the cluster is five
+//! numbers. So millions of them fit in memory.
 //!
-//! Two rules reduce the number of states without missing a violation. They rely on this: a sent message may arrive at any
-//! time, any number of times, or never. So a cluster with more messages can do everything that one with fewer can.
+//! Two rules reduce the number of states without missing a violation. They rely on this: a sent
+//! message may arrive at any time, any number of times, or never. So a cluster with more messages
+//! can do everything that one with fewer can.
 //!
 //! * A message that changes nothing except which messages are sent arrives at once.
 //! * A state is skipped if a known one differs only by having more messages.

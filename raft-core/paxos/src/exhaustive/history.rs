@@ -23,7 +23,8 @@ pub(super) struct Operation {
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Change {
-    /// What the key must hold, unless it may hold anything. Only the version counts, but it may be unknown here.
+    /// What the key must hold, unless it may hold anything. Only the version counts, but it may be
+    /// unknown here.
     pub(super) expected: Option<Option<Cell>>,
     pub(super) value: Option<Bytes>,
 }
@@ -80,7 +81,8 @@ impl History {
         operations.filter_map(|operation| operation.outcome.as_ref())
     }
 
-    /// Whether the operations that have not happened can happen in some order. `happened` has one bit for each.
+    /// Whether the operations that have not happened can happen in some order. `happened` has one
+    /// bit for each.
     fn can_continue(&self, happened: u32, register: &Register) -> bool {
         let mut is_complete = true;
         for (number, operation) in self.operations.iter().enumerate() {

@@ -1,7 +1,9 @@
-//! Visits every state of three real [`Paxos`](crate::Paxos) machines, and checks the invariants in each.
+//! Visits every state of three real [`Paxos`](crate::Paxos) machines, and checks the invariants in
+//! each.
 //!
-//! At any time, any message that was ever sent arrives (late or again), a caller begins an operation, an attempt runs out of
-//! time, a disk completes a write, or a node crashes with some of its writes done and restarts.
+//! At any time, any message that was ever sent arrives (late or again), a caller begins an
+//! operation, an attempt runs out of time, a disk completes a write, or a node crashes with some of
+//! its writes done and restarts.
 //!
 //! To search with larger bounds:
 //!
@@ -46,7 +48,8 @@ enum Ask {
 struct Bounds {
     /// The highest round.
     rounds: u64,
-    /// The first operations, which end before anything else happens. Their messages may arrive again.
+    /// The first operations, which end before anything else happens. Their messages may arrive
+    /// again.
     before: usize,
     /// All operations, each with the node that begins it at any time.
     asks: &'static [(u8, Ask)],

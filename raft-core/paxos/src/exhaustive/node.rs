@@ -209,7 +209,8 @@ impl Node {
         held.map_or(floor, |(promised, change)| (*promised).max(change.accepted))
     }
 
-    /// Resets everything that has no effect on the future, so that nodes with the same future are equal.
+    /// Resets everything that has no effect on the future, so that nodes with the same future are
+    /// equal.
     fn forget_what_changes_nothing(&mut self) {
         let paxos = &mut self.paxos;
         paxos.random = SplitMix64::new(1);

@@ -26,7 +26,8 @@ struct Walk {
     told: Option<String>,
 }
 
-/// Lets four nodes do random things, and then lets all messages arrive. All operations must end then.
+/// Lets four nodes do random things, and then lets all messages arrive. All operations must end
+/// then.
 pub(super) fn walk(seed: u64, has_replacement: bool) {
     if Walk::new(seed, has_replacement, None).run().is_err() {
         let mut walk = Walk::new(seed, has_replacement, Some(String::new()));

@@ -10,7 +10,8 @@ use quorate_transport::contract::{self, Cue, Plan};
 use super::{Cluster, KEY, ballot, change};
 use crate::{Body, Config, Expected, Message, Paxos, Read, Recovered};
 
-/// Scylla #6139: a member outside the prepare quorum accepted a ballot below one that it had accepted.
+/// Scylla #6139: a member outside the prepare quorum accepted a ballot below one that it had
+/// accepted.
 #[test]
 fn t5_nothing_is_accepted_below_the_accepted_ballot() {
     let mut cluster = Cluster::new(3);

@@ -55,7 +55,8 @@ fn complete_change(cluster: &mut Cluster, voters: &[u64], connected: &[u64]) {
     cluster.network.clear();
 }
 
-/// Node 1 begins to change the voters to [`NEW`], and crashes when all nodes have adopted the joint epoch.
+/// Node 1 begins to change the voters to [`NEW`], and crashes when all nodes have adopted the joint
+/// epoch.
 fn stop_in_joint_epoch(cluster: &mut Cluster) {
     change(cluster, 1, NEW);
     while cluster.nodes.iter().any(|node| node.members().epoch() < 2) {

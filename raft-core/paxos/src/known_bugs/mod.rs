@@ -1,5 +1,5 @@
-//! Mistakes of other implementations, each as a short story. The names are those of the traps in the literature and in the
-//! issue trackers that they come from.
+//! Mistakes of other implementations, each as a short story. The names are those of the traps in
+//! the literature and in the issue trackers that they come from.
 
 mod acceptor;
 mod cluster;

@@ -139,7 +139,8 @@ fn t11_a_change_that_another_node_has_finished_does_not_happen_again() {
     );
 }
 
-/// Another node has finished the deletion in the same round, and removed the key. A third one has settled the missing key since.
+/// Another node has finished the deletion in the same round, and removed the key. A third one has
+/// settled the missing key since.
 #[test]
 fn t11_a_deletion_that_left_no_trace_is_unknown() {
     let mut cluster = Cluster::new(3);
@@ -192,7 +193,8 @@ fn t12_an_abandoned_write_is_unknown_once_it_was_proposed() {
     );
 }
 
-/// Scylla #6299, CASSANDRA-12126: a read that misses an unfinished write, and a later one that completes it.
+/// Scylla #6299, CASSANDRA-12126: a read that misses an unfinished write, and a later one that
+/// completes it.
 #[test]
 fn t13_no_older_write_appears_after_a_settled_read() {
     let mut cluster = Cluster::new(3);

@@ -54,7 +54,8 @@ fn a_deleted_key_is_removed_although_the_node_that_deleted_it_has_forgotten_it()
     assert!(cluster.nodes.iter().all(|node| node.slots.len() == 0));
 }
 
-/// Otherwise it would interrupt the writers of the key again and again, and never come to other deleted keys.
+/// Otherwise it would interrupt the writers of the key again and again, and never come to other
+/// deleted keys.
 #[test]
 fn a_node_that_missed_a_write_after_its_deletion_catches_up() {
     let mut cluster = Cluster::new(3);

@@ -9,7 +9,8 @@ use super::{Ballot, Message};
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Acceptor {
     term: Duration,
-    /// Until then, a lease from before the restart may be valid. This node has forgotten it, so it must not vote.
+    /// Until then, a lease from before the restart may be valid. This node has forgotten it, so it
+    /// must not vote.
     pub(super) silent_until: Instant,
     promised: Ballot,
     /// The last lease that this node has granted, and when it ends.

@@ -24,15 +24,15 @@ pub struct Config {
     pub voters: QuorumSet,
     /// How long a lease lasts without a renewal. Default: 5 s.
     ///
-    /// If the holder crashes, no other node can hold the lease for up to this time. Equally long, a restarted node does not
-    /// vote.
+    /// If the holder crashes, no other node can hold the lease for up to this time. Equally long, a
+    /// restarted node does not vote.
     pub term: Duration,
-    /// The time before an unanswered request is sent again, and before a candidate that was refused tries again. The
-    /// machine adds a random part of up to the same length. Default: 200 ms. Use at least two round trips, and at most a
-    /// tenth of `term`.
+    /// The time before an unanswered request is sent again, and before a candidate that was refused
+    /// tries again. The machine adds a random part of up to the same length. Default: 200 ms. Use
+    /// at least two round trips, and at most a tenth of `term`.
     pub retry: Duration,
-    /// The maximum error of a node's clock rate, in parts per million. Default: 10,000, which is 1 %. The holder stops
-    /// that much earlier than the others expect.
+    /// The maximum error of a node's clock rate, in parts per million. Default: 10,000, which is 1
+    /// %. The holder stops that much earlier than the others expect.
     pub clock_drift_ppm: u32,
 }
 
@@ -52,8 +52,9 @@ impl Config {
 
     /// How long the holder may act, on its own clock, since it asked for the first promise.
     ///
-    /// The others keep the lease for a term on their clocks, from a later moment. If clock rates are within 1 ± r, that
-    /// takes at least `term` / (1 + r) of real time, in which the holder's clock advances by at least (1 - r) times that.
+    /// The others keep the lease for a term on their clocks, from a later moment. If clock rates
+    /// are within 1 ± r, that takes at least `term` / (1 + r) of real time, in which the holder's
+    /// clock advances by at least (1 - r) times that.
     pub(super) fn holding_time(&self) -> Duration {
         let drift = u128::from(self.clock_drift_ppm);
         let nanos = self.term.as_nanos().saturating_mul(1_000_000 - drift) / (1_000_000 + drift);

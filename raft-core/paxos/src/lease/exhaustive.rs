@@ -1,11 +1,13 @@
 //! Visits every state that three real machines can reach within small bounds, breadth-first.
 //!
-//! Time advances in steps of one nanosecond, and a lease lasts for a few. A message may arrive at any time after it was
-//! sent, any number of times, or never. A node may begin an attempt at any time.
+//! Time advances in steps of one nanosecond, and a lease lasts for a few. A message may arrive at
+//! any time after it was sent, any number of times, or never. A node may begin an attempt at any
+//! time.
 //!
-//! Two rules reduce the number of states without missing a violation, because a state with more messages can do all that one
-//! with fewer messages can. A message that changes nothing except which messages are sent arrives at once. A state is skipped
-//! if a known one differs only by having more messages.
+//! Two rules reduce the number of states without missing a violation, because a state with more
+//! messages can do all that one with fewer messages can. A message that changes nothing except
+//! which messages are sent arrives at once. A state is skipped if a known one differs only by
+//! having more messages.
 // Nothing depends on the order of the maps.
 #![allow(clippy::disallowed_types)]
 
@@ -81,7 +83,8 @@ fn start(id: NodeId, life: u64, now: Instant) -> Node {
 }
 
 impl World {
-    /// Numbers the state of a node, without timers and other things that do not decide who holds the lease.
+    /// Numbers the state of a node, without timers and other things that do not decide who holds
+    /// the lease.
     fn number(&mut self, mut node: Node) -> u32 {
         let machine = &mut node.0;
         while machine.poll_event().is_some() {}
@@ -203,7 +206,8 @@ impl World {
         Some(next)
     }
 
-    /// At most one node holds the lease. Until it ends, each node of some majority knows it or does not vote.
+    /// At most one node holds the lease. Until it ends, each node of some majority knows it or does
+    /// not vote.
     fn check(&self, state: &State) -> Result<(), String> {
         let nodes = state.nodes.map(|number| &self.nodes[number as usize].0);
         let now = nodes[0].now;
@@ -259,7 +263,8 @@ fn members(set: Set) -> impl Iterator<Item = u32> {
     })
 }
 
-/// Visits all states within the bounds, and returns their number. Fails with a shortest way to a wrong state.
+/// Visits all states within the bounds, and returns their number. Fails with a shortest way to a
+/// wrong state.
 fn explore(bounds: &Bounds) -> Result<usize, String> {
     let mut world = World::default();
     let nodes = [0, 1, 2].map(|id| {

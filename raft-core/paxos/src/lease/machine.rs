@@ -11,11 +11,12 @@ use quorate_transport::{Lane, Machine, Receipt, Transmit, Write};
 use super::acceptor::Acceptor;
 use super::{Ballot, Config, ConfigError, Message};
 
-/// A message whose round is further ahead of all known ones is damaged. Following it would use up the rounds.
+/// A message whose round is further ahead of all known ones is damaged. Following it would use up
+/// the rounds.
 const MAX_LEAP: u64 = 1 << 32;
 
-/// Maximum number of messages that wait to be sent, for each voter. Beyond it the oldest are dropped, like messages that
-/// the network loses.
+/// Maximum number of messages that wait to be sent, for each voter. Beyond it the oldest are
+/// dropped, like messages that the network loses.
 const MAX_OUTBOX: usize = 16;
 
 /// One node's part in a lease: it grants the lease with the other voters, and may hold it.
@@ -77,14 +78,16 @@ pub enum Event {
         /// The new end.
         until: Instant,
     },
-    /// This node no longer holds the lease. Unless it was released, the machine tries to get it again.
+    /// This node no longer holds the lease. Unless it was released, the machine tries to get it
+    /// again.
     Lost,
 }
 
 impl PaxosLease {
     /// Starts a node. It neither votes nor answers for one [term](Config::term).
     ///
-    /// `life` must be different for each start of this node. Use a counter on a disk, or the wall clock in nanoseconds.
+    /// `life` must be different for each start of this node. Use a counter on a disk, or the wall
+    /// clock in nanoseconds.
     ///
     /// # Errors
     ///
@@ -116,7 +119,8 @@ impl PaxosLease {
         self.config.id
     }
 
-    /// Tries to get the lease until it succeeds, and then renews it until [`release`](Self::release) is called.
+    /// Tries to get the lease until it succeeds, and then renews it until
+    /// [`release`](Self::release) is called.
     pub fn acquire(&mut self, now: Instant) {
         self.advance(now);
         if !self.is_wanted {
@@ -125,7 +129,8 @@ impl PaxosLease {
         }
     }
 
-    /// Releases the lease, or stops trying to acquire it. Stop acting as the holder before you call this.
+    /// Releases the lease, or stops trying to acquire it. Stop acting as the holder before you call
+    /// this.
     pub fn release(&mut self, now: Instant) {
         self.advance(now);
         self.is_wanted = false;
@@ -151,7 +156,8 @@ impl PaxosLease {
             .is_some_and(|until| now.max(self.now) < until)
     }
 
-    /// The holder, as far as this node knows. Use it to forward requests, never to decide who may act.
+    /// The holder, as far as this node knows. Use it to forward requests, never to decide who may
+    /// act.
     pub fn holder(&self, now: Instant) -> Option<NodeId> {
         let lease = self.acceptor.lease(now.max(self.now));
         lease.map(|lease| lease.node)
@@ -162,7 +168,8 @@ impl PaxosLease {
         self.dropped
     }
 
-    /// Handles a message of another voter. `from` is the node that sent it, as the transport verified it.
+    /// Handles a message of another voter. `from` is the node that sent it, as the transport
+    /// verified it.
     pub fn handle_message(&mut self, from: NodeId, message: Message, now: Instant) {
         self.advance(now);
         if !self.is_credible(from, &message) {
@@ -186,7 +193,8 @@ impl PaxosLease {
         }
     }
 
-    /// Retries, renews, and notices the end of the lease. Harmless when called early, late or twice.
+    /// Retries, renews, and notices the end of the lease. Harmless when called early, late or
+    /// twice.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.advance(now);
         if !self.is_wanted || self.next_at.is_none_or(|at| self.now < at) {
@@ -302,7 +310,8 @@ impl PaxosLease {
         if answer.ballot() != ballot {
             return;
         }
-        // A lease from an earlier attempt counts like that of another owner, unless this node still holds it.
+        // A lease from an earlier attempt counts like that of another owner, unless this node still
+        // holds it.
         let is_mine = |lease: Ballot| self.held.is_some_and(|held| lease >= held.ballot);
         let is_granted = match (attempt.request, answer) {
             (Message::Prepare { .. }, Message::Promise { lease, .. }) => lease.is_none_or(is_mine),

@@ -6,7 +6,8 @@ use quorate_clocks::{Incarnation, NodeId};
 
 /// The number of an attempt to get the lease. A lease is named by the ballot that won it.
 ///
-/// Ballots are compared by their round first. The node and its life make each ballot unique, also after a restart.
+/// Ballots are compared by their round first. The node and its life make each ballot unique, also
+/// after a restart.
 ///
 /// ```
 /// use quorate_clocks::{Incarnation, NodeId};
@@ -54,7 +55,8 @@ pub enum Message {
     Accept { ballot: Ballot },
     /// The answer to `Accept`: the lease is granted.
     Accepted { ballot: Ballot },
-    /// The answer to `Prepare` or `Accept` if the receiver has promised a higher ballot, or another owner has the lease.
+    /// The answer to `Prepare` or `Accept` if the receiver has promised a higher ballot, or another
+    /// owner has the lease.
     Refused {
         ballot: Ballot,
         /// The highest round that this node knows.

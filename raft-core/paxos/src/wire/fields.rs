@@ -33,8 +33,8 @@ pub(super) fn put_key(key: &Bytes, out: &mut BytesMut) {
     out.put_slice(key);
 }
 
-/// Takes a key, and copies it. A node keeps keys and values for long, and a slice would keep the whole buffer of the network
-/// in memory.
+/// Takes a key, and copies it. A node keeps keys and values for long, and a slice would keep the
+/// whole buffer of the network in memory.
 pub(super) fn take_key(from: &mut Reader<'_>) -> Result<Bytes, Truncated> {
     let len = from.u32()?;
     Ok(Bytes::copy_from_slice(from.bytes(u64::from(len))?))
@@ -72,8 +72,8 @@ pub(super) fn put_count(count: usize, out: &mut BytesMut) {
     out.put_u32_le(u32::try_from(count).unwrap_or(u32::MAX));
 }
 
-/// Takes the number of items that follow. Checks that the bytes suffice if each item takes at least `item_bytes`, so that the
-/// caller can safely allocate memory for them.
+/// Takes the number of items that follow. Checks that the bytes suffice if each item takes at least
+/// `item_bytes`, so that the caller can safely allocate memory for them.
 pub(super) fn take_count(from: &mut Reader<'_>, item_bytes: u64) -> Result<usize, Truncated> {
     let count = from.u32()?;
     from.need(u64::from(count) * item_bytes)?;

@@ -8,8 +8,8 @@
 //! | key | length 4, then the key |
 //! | change | the accepted ballot 32, the first ballot 32, a flag, and with flag 1 the value, up to the end of the message |
 //!
-//! A message is its ballot, its key, and then the fields of its kind. The frame names the kind and the version. The bytes of a
-//! released version never change. Version 2 only adds the introduction.
+//! A message is its ballot, its key, and then the fields of its kind. The frame names the kind and
+//! the version. The bytes of a released version never change. Version 2 only adds the introduction.
 
 mod fields;
 mod introduction;
@@ -40,7 +40,8 @@ const VERSION: u8 = 2;
 const FIXED_BYTES: usize = 8 << 10;
 
 impl Config {
-    /// The size that no message exceeds with these settings. The transport must take messages of this size.
+    /// The size that no message exceeds with these settings. The transport must take messages of
+    /// this size.
     pub const fn max_message_bytes(&self) -> usize {
         let keys = (4 + self.max_key_bytes).saturating_mul(1 + LISTED);
         FIXED_BYTES

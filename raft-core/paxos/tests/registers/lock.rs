@@ -1,5 +1,5 @@
-//! A lock in a register. The node that wrote the record last holds the lock, and loses it if it does not renew it for one term.
-//! `quorate-leases-tokio` keeps locks in the same way.
+//! A lock in a register. The node that wrote the record last holds the lock, and loses it if it
+//! does not renew it for one term. `quorate-leases-tokio` keeps locks in the same way.
 
 use std::time::Duration;
 

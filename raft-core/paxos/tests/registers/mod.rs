@@ -1,7 +1,9 @@
-//! Clusters of registers in the simulator, under every fault, with clients that write, read and delete a few keys.
+//! Clusters of registers in the simulator, under every fault, with clients that write, read and
+//! delete a few keys.
 //!
-//! The history of each key must be linearizable. When all faults have ended, every key must accept a write soon.
-//! `QUORATE_PAXOS_SEEDS=10000` runs more seeds, and `QUORATE_PAXOS_SEED=7` prints all that happens with one of them.
+//! The history of each key must be linearizable. When all faults have ended, every key must accept
+//! a write soon. `QUORATE_PAXOS_SEEDS=10000` runs more seeds, and `QUORATE_PAXOS_SEED=7` prints all
+//! that happens with one of them.
 // The environment sets the number of seeds.
 #![allow(clippy::disallowed_methods)]
 

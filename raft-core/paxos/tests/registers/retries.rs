@@ -23,7 +23,8 @@ fn pass(world: &mut World<Cluster>, time: Duration) {
     world.run_until(until, |_| Ok(())).unwrap();
 }
 
-/// Replaces node 2, which is down, by node 4. Returns the number of calls until one of the callers has finished.
+/// Replaces node 2, which is down, by node 4. Returns the number of calls until one of the callers
+/// has finished.
 fn calls(seed: u64, faults: Faults, callers: &[NodeId]) -> usize {
     let mut world = World::new(Cluster::new(), seed, faults, VOTERS);
     for key in 0..KEYS {

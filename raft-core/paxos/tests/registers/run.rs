@@ -66,7 +66,8 @@ impl Outcomes {
         let counts = [self.found, self.applied, self.differs, self.unknown];
         assert!(counts.iter().all(|count| *count > 20), "{self:?}");
         assert!(!plan.changes_members || self.epochs > 20, "{self:?}");
-        // An undecided run proves nothing about its history. None of the default seeds may be undecided. PROOF.md has the usual rate.
+        // An undecided run proves nothing about its history. None of the default seeds may be
+        // undecided. PROOF.md has the usual rate.
         let limit = match self.runs {
             ..=150 => 0,
             runs => runs / 100 + 3,
@@ -173,7 +174,8 @@ fn run_in(world: &mut World<Cluster>, nodes: &[NodeId], plan: &Plan) -> Result<O
     }
 }
 
-/// Finishes a change of the members whose node has crashed, as its operator would. Maybe only the others do not know the end.
+/// Finishes a change of the members whose node has crashed, as its operator would. Maybe only the
+/// others do not know the end.
 fn finish_change(world: &mut World<Cluster>, outcomes: &mut Outcomes) -> Result<(), Failure> {
     let members = newest_members(world);
     let joint = members.all().iter().find_map(|id| {
@@ -216,7 +218,8 @@ fn no_deletion_stays(world: &World<Cluster>, plan: &Plan) -> Result<(), Failure>
     Ok(())
 }
 
-/// Each node writes to each key within ten round trips, once it has seen how long a round trip takes without faults.
+/// Each node writes to each key within ten round trips, once it has seen how long a round trip
+/// takes without faults.
 fn every_key_accepts_a_write(
     world: &mut World<Cluster>,
     plan: &Plan,

@@ -1,5 +1,5 @@
-//! If a client knows that its command is committed, a quorum has stored this command at this position (Raft §5.3; §5.5
-//! for crashes).
+//! If a client knows that its command is committed, a quorum has stored this command at this
+//! position (Raft §5.3; §5.5 for crashes).
 
 use quorate_raft_core::Payload;
 

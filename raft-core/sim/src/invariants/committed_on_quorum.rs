@@ -1,4 +1,5 @@
-//! An entry that a node considers committed is durable on a quorum (Raft §5.3, §5.4.2; §5.5 for crashes).
+//! An entry that a node considers committed is durable on a quorum (Raft §5.3, §5.4.2; §5.5 for
+//! crashes).
 
 use quorate_raft_core::Index;
 

@@ -1,6 +1,6 @@
-//! Every quorum of a membership overlaps with every quorum of the previous one, and a leader changes the members only
-//! after the previous change is committed (Raft §6; thesis §4.1, §4.3). So two memberships can never decide
-//! independently.
+//! Every quorum of a membership overlaps with every quorum of the previous one, and a leader
+//! changes the members only after the previous change is committed (Raft §6; thesis §4.1, §4.3). So
+//! two memberships can never decide independently.
 
 use std::collections::BTreeSet;
 
@@ -55,7 +55,8 @@ impl Invariant for ConfigurationSafety {
     }
 }
 
-/// A quorum of one membership whose complement is a quorum of the other. `None` if all quorums overlap.
+/// A quorum of one membership whose complement is a quorum of the other. `None` if all quorums
+/// overlap.
 fn disjoint_quorum(one: &Membership, other: &Membership) -> Option<Vec<NodeId>> {
     let everybody: BTreeSet<NodeId> = one
         .members()

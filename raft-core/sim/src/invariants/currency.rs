@@ -1,5 +1,6 @@
-//! If a node claims to be current as of some time, its index covers everything that was acknowledged before that time,
-//! whatever the network does. Only the node's own clock must run steadily (Raft §8, thesis §6.4).
+//! If a node claims to be current as of some time, its index covers everything that was
+//! acknowledged before that time, whatever the network does. Only the node's own clock must run
+//! steadily (Raft §8, thesis §6.4).
 
 use quorate_clocks::Instant;
 use quorate_raft_core::Index;

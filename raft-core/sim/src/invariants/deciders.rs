@@ -1,7 +1,8 @@
 //! Checks that a quorum stores a committed entry.
 //!
-//! A test cannot observe which membership committed an entry. Some node must have had this membership, and it is not
-//! older than the one in effect at the entry (thesis §4.1: a leader uses the newest membership in its log).
+//! A test cannot observe which membership committed an entry. Some node must have had this
+//! membership, and it is not older than the one in effect at the entry (thesis §4.1: a leader uses
+//! the newest membership in its log).
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -29,8 +30,8 @@ pub(crate) struct Roster {
 }
 
 impl Roster {
-    /// Records the current memberships. After a call of the test all nodes are checked, because the call may have
-    /// changed and committed a membership.
+    /// Records the current memberships. After a call of the test all nodes are checked, because the
+    /// call may have changed and committed a membership.
     pub(super) fn learn(&mut self, world: &World<Cluster>, touched: Option<(NodeId, &Raft)>) {
         let calls = world.stats().calls;
         if core::mem::replace(&mut self.calls, calls) != calls {
@@ -98,7 +99,8 @@ pub(super) struct Decided {
 }
 
 impl Decided {
-    /// Checks a committed entry, and remembers it for the next crashes. `said` says in an error why it must be durable.
+    /// Checks a committed entry, and remembers it for the next crashes. `said` says in an error why
+    /// it must be durable.
     pub(super) fn check(
         &mut self,
         step: &Step<'_>,
@@ -125,7 +127,8 @@ impl Decided {
             return Ok(());
         }
         self.restarts = stats.restarts;
-        // A removed node takes its disk with it. Then a quorum of a later membership must store the entry.
+        // A removed node takes its disk with it. Then a quorum of a later membership must store the
+        // entry.
         let has_replaced =
             stats.leaves > 0 || step.world.process().identities.is_some() && stats.wiped_disks > 0;
         let since = if has_replaced {
@@ -140,8 +143,8 @@ impl Decided {
     }
 }
 
-/// Whether the disk of a node stores an entry. A lost disk counts until an operator replaces the node: nobody may decide
-/// without the other holders until then.
+/// Whether the disk of a node stores an entry. A lost disk counts until an operator replaces the
+/// node: nobody may decide without the other holders until then.
 fn holds(world: &World<Cluster>, id: NodeId, position: Position) -> bool {
     let cluster = world.process();
     let is_lost = cluster

@@ -1,5 +1,6 @@
-//! If a member considers an entry durable, on itself or on a follower, the entry is on that disk (Raft figure 2:
-//! matchIndex). A disk in a later term may have replaced it, and the disk may have been lost since.
+//! If a member considers an entry durable, on itself or on a follower, the entry is on that disk
+//! (Raft figure 2: matchIndex). A disk in a later term may have replaced it, and the disk may have
+//! been lost since.
 
 use quorate_raft_core::Role;
 

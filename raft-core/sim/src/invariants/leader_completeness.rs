@@ -1,7 +1,7 @@
 //! The leaders of all later terms have every committed entry (Raft §5.4).
 //!
-//! The term in which an entry was committed cannot be observed. It is at most the term of the node that applied it
-//! first.
+//! The term in which an entry was committed cannot be observed. It is at most the term of the node
+//! that applied it first.
 
 use quorate_raft_core::{Index, Position, Raft, Role, Term};
 

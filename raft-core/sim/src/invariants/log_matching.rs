@@ -1,7 +1,8 @@
-//! If two logs have an entry with the same index and term, they are equal up to this entry (Raft §5.3).
+//! If two logs have an entry with the same index and term, they are equal up to this entry (Raft
+//! §5.3).
 //!
-//! It is enough to check that an entry always has the same content and the same predecessor. The rest follows by
-//! induction.
+//! It is enough to check that an entry always has the same content and the same predecessor. The
+//! rest follows by induction.
 
 use quorate_raft_core::{Payload, Position};
 

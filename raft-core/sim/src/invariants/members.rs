@@ -1,5 +1,5 @@
-//! A node uses the newest membership in its log (thesis §4.1), also after entries were removed or a snapshot replaced
-//! the log. This is checked once the entry of the membership is applied.
+//! A node uses the newest membership in its log (thesis §4.1), also after entries were removed or a
+//! snapshot replaced the log. This is checked once the entry of the membership is applied.
 
 use quorate_raft_core::{Index, Membership, Payload, Raft};
 
@@ -12,7 +12,8 @@ pub(crate) struct Members {
     through: Index,
     /// All applied memberships, with the index of their entry.
     named: Vec<(Index, Membership)>,
-    /// The last correct membership of each node, with its index and the length of `named` at that time.
+    /// The last correct membership of each node, with its index and the length of `named` at that
+    /// time.
     right: ByNode<Option<(usize, Index, Membership)>>,
 }
 

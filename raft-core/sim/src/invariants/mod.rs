@@ -87,8 +87,8 @@ pub(crate) trait Invariant: Clone + Default {
 
 macro_rules! invariants {
     ($($name:literal: $module:ident::$invariant:ident,)*) => {
-        /// The names of all invariants, for [`Plan::only`](crate::Plan::only). The failure of an invariant begins with
-        /// its name.
+        /// The names of all invariants, for [`Plan::only`](crate::Plan::only). The failure of an
+        /// invariant begins with its name.
         pub const INVARIANTS: [&str; [$($name),*].len()] = [$($name),*];
 
         /// The invariants of a run.
@@ -157,7 +157,8 @@ invariants! {
 }
 
 impl Invariants {
-    /// Checks everything since the last call. Call it after each step, and after calls between two steps.
+    /// Checks everything since the last call. Call it after each step, and after calls between two
+    /// steps.
     ///
     /// # Errors
     ///

@@ -1,5 +1,5 @@
-//! Between two restarts of a node, its term, commit index and applied index only grow. It never applies more than is
-//! committed (Raft figure 2).
+//! Between two restarts of a node, its term, commit index and applied index only grow. It never
+//! applies more than is committed (Raft figure 2).
 
 use quorate_raft_core::{Index, Term};
 

@@ -1,5 +1,6 @@
-//! A leader first commits an entry of its own term. Earlier entries are only committed together with it (Raft §5.4.2,
-//! figure 8). Before that, it must not change the members (Ongaro, raft-dev, July 2015).
+//! A leader first commits an entry of its own term. Earlier entries are only committed together
+//! with it (Raft §5.4.2, figure 8). Before that, it must not change the members (Ongaro, raft-dev,
+//! July 2015).
 
 use quorate_raft_core::{Index, Role, Term};
 

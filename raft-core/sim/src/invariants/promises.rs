@@ -1,5 +1,5 @@
-//! A member stores its vote, its candidacy and the entries that it acknowledges before it sends them (Raft figure 2:
-//! "updated on stable storage before responding"; §5.5).
+//! A member stores its vote, its candidacy and the entries that it acknowledges before it sends
+//! them (Raft figure 2: "updated on stable storage before responding"; §5.5).
 
 use quorate_raft_core::{AppendOutcome, Message};
 

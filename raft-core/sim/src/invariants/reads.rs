@@ -1,6 +1,6 @@
-//! A read returns everything that was acknowledged before it began (Raft §8; thesis §6.4, and §6.4.1 for leases). All
-//! nodes apply the same sequence, so comparing indices is enough. For a history of appends and reads this is
-//! linearizability.
+//! A read returns everything that was acknowledged before it began (Raft §8; thesis §6.4, and
+//! §6.4.1 for leases). All nodes apply the same sequence, so comparing indices is enough. For a
+//! history of appends and reads this is linearizability.
 
 use super::{Invariant, Step};
 use crate::record::Seen;

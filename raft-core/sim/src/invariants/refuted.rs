@@ -1,5 +1,5 @@
-//! If a client is told that its command will never be applied, it is never applied. So the client can safely propose it
-//! again (thesis §6.3).
+//! If a client is told that its command will never be applied, it is never applied. So the client
+//! can safely propose it again (thesis §6.3).
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Every proposal, change of the members and read ends exactly once, unless the node crashes (thesis §6.3, §6.4).
+//! Every proposal, change of the members and read ends exactly once, unless the node crashes
+//! (thesis §6.3, §6.4).
 
 use std::collections::BTreeMap;
 

@@ -23,8 +23,9 @@ type Call = (Bytes, oneshot::Sender<Bytes>);
 
 /// The ports of all computers. Clones are the same.
 ///
-/// Requests and answers are lost or late. As with TCP, a request is handled at most once, maybe after its caller has given up. Calls
-/// ignore partitions, so they also reach a leader that is cut off.
+/// Requests and answers are lost or late. As with TCP, a request is handled at most once, maybe
+/// after its caller has given up. Calls ignore partitions, so they also reach a leader that is cut
+/// off.
 #[derive(Clone, Debug, Default)]
 pub struct Ports(Arc<Mutex<BTreeMap<String, mpsc::UnboundedSender<Call>>>>);
 

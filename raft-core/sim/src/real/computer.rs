@@ -126,8 +126,8 @@ impl Computer {
         lock(&self.0.room).is_calm
     }
 
-    /// Whether clients and operators may begin something: before the faults end, and within [`Plan::operations`](crate::Plan). Here a
-    /// turn is a millisecond.
+    /// Whether clients and operators may begin something: before the faults end, and within
+    /// [`Plan::operations`](crate::Plan). Here a turn is a millisecond.
     pub fn may_act(&self) -> bool {
         let room = lock(&self.0.room);
         let (first, last) = room.plan.operations;
@@ -144,12 +144,14 @@ impl Computer {
         self.0.was_full.load(Ordering::Relaxed)
     }
 
-    /// Whether the process has died. Then it only finishes its current step, and nothing that it sees counts.
+    /// Whether the process has died. Then it only finishes its current step, and nothing that it
+    /// sees counts.
     pub fn is_dead(&self) -> bool {
         self.0.disk.is_dead()
     }
 
-    /// Fails the run, unless the process is dead. `what` begins with the kind of the violation and a colon.
+    /// Fails the run, unless the process is dead. `what` begins with the kind of the violation and
+    /// a colon.
     pub fn fail(&self, what: impl Into<String>) {
         if !self.is_dead() {
             lock(&self.0.room).fail(what.into());
@@ -166,7 +168,8 @@ impl Computer {
         lock(&self.0.room).note(self.id(), words);
     }
 
-    /// Drops the tasks of the drivers, as the end of a runtime does. Their threads and the tasks of the program go on.
+    /// Drops the tasks of the drivers, as the end of a runtime does. Their threads and the tasks of
+    /// the program go on.
     pub fn drop_runtime(&self) {
         self.0.processor.drop_tasks_of(Owner::Driver);
     }
@@ -186,7 +189,8 @@ impl Computer {
         }
     }
 
-    /// Lets the next file operation of this kind die or fail, if the plan has crashes or failing syncs then.
+    /// Lets the next file operation of this kind die or fail, if the plan has crashes or failing
+    /// syncs then.
     pub fn doom(&self, operation: Operation, fate: Fate) {
         lock(&self.0.room)
             .doomed

@@ -11,7 +11,8 @@ use quorate_sim::Fault;
 use super::lock;
 use super::room::{Room, SharedRoom, Wish};
 
-/// Most operations are writes to the end of the log. So many fuses count only the operations on paths with one of these words.
+/// Most operations are writes to the end of the log. So many fuses count only the operations on
+/// paths with one of these words.
 const AIMS: [&str; 8] = [
     "snapshots",
     "incoming",
@@ -106,7 +107,8 @@ fn die(room: &mut Room, id: NodeId, death: &'static str, path: &str) -> Fate {
     Fate::Dies
 }
 
-/// `None` for an operation that changes nothing. A death in it equals one in the next operation that does.
+/// `None` for an operation that changes nothing. A death in it equals one in the next operation
+/// that does.
 const fn death(operation: Operation) -> Option<&'static str> {
     match operation {
         Operation::Open | Operation::Look | Operation::Read => None,

@@ -155,7 +155,8 @@ impl<P: Program> Lab<P> {
         Ok(())
     }
 
-    /// Lets `spawn` start tasks on a computer, and runs them. Returns `false` if the computer is off or paused.
+    /// Lets `spawn` start tasks on a computer, and runs them. Returns `false` if the computer is
+    /// off or paused.
     pub(crate) fn call(&mut self, id: NodeId, spawn: impl FnOnce()) -> Result<bool, Failure> {
         let called = self.world.call(id, |running, now| {
             spawn();
@@ -201,7 +202,8 @@ impl<P: Program> Lab<P> {
         self.world.calm();
     }
 
-    /// Cuts the power of a computer. After [`calm`](Self::calm), it stays off until [`switch_on`](Self::switch_on).
+    /// Cuts the power of a computer. After [`calm`](Self::calm), it stays off until
+    /// [`switch_on`](Self::switch_on).
     pub fn switch_off(&mut self, id: NodeId) {
         self.world.crash(id);
         let is_its = |chore: &Chore| matches!(chore, Chore::Restart(of) if *of == id);
@@ -211,8 +213,8 @@ impl<P: Program> Lab<P> {
         }
     }
 
-    /// Lets the process die in its next operation of this kind on a path with this word, also after [`calm`](Self::calm). Each trap waits
-    /// until the one before it has sprung.
+    /// Lets the process die in its next operation of this kind on a path with this word, also after
+    /// [`calm`](Self::calm). Each trap waits until the one before it has sprung.
     pub fn set_trap(&mut self, id: NodeId, operation: Operation, word: &'static str) {
         let mut room = lock(&self.room);
         room.traps
@@ -231,7 +233,8 @@ impl<P: Program> Lab<P> {
         self.world.ids().collect()
     }
 
-    /// A computer for clients, with the id 0. It has the true time and no faults. Its tasks can spawn and wake tasks of other computers.
+    /// A computer for clients, with the id 0. It has the true time and no faults. Its tasks can
+    /// spawn and wake tasks of other computers.
     pub fn outside(&self) -> Computer {
         self.outside.clone()
     }
@@ -273,7 +276,8 @@ impl<P: Program> Lab<P> {
         lock(&self.room).lines.take().unwrap_or_default()
     }
 
-    /// Runs the outside, and the tasks that another computer has woken. The world knows nothing of those.
+    /// Runs the outside, and the tasks that another computer has woken. The world knows nothing of
+    /// those.
     fn run_woken(&mut self) {
         self.outside.advance(self.world.now());
         self.outside.run();

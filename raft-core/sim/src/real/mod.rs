@@ -1,8 +1,9 @@
 //! Simulated computers for the drivers that ship, with their real tasks, workers and files.
 //!
-//! A [`Lab`] runs a [`Program`] on several [`Computer`]s in one thread. A computer is an [`Env`](quorate_raft_node::env::Env): the seed
-//! chooses which task runs next, how long a worker takes, and what happens to each file operation. The faults of the
-//! [`Plan`](crate::Plan) act as in every [`World`](quorate_sim::World), and also cause these:
+//! A [`Lab`] runs a [`Program`] on several [`Computer`]s in one thread. A computer is an
+//! [`Env`](quorate_raft_node::env::Env): the seed chooses which task runs next, how long a worker
+//! takes, and what happens to each file operation. The faults of the [`Plan`](crate::Plan) act as
+//! in every [`World`](quorate_sim::World), and also cause these:
 //!
 //! | fault | effect |
 //! |---|---|
@@ -13,8 +14,8 @@
 //! | full disks | A disk has little or no room for a while. |
 //! | loss, hints | The transport refuses messages as `Full` or `Unreachable`. |
 //!
-//! Disks are never erased and do not lie, and nodes come and go only if the program asks for that. Each step of a worker is atomic, so
-//! races between threads within a step are not found.
+//! Disks are never erased and do not lie, and nodes come and go only if the program asks for that.
+//! Each step of a worker is atomic, so races between threads within a step are not found.
 
 mod calls;
 mod computer;
@@ -46,7 +47,8 @@ pub trait Program {
     /// What the computers send each other. Each message is encoded and decoded.
     type Message: Wire + Clone + Debug + Hash + PartialEq + Send + 'static;
 
-    /// Begins a process, for the first time or after a crash. It only [spawns](Computer::spawn) tasks, which do everything else.
+    /// Begins a process, for the first time or after a crash. It only [spawns](Computer::spawn)
+    /// tasks, which do everything else.
     fn start(&mut self, computer: Computer, network: Network<Self::Message>);
 
     /// Changes the limits that the seed has drawn for the drivers.

@@ -10,7 +10,8 @@ use super::lab::LEFT_OUT;
 use crate::shrink::shrink_run;
 use crate::{Outcome, Plan, Shrunk};
 
-/// A random mix of the faults that a [`Lab`](super::Lab) has, for 10 seconds. Three of four seeds have crashes.
+/// A random mix of the faults that a [`Lab`](super::Lab) has, for 10 seconds. Three of four seeds
+/// have crashes.
 pub fn plan(seed: u64, nodes: u64) -> Plan {
     let plan = Plan::swarm(seed, nodes);
     let faults = LEFT_OUT.into_iter().fold(plan.faults, Faults::without);

@@ -1,4 +1,5 @@
-//! A pool of simulated threads. Each is a task that takes its time between the steps of its workers.
+//! A pool of simulated threads. Each is a task that takes its time between the steps of its
+//! workers.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -121,7 +122,8 @@ impl Thread {
     }
 }
 
-/// A thread ends before its pool only if the process dies. Workers and their pool hold each other, so free the workers.
+/// A thread ends before its pool only if the process dies. Workers and their pool hold each other,
+/// so free the workers.
 impl Drop for Thread {
     fn drop(&mut self) {
         let mut queue = lock(&self.queue);

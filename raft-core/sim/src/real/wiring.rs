@@ -90,7 +90,8 @@ impl<P: Program> Process for Wiring<P> {
     }
 }
 
-/// Futures cannot be cloned, so clones are the same process. A world with such machines must not branch.
+/// Futures cannot be cloned, so clones are the same process. A world with such machines must not
+/// branch.
 #[derive(Clone)]
 pub(super) struct Running<M>(Rc<Powered<M>>);
 

@@ -1,7 +1,8 @@
 //! What the members of a run share with its clients.
 //!
-//! A node needs values that are `Send`, and the closures of a trial are not. All simulated threads of a run are the caller's thread, so
-//! the user's values stay in a thread-local board, and the nodes have only [proxies](super::proxy).
+//! A node needs values that are `Send`, and the closures of a trial are not. All simulated threads
+//! of a run are the caller's thread, so the user's values stay in a thread-local board, and the
+//! nodes have only [proxies](super::proxy).
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -33,14 +34,16 @@ pub(super) struct Board {
     pub(super) create: Rc<Create>,
     /// Only for state on disk.
     pub(super) reopen: Option<Rc<Reopen>>,
-    /// The newest instance of each member. It outlives a crash, because the next start needs its files.
+    /// The newest instance of each member. It outlives a crash, because the next start needs its
+    /// files.
     pub(super) replicas: BTreeMap<NodeId, Replica>,
     /// The newest node of each member. Its process may have died.
     pub(super) nodes: BTreeMap<NodeId, Box<dyn Handle>>,
     pub(super) news: VecDeque<News>,
     /// The counts of the nodes that are no longer in `nodes`.
     pub(super) counts: Outcome,
-    /// Only for an `App`, like the fields below. Its members own their states, so there are no `replicas`.
+    /// Only for an `App`, like the fields below. Its members own their states, so there are no
+    /// `replicas`.
     pub(super) app: Option<Application>,
     pub(super) draws: Draws,
     /// The newest process of each member.
@@ -70,7 +73,8 @@ pub(super) enum News {
     Refused(usize),
     /// A member has this state. The others must have an equal one at its position.
     Reached(NodeId, State),
-    /// A member gave this encoded response to the command at an index. The others must give the same.
+    /// A member gave this encoded response to the command at an index. The others must give the
+    /// same.
     Responded(NodeId, Index, Bytes),
     /// The run has failed. The message is complete.
     Failed(String),
@@ -139,7 +143,8 @@ pub(super) fn tell(news: News) {
     with(|board| board.news.push_back(news));
 }
 
-/// Runs code of the user. An error or a panic fails the run, before the node can report it as a fault of its own.
+/// Runs code of the user. An error or a panic fails the run, before the node can report it as a
+/// fault of its own.
 pub(super) fn attempt<R>(act: impl FnOnce(&mut Board) -> Result<R, String>) -> Result<R, String> {
     let result = panic::catch_unwind(AssertUnwindSafe(|| with(act)));
     let result = result.unwrap_or_else(|payload| Err(panicked(&*payload)));

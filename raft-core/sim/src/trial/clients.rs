@@ -56,7 +56,8 @@ impl<I: Debug, O: Debug> Clients<I, O> {
 
     /// The next request to send, with its command unless it is a read. The clients take turns.
     ///
-    /// A client repeats a request only if it certainly had no effect. `draw` returns the input with this number.
+    /// A client repeats a request only if it certainly had no effect. `draw` returns the input with
+    /// this number.
     pub(super) fn next(
         &mut self,
         turn: u64,
@@ -66,7 +67,8 @@ impl<I: Debug, O: Debug> Clients<I, O> {
         let client = &mut self.clients[(turn % CLIENTS) as usize];
         if let Some(request) = client.request.take_if(|request| request.given_up_at <= now) {
             if request.is_accepted && request.command.is_some() {
-                // The command can still run, so its process never returns. The client goes on as another one.
+                // The command can still run, so its process never returns. The client goes on as
+                // another one.
                 client.process = self.processes;
                 self.processes += 1;
             } else {

@@ -1,6 +1,7 @@
 //! The members of a run, as its clients see them.
 //!
-//! Nothing here depends on the user's types. So the node and the simulator are compiled once, in this crate.
+//! Nothing here depends on the user's types. So the node and the simulator are compiled once, in
+//! this crate.
 
 use std::panic::{self, AssertUnwindSafe};
 use std::rc::Rc;
@@ -54,8 +55,8 @@ impl Cluster {
         self.guard(|lab| lab.pass_while(span, &|| with(|board| board.news.is_empty())))
     }
 
-    /// The members that a client would ask: a leader for a command, and a member that knows a leader for a read. Any member
-    /// of an `App` takes commands.
+    /// The members that a client would ask: a leader for a command, and a member that knows a
+    /// leader for a read. Any member of an `App` takes commands.
     pub(super) fn servers(&self, is_command: bool) -> Vec<NodeId> {
         self.members(is_command && with(|board| board.app.is_none()))
     }
@@ -110,7 +111,8 @@ impl Cluster {
         })
     }
 
-    /// Adds the last states of all members to the news, and returns the counts of the run. The members must have caught up.
+    /// Adds the last states of all members to the news, and returns the counts of the run. The
+    /// members must have caught up.
     pub(super) fn finish(&mut self) -> Result<Outcome, Failure> {
         for id in self.lab.ids() {
             attempt(|board| board.show_state(id)).map_err(|what| self.failure(what))?;
@@ -137,7 +139,8 @@ impl Cluster {
         self.lab.ladder(rows)
     }
 
-    /// The proxies catch the errors and panics of the user's code. So all others in the lab are Quorate's own.
+    /// The proxies catch the errors and panics of the user's code. So all others in the lab are
+    /// Quorate's own.
     fn guard<R>(
         &mut self,
         act: impl FnOnce(&mut Lab<Members>) -> Result<R, Failure>,

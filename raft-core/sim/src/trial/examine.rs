@@ -18,7 +18,8 @@ struct Difference {
 }
 
 impl<S: Replicated, M: Specification> Script<'_, S, M> {
-    /// Checks that all ways lead to the same answers. Otherwise returns the name of the mistake, and the few steps that show it.
+    /// Checks that all ways lead to the same answers. Otherwise returns the name of the mistake,
+    /// and the few steps that show it.
     pub(super) fn examine(&self, expected: &Played<M::Output>) -> Result<(), String> {
         self.repeat(expected)?;
         let ways = [

@@ -13,7 +13,8 @@ pub(super) trait Handle {
 
     fn status(&self) -> NodeStatus;
 
-    /// Sends a command, or without one a read. The answer arrives as [`News`]. `outside` runs clients that are no members.
+    /// Sends a command, or without one a read. The answer arrives as [`News`]. `outside` runs
+    /// clients that are no members.
     fn send(&self, request: usize, command: Option<Bytes>, outside: &Computer);
 }
 
@@ -46,8 +47,9 @@ impl<S: Replicated<Response = Response>> Handle for Started<S> {
                 }
             });
         } else {
-            // An input of the model need not be `'static`, so it cannot be in this closure. The run reads the state after this
-            // step instead. The state only gets newer, and the client gets its answer later still, so the read is linearizable.
+            // An input of the model need not be `'static`, so it cannot be in this closure. The run
+            // reads the state after this step instead. The state only gets newer, and the client
+            // gets its answer later still, so the read is linearizable.
             let answer = self.node.read(ReadLevel::Anywhere, |_, _| ());
             let id = self.computer.id();
             self.computer.spawn(async move {

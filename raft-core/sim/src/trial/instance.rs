@@ -26,8 +26,8 @@ pub(super) trait Instance {
         Ok(())
     }
 
-    /// Another instance, as it is after a crash, and the last entry that it contains. `is_power_cut` also loses what was not
-    /// synced. `None` if nothing stays.
+    /// Another instance, as it is after a crash, and the last entry that it contains.
+    /// `is_power_cut` also loses what was not synced. `None` if nothing stays.
     fn crash(&self, is_power_cut: bool) -> Result<Option<(Machine, Position)>, String> {
         let _ = is_power_cut;
         Ok(None)

@@ -59,7 +59,8 @@ fn apply<S: Replicated, M: Specification>(trial: &Trial<S, M>, seed: u64) -> Res
         .map_or_else(|error| Err(error.to_string()), |_| Ok(()))
 }
 
-/// Runs this program again and again, kills it while it applies commands, and checks the state that it left.
+/// Runs this program again and again, kills it while it applies commands, and checks the state that
+/// it left.
 pub(super) fn check<S: Replicated, M: Specification>(
     trial: &Trial<S, M>,
     seed: u64,

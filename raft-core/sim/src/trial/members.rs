@@ -1,4 +1,5 @@
-//! What each simulated computer runs: a [`Node`] with its log and its snapshots, around a [`Proxy`]. An `App` brings its own process.
+//! What each simulated computer runs: a [`Node`] with its log and its snapshots, around a
+//! [`Proxy`]. An `App` brings its own process.
 
 use core::fmt::Display;
 use core::time::Duration;
@@ -74,7 +75,8 @@ impl Program for Members {
         });
     }
 
-    /// A node writes a snapshot in pieces of these sizes. Tiny pieces would make a large state slow.
+    /// A node writes a snapshot in pieces of these sizes. Tiny pieces would make a large state
+    /// slow.
     fn fit(&self, limits: &mut Limits) {
         limits.max_here_bytes = limits.max_here_bytes.max(self.snapshot_bytes);
         limits.sync_step_bytes = limits.sync_step_bytes.max(self.snapshot_bytes as u64);

@@ -42,27 +42,35 @@ use crate::Outcome;
 
 /// Tests your state machine in simulated Raft clusters where everything fails.
 ///
-/// Each member is the [`Node`](quorate_raft_node::Node) that runs in production, with its log and its snapshot files on a simulated disk.
-/// What clients saw must be linearizable according to your model. The [crate docs](crate) have an example.
+/// Each member is the [`Node`](quorate_raft_node::Node) that runs in production, with its log and
+/// its snapshot files on a simulated disk. What clients saw must be linearizable according to your
+/// model. The [crate docs](crate) have an example.
 ///
 /// # What a seed runs
 ///
-/// 1. **Three nodes with faults**, for one simulated second, or for five if the seed is a multiple of 4. Four clients propose on the
-///    leader, and read from any member with [`ReadLevel::Anywhere`](quorate_raft_node::ReadLevel::Anywhere). The seed chooses a mix of
-///    faults: processes die and lose power, also inside a file operation; disks are slow, full or fail; threads stall; messages are lost,
-///    late or duplicated; links are cut. Each node takes a snapshot about every 8 entries, for restarts and for members that are behind.
-/// 2. **The same nodes without faults**, until the clients have their answers and all members have caught up.
-/// 3. **Your state machine alone**, with 40 inputs. Batches, snapshots and crashes must not change its answers.
+/// 1. **Three nodes with faults**, for one simulated second, or for five if the seed is a multiple
+///    of 4. Four clients propose on the leader, and read from any member with
+///    [`ReadLevel::Anywhere`](quorate_raft_node::ReadLevel::Anywhere). The seed chooses a mix of
+///    faults: processes die and lose power, also inside a file operation; disks are slow, full or
+///    fail; threads stall; messages are lost, late or duplicated; links are cut. Each node takes a
+///    snapshot about every 8 entries, for restarts and for members that are behind.
+/// 2. **The same nodes without faults**, until the clients have their answers and all members have
+///    caught up.
+/// 3. **Your state machine alone**, with 40 inputs. Batches, snapshots and crashes must not change
+///    its answers.
 ///
-/// Time, tasks, threads, the network and the disk are simulated, and everything runs on the calling thread. It needs no tokio runtime, and
-/// also works inside one. The members stay the same, and there is no [`Host`](quorate_raft_node::Host).
+/// Time, tasks, threads, the network and the disk are simulated, and everything runs on the calling
+/// thread. It needs no tokio runtime, and also works inside one. The members stay the same, and
+/// there is no [`Host`](quorate_raft_node::Host).
 ///
-/// Your code never sees an error of the simulated disk. A view of `freeze` writes into memory. A snapshot is read into memory, and then
-/// passed to `restore` or to `restore_from`. A state on disk has real files: see [`durable`](Self::durable).
+/// Your code never sees an error of the simulated disk. A view of `freeze` writes into memory. A
+/// snapshot is read into memory, and then passed to `restore` or to `restore_from`. A state on disk
+/// has real files: see [`durable`](Self::durable).
 ///
 /// # What it finds
 ///
-/// A trial fails with the name of the mistake, the few steps that show it, and the seed that repeats it:
+/// A trial fails with the name of the mistake, the few steps that show it, and the seed that
+/// repeats it:
 ///
 /// | name | mistake |
 /// |---|---|
@@ -80,9 +88,10 @@ use crate::Outcome;
 ///
 /// A failure with the name `quorate` is a bug in this library, and not in your state machine.
 ///
-/// The members are compared after every 8th entry, and at the end. States are compared by their [digests](StateMachine::digest). Without
-/// digests, states in memory are compared by their snapshots, unless these have the same bytes in another order, or change when they are
-/// restored and taken again.
+/// The members are compared after every 8th entry, and at the end. States are compared by their
+/// [digests](StateMachine::digest). Without digests, states in memory are compared by their
+/// snapshots, unless these have the same bytes in another order, or change when they are restored
+/// and taken again.
 pub struct Trial<S: Replicated, M: Model> {
     create: Rc<Create>,
     /// Only for state on disk.
@@ -122,7 +131,8 @@ where
     S: StateMachine,
     M: Model<Key: Debug, Input: Debug, Output: Debug + PartialEq + 'static>,
 {
-    /// A trial of the state machine that `create` returns in its first state. `model` says what clients may see.
+    /// A trial of the state machine that `create` returns in its first state. `model` says what
+    /// clients may see.
     ///
     /// `quorate-consistency` has models for maps, registers, counters, queues and more.
     pub fn new(create: impl Fn() -> S + 'static, model: M) -> Self {
@@ -138,14 +148,17 @@ where
 {
     /// A trial of a state on disk. `open` opens it in a directory, as for [`Durable::new`].
     ///
-    /// The nodes run it as a [`Durable`]. Your engine gets a real temporary directory for each state directory on the simulated disk. The
-    /// files of a copy move to the simulated disk, travel to the other member as in production, and move to a real directory there.
+    /// The nodes run it as a [`Durable`]. Your engine gets a real temporary directory for each
+    /// state directory on the simulated disk. The files of a copy move to the simulated disk,
+    /// travel to the other member as in production, and move to a real directory there.
     ///
-    /// The engine's own file operations are not simulated, and never fail on purpose. After a crash, a member opens a copy of its files
-    /// as they were between two calls: at the crash, or at the last sync.
+    /// The engine's own file operations are not simulated, and never fail on purpose. After a
+    /// crash, a member opens a copy of its files as they were between two calls: at the crash, or
+    /// at the last sync.
     ///
-    /// To find the mistakes inside a call, the trial finally starts the current test in other processes, and kills them while they apply
-    /// commands. So call [`seeds`](Self::seeds) on the thread of the test, and only once.
+    /// To find the mistakes inside a call, the trial finally starts the current test in other
+    /// processes, and kills them while they apply commands. So call [`seeds`](Self::seeds) on the
+    /// thread of the test, and only once.
     pub fn durable(open: impl Fn(&Path) -> Result<D, StoreError> + 'static, model: M) -> Self {
         Self::on_disk(Rc::new(open), model)
     }
@@ -209,15 +222,16 @@ where
         self
     }
 
-    /// Sets how a read looks at the state, as in [`Node::read`](quorate_raft_node::Node::read). It runs when that call has returned, on the
-    /// state of the same member.
+    /// Sets how a read looks at the state, as in [`Node::read`](quorate_raft_node::Node::read). It
+    /// runs when that call has returned, on the state of the same member.
     #[must_use]
     pub fn read(mut self, read: impl Fn(&S::View, &M::Input) -> M::Output + 'static) -> Self {
         self.read = Box::new(read);
         self
     }
 
-    /// Sets how the response to a command becomes an output of the model. By default it is the output.
+    /// Sets how the response to a command becomes an output of the model. By default it is the
+    /// output.
     #[must_use]
     pub fn output(
         mut self,
@@ -227,8 +241,8 @@ where
         self
     }
 
-    /// Writes pages about a failing run to this directory: `events.html` with the messages between the members, and
-    /// `history.html` with what clients saw. By default there are none.
+    /// Writes pages about a failing run to this directory: `events.html` with the messages between
+    /// the members, and `history.html` with what clients saw. By default there are none.
     #[must_use]
     pub fn pages(mut self, directory: impl Into<PathBuf>) -> Self {
         self.pages = Some(directory.into());
@@ -237,7 +251,8 @@ where
 
     /// Runs these seeds, and returns what happened in all of them together.
     ///
-    /// In a debug build, a seed takes some tens of milliseconds. A seed with a state on disk can take a second.
+    /// In a debug build, a seed takes some tens of milliseconds. A seed with a state on disk can
+    /// take a second.
     ///
     /// # Panics
     ///

@@ -16,7 +16,8 @@ use super::instance::{Instance, Machine, Response, erase};
 
 /// Where to create directories, for a process that is killed.
 pub(super) const PLACE: &str = "QUORATE_TRIAL_DIRECTORY";
-/// A directory in memory, where a sync takes no time. Crashes are simulated, so nothing needs to be durable.
+/// A directory in memory, where a sync takes no time. Crashes are simulated, so nothing needs to be
+/// durable.
 const MEMORY: &str = "/dev/shm";
 
 /// The second thing to check if a state is behind its position.

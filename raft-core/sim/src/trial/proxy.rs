@@ -1,4 +1,5 @@
-//! The state machine that a node gets. It passes each call on to the user's instance on the [board](super::board).
+//! The state machine that a node gets. It passes each call on to the user's instance on the
+//! [board](super::board).
 //!
 //! Only the proxy touches the simulated disk, so the user's code never sees an injected error.
 
@@ -20,13 +21,15 @@ use super::on_disk::check_copy;
 use super::state::cannot_write;
 use crate::real::Computer;
 
-/// The states of the members are compared after each multiple of this index. The node ends a batch there.
+/// The states of the members are compared after each multiple of this index. The node ends a batch
+/// there.
 pub(super) const COMPARE_EVERY: u64 = 8;
 
 /// A file with the position of a copy, beside the user's files.
 const POSITION: &str = "position-of-the-trial";
 
-/// Stands for the user's type. It is public only because [`Trial::app`](crate::Trial::app) needs some state machine in its `impl`.
+/// Stands for the user's type. It is public only because [`Trial::app`](crate::Trial::app) needs
+/// some state machine in its `impl`.
 #[derive(Debug)]
 pub struct Proxy(Computer);
 
@@ -46,8 +49,9 @@ impl Proxy {
 
     /// Opens the state on disk that belongs to a simulated directory.
     ///
-    /// A new directory is empty or has a copy from another member, and its files move to a real directory. A known directory is opened
-    /// again after a crash, with the real files as they were then, or at the last sync.
+    /// A new directory is empty or has a copy from another member, and its files move to a real
+    /// directory. A known directory is opened again after a crash, with the real files as they were
+    /// then, or at the last sync.
     pub(super) fn open(computer: &Computer, directory: &Path) -> Result<Self, StoreError> {
         let id = computer.id();
         let is_here = |replica: &Replica| replica.directory.as_deref() == Some(directory);
@@ -96,7 +100,8 @@ impl Proxy {
         })
     }
 
-    /// Fixes the content of a snapshot. The result writes it later, and returns it with its encoded position.
+    /// Fixes the content of a snapshot. The result writes it later, and returns it with its encoded
+    /// position.
     fn begin_snapshot(&self) -> impl FnOnce() -> Result<(Vec<u8>, Bytes), String> + Send + use<> {
         let begun = self.pass_on(|replica| Ok((replica.applied, replica.machine.freeze()?)));
         move || {
@@ -186,7 +191,8 @@ pub(super) fn write_copy(
     Ok(())
 }
 
-/// The user's files in a simulated directory, and the last entry that they must contain. A new state has neither.
+/// The user's files in a simulated directory, and the last entry that they must contain. A new
+/// state has neither.
 pub(super) fn read_copy(
     computer: &Computer,
     directory: &Path,

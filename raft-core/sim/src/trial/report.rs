@@ -43,8 +43,8 @@ pub(super) fn run<S: Replicated, M: Specification>(
     let snapshot_bytes = played.end.as_ref().map_or(0, |end| end.snapshot.len());
     let begin = |plan: &Plan| Run::new(trial, seed, plan, snapshot_bytes);
     let ran = begin(&plan).run();
-    // Most mistakes also show without a cluster, where they are easier to understand. This comes after the run, so that
-    // clocks have moved on.
+    // Most mistakes also show without a cluster, where they are easier to understand. This comes
+    // after the run, so that clocks have moved on.
     script
         .examine(&played)
         .map_err(|what| alone(trial, seed, &what))?;

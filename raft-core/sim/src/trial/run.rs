@@ -102,7 +102,8 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
             .unwrap_or_else(|payload| Err(self.cluster.failure(panicked(&*payload))))
     }
 
-    /// Lets some time pass, then a client acts. Returns `false` at the end of the run, or at the time `until`.
+    /// Lets some time pass, then a client acts. Returns `false` at the end of the run, or at the
+    /// time `until`.
     fn turn(&mut self, until: Instant) -> Result<bool, Failure> {
         self.turns += 1;
         // Half of the requests follow another one at once.

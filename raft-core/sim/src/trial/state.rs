@@ -8,7 +8,8 @@ use quorate_raft_node::Replicated;
 use super::Trial;
 use super::instance::Machine;
 
-/// The number of times that a snapshot is restored to see whether its bytes depend on the state alone.
+/// The number of times that a snapshot is restored to see whether its bytes depend on the state
+/// alone.
 const TIMES: u32 = 32;
 /// The number of bytes that a message shows before and after a difference.
 const SHOWN: usize = 100;
@@ -33,8 +34,8 @@ impl State {
 
     /// Whether two states certainly differ: their digests do, or without digests their snapshots.
     ///
-    /// Equal states can have different snapshots, for example if a hash map writes its entries in the order in which it finds
-    /// them. So snapshots only count if
+    /// Equal states can have different snapshots, for example if a hash map writes its entries in
+    /// the order in which it finds them. So snapshots only count if
     ///
     /// - they do not have the same bytes in another order, and
     /// - all are stable: each new instance that restores one returns exactly the same bytes.

@@ -45,7 +45,8 @@ impl Judge {
         });
     }
 
-    /// A node has one vote per term, and its term never goes back, also after a crash (Raft figure 2).
+    /// A node has one vote per term, and its term never goes back, also after a crash (Raft figure
+    /// 2).
     pub(crate) fn voted(&mut self, group: GroupId, node: NodeId, state: HardState) {
         let before = self
             .seen(group)

@@ -1,7 +1,8 @@
-//! Many Raft groups on three simulated nodes. Groups go to sleep and wake up while faults happen. Each must stay safe
-//! and recover.
+//! Many Raft groups on three simulated nodes. Groups go to sleep and wake up while faults happen.
+//! Each must stay safe and recover.
 //!
-//! `QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test raft_sim multi::` runs more seeds.
+//! `QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test raft_sim multi::` runs
+//! more seeds.
 // Reads the number of seeds from the environment.
 #![allow(clippy::disallowed_methods)]
 
@@ -343,7 +344,8 @@ const STORM: Faults = Faults {
 /// Shows that each check can fail.
 #[test]
 fn planted_bugs_are_caught() {
-    // A node votes twice only if the first request arrives late and the node forgets its vote in between.
+    // A node votes twice only if the first request arrives late and the node forgets its vote in
+    // between.
     let late = Faults {
         link: Link {
             slow_ppm: 300_000,
@@ -369,8 +371,8 @@ fn planted_bugs_are_caught() {
     }
 }
 
-/// A leader is paused while its group sleeps. The others elect a new leader and commit a command. Then the old leader
-/// gets a read on its lease, which it must refuse (thesis §6.4.1).
+/// A leader is paused while its group sleeps. The others elect a new leader and commit a command.
+/// Then the old leader gets a read on its lease, which it must refuse (thesis §6.4.1).
 #[test]
 fn an_old_leader_that_was_asleep_refuses_lease_reads() {
     for (plant, is_stale) in [(Plant::Nothing, false), (Plant::ReadsFromSleepers, true)] {

@@ -1,7 +1,7 @@
 //! What all members of a group have applied and answered, and the checks of it.
 //!
-//! The log gives all commands one order. So the history is linearizable if each answer agrees with that order, and no operation sees
-//! less than one that ended before it began.
+//! The log gives all commands one order. So the history is linearizable if each answer agrees with
+//! that order, and no operation sees less than one that ended before it began.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

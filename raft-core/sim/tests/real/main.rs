@@ -1,4 +1,5 @@
-//! The shipped `Node`, `Host` and `Member` on simulated computers, with their real log and snapshot files.
+//! The shipped `Node`, `Host` and `Member` on simulated computers, with their real log and snapshot
+//! files.
 //!
 //! `QUORATE_SEEDS=100..200` chooses other seeds. The ignored test prints all events of one.
 
@@ -231,7 +232,8 @@ fn ledgers_apply_each_command_once() {
     sweep(ledgers, 0..64, &paths);
 }
 
-/// In this run a founder returns as a witness, and then forgets in a power failure which memberships are committed.
+/// In this run a founder returns as a witness, and then forgets in a power failure which
+/// memberships are committed.
 #[test]
 fn a_witness_with_the_id_of_an_earlier_voter_never_leads() {
     let ran = hosts(10_178, &plan_of(10_178), None);

@@ -204,7 +204,8 @@ fn refuse(seat: &Seat) -> End {
 }
 
 fn judge_removal(seat: &Seat, error: &dyn Display) -> End {
-    // A voter is admitted before its change commits. If that is lost, the removal of its id holds again.
+    // A voter is admitted before its change commits. If that is lost, the removal of its id holds
+    // again.
     let may_be_undone = |member: &mut Member| {
         let is_add_lost = member.adds > u64::from(member.listed_at.is_some());
         member.is_refused || member.has_returned && is_add_lost && !member.may_be_removed

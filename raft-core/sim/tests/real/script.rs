@@ -1,4 +1,5 @@
-//! The course of a run: faults, recovery, a power failure everywhere, tidying up, and work with a bare majority.
+//! The course of a run: faults, recovery, a power failure everywhere, tidying up, and work with a
+//! bare majority.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -80,7 +81,8 @@ impl Script<'_> {
         Ok(())
     }
 
-    /// Waits until each group has committed `count` commands, all its members that are on have them, and all their futures have ended.
+    /// Waits until each group has committed `count` commands, all its members that are on have
+    /// them, and all their futures have ended.
     fn write<P: Program>(
         &self,
         lab: &mut Lab<P>,
@@ -141,7 +143,8 @@ impl Script<'_> {
         Ok(())
     }
 
-    /// A member of the first group misses a snapshot, and is then needed for a majority. The leader's snapshot may be damaged.
+    /// A member of the first group misses a snapshot, and is then needed for a majority. The
+    /// leader's snapshot may be damaged.
     fn work_with_majority<P: Program>(&self, lab: &mut Lab<P>) -> Result<(), Failure> {
         let (book, directory) = &self.groups[0];
         if lock(book).has_refused_member() {
@@ -181,7 +184,8 @@ impl Script<'_> {
             }
         }
         lab.switch_on(lagging);
-        // No computer has this id. It keeps the other groups, which may lack a majority, from being asked.
+        // No computer has this id. It keeps the other groups, which may lack a majority, from being
+        // asked.
         off.insert(NodeId(0));
         self.write(lab, 1, &off)
     }
@@ -241,7 +245,8 @@ fn names(disk: &Simulated, folder: &Path) -> Vec<String> {
         .collect()
 }
 
-/// Changes a bit in each file of a snapshot of this group. The snapshot of a shared log is not among them.
+/// Changes a bit in each file of a snapshot of this group. The snapshot of a shared log is not
+/// among them.
 fn damage_snapshots(disk: &Simulated, directory: &Path) {
     for (path, bytes) in disk.sizes() {
         let is_record = path.parent() == Some(directory)

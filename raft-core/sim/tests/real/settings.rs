@@ -1,4 +1,5 @@
-//! Small settings that differ between seeds, so that short runs take many snapshots and reach each limit.
+//! Small settings that differ between seeds, so that short runs take many snapshots and reach each
+//! limit.
 
 use std::time::Duration;
 

@@ -95,7 +95,8 @@ impl StateMachine for InMemory {
     }
 }
 
-/// The file `records` gets a record for each batch. A state that began as a copy also has two files that depend on its first record.
+/// The file `records` gets a record for each batch. A state that began as a copy also has two files
+/// that depend on its first record.
 pub(super) struct Engine {
     seat: Seat,
     directory: PathBuf,

@@ -29,7 +29,8 @@ enum Mistake {
 }
 
 thread_local! {
-    /// An `App` gets no arguments. With one type for all mistakes, the generic part of a trial is compiled once.
+    /// An `App` gets no arguments. With one type for all mistakes, the generic part of a trial is
+    /// compiled once.
     static MISTAKE: Cell<Mistake> = const { Cell::new(Mistake::None) };
     static SHARED: Cell<i64> = const { Cell::new(0) };
 }

@@ -31,7 +31,8 @@ enum Mistake {
     OwnDigest,
 }
 
-/// A map in a file that each batch replaces. The first line has the position, and the number of syncs, which differs between members.
+/// A map in a file that each batch replaces. The first line has the position, and the number of
+/// syncs, which differs between members.
 struct Store {
     file: PathBuf,
     at: Position,

@@ -107,7 +107,8 @@ fn checksum(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// Any map. With one type for all of them, the generic part of a trial is compiled once instead of once for each test.
+/// Any map. With one type for all of them, the generic part of a trial is compiled once instead of
+/// once for each test.
 struct Boxed(Box<dyn AnyMap>);
 
 trait AnyMap: StateMachine<Response = Option<String>> + Any {}

@@ -85,8 +85,9 @@ proptest! {
         prop_assert_eq!(woken.role(), Role::Leader);
     }
 
-    /// With late, lost and repeated replies, its lease never ends later than that of an awake leader. It returns a mark only after
-    /// a majority has answered a round that was sent after the mark arrived.
+    /// With late, lost and repeated replies, its lease never ends later than that of an awake
+    /// leader. It returns a mark only after a majority has answered a round that was sent after the
+    /// mark arrived.
     #[test]
     fn a_dozing_leader_claims_no_more_than_an_awake_one(
         answers in prop::collection::vec((2_u64..4, 0_usize..6, 0_u64..60), 1..60),
@@ -128,7 +129,8 @@ proptest! {
         }
     }
 
-    /// Its replies and the time of its leader's last heartbeat are equal, and it claims no later state.
+    /// Its replies and the time of its leader's last heartbeat are equal, and it claims no later
+    /// state.
     #[test]
     fn a_dozing_follower_gives_the_same_answers(
         steps in prop::collection::vec((25_u64..150, 0_usize..4), 1..40),

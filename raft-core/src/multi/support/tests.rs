@@ -375,7 +375,8 @@ fn leases_are_safe_and_groups_recover_despite_faults() {
     assert!(supported > 30 && restarts > 2, "{supported} {restarts}");
 }
 
-/// Removes a leader from its node while all messages are lost. Returns whether the other nodes elect a new leader.
+/// Removes a leader from its node while all messages are lost. Returns whether the other nodes
+/// elect a new leader.
 fn is_missed(plant: Plant) -> bool {
     let mut world = World::new(1, plant);
     let run = |world: &mut World, steps: u64| {

@@ -67,8 +67,8 @@ pub struct ReleaseLease {
 
 /// The answer when a lease was acquired or renewed.
 ///
-/// The holder must count `ttl_ms` from the time when it *sent* the request, not from the answer. It sends
-/// `Fencing-Token: <name>:<token>` with every write that the lease protects.
+/// The holder must count `ttl_ms` from the time when it *sent* the request, not from the answer. It
+/// sends `Fencing-Token: <name>:<token>` with every write that the lease protects.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[allow(missing_docs)]
 pub struct LeaseGranted {
@@ -90,8 +90,8 @@ pub struct LeaseState {
     pub owner: String,
     /// The fencing token of the lease.
     pub token: u64,
-    /// How long the lease lasts at most, in milliseconds, unless it is renewed. 0 if it has expired, but no write has
-    /// ended it yet.
+    /// How long the lease lasts at most, in milliseconds, unless it is renewed. 0 if it has
+    /// expired, but no write has ended it yet.
     pub remaining_ms: u64,
 }
 
@@ -106,7 +106,8 @@ pub struct LeaseReleased {
     pub revision: u64,
 }
 
-/// Network faults for tests, between this node and its peers. `PUT` replaces all faults; `{}` removes them.
+/// Network faults for tests, between this node and its peers. `PUT` replaces all faults; `{}`
+/// removes them.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Faults {

@@ -1,20 +1,22 @@
 //! Header names, in lower case.
 
-/// In a write: the write runs at most once for this key. A retry gets the first answer again, byte for byte, with
-/// [`IDEMPOTENT_REPLAYED`].
+/// In a write: the write runs at most once for this key. A retry gets the first answer again, byte
+/// for byte, with [`IDEMPOTENT_REPLAYED`].
 ///
-/// This includes refusals such as `revision-mismatch`, because the client may have acted on them. Only after `lease-held` and
-/// `storage-full` a retry runs again, so it succeeds once the lease is free or there is room.
+/// This includes refusals such as `revision-mismatch`, because the client may have acted on them.
+/// Only after `lease-held` and `storage-full` a retry runs again, so it succeeds once the lease is
+/// free or there is room.
 ///
-/// The key has up to 255 bytes. It needs quotes only if it has spaces. The service keeps an answer for 600 s. It keeps up to 1,000,000
-/// answers, or `--max-idempotency-keys`; beyond that, writes with new keys get 503, and `Retry-After` says when there is room again. Requests
-/// for leases are exempt, and deletions have 100,000 more keys. A different
-/// request with the same key gets 422. A retry gets 409 while the first request is still running.
+/// The key has up to 255 bytes. It needs quotes only if it has spaces. The service keeps an answer
+/// for 600 s. It keeps up to 1,000,000 answers, or `--max-idempotency-keys`; beyond that, writes
+/// with new keys get 503, and `Retry-After` says when there is room again. Requests for leases are
+/// exempt, and deletions have 100,000 more keys. A different request with the same key gets 422. A
+/// retry gets 409 while the first request is still running.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// In an answer: `true` if this is the stored answer to an earlier request.
 pub const IDEMPOTENT_REPLAYED: &str = "idempotent-replayed";
-/// In a write to a key: write only if the key has this revision (`"17"` or `17`), one of up to 64 revisions
-/// (`"17", "21"`), or any (`*`). Weak tags and unknown tags match nothing.
+/// In a write to a key: write only if the key has this revision (`"17"` or `17`), one of up to 64
+/// revisions (`"17", "21"`), or any (`*`). Weak tags and unknown tags match nothing.
 ///
 /// In a read of a key or counter: answer 412 if it has another revision. A missing key gets 404.
 pub const IF_MATCH: &str = "if-match";
@@ -22,32 +24,34 @@ pub const IF_MATCH: &str = "if-match";
 ///
 /// In a read of a key or counter: answer 304 without a body if it has one of these revisions.
 pub const IF_NONE_MATCH: &str = "if-none-match";
-/// In a write: the lease under which the client writes, as `<lease name>:<token>`. The name is percent-encoded as in a
-/// path.
+/// In a write: the lease under which the client writes, as `<lease name>:<token>`. The name is
+/// percent-encoded as in a path.
 ///
-/// The write gets 412 if the lease was granted again, or the key has seen a newer token. It gets 400 if the token does
-/// not belong to this lease. The service remembers the tokens of the newest 65,536 ended leases, and those that the
-/// newest 65,536 deleted keys have seen. Writes with older tokens are refused; the client then acquires the lease
-/// again.
+/// The write gets 412 if the lease was granted again, or the key has seen a newer token. It gets
+/// 400 if the token does not belong to this lease. The service remembers the tokens of the newest
+/// 65,536 ended leases, and those that the newest 65,536 deleted keys have seen. Writes with older
+/// tokens are refused; the client then acquires the lease again.
 pub const FENCING_TOKEN: &str = "fencing-token";
-/// In a request to watch keys: the id of the last event that the client has got. It overrides `since` in the query.
+/// In a request to watch keys: the id of the last event that the client has got. It overrides
+/// `since` in the query.
 pub const LAST_EVENT_ID: &str = "last-event-id";
 /// In an answer: the revision in quotes. Missing if there is no revision.
 pub const ETAG: &str = "etag";
 /// In an answer: the revision, which is the index of the write in the log.
 pub const REVISION: &str = "revision";
-/// In the answer to a read: the consistency level that was served. It may be stronger than the requested one.
+/// In the answer to a read: the consistency level that was served. It may be stronger than the
+/// requested one.
 pub const CONSISTENCY_SERVED: &str = "consistency-served";
-/// In the answer to a read: the maximum staleness in milliseconds. The answer includes every write that was
-/// acknowledged before that time. `0` for linearizable reads; `unknown` if no leader has confirmed the state of this
-/// node since it started.
+/// In the answer to a read: the maximum staleness in milliseconds. The answer includes every write
+/// that was acknowledged before that time. `0` for linearizable reads; `unknown` if no leader has
+/// confirmed the state of this node since it started.
 ///
-/// Every node computes the bound itself, and it depends only on the rate of that node's own clock. Delayed messages and a
-/// leader that was replaced unnoticed make it larger, never wrong. On a healthy follower it is two to three heartbeat
-/// intervals and a round trip.
+/// Every node computes the bound itself, and it depends only on the rate of that node's own clock.
+/// Delayed messages and a leader that was replaced unnoticed make it larger, never wrong. On a
+/// healthy follower it is two to three heartbeat intervals and a round trip.
 pub const STALENESS_MS: &str = "staleness-ms";
-/// In an answer: what the client's session has seen. The client sends the latest token with each request. Then its
-/// reads at level `session` never go back in time.
+/// In an answer: what the client's session has seen. The client sends the latest token with each
+/// request. Then its reads at level `session` never go back in time.
 pub const SESSION_TOKEN: &str = "session-token";
 /// In an answer: the id of the node that answered.
 pub const NODE: &str = "quorate-node";

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 pub const DEFAULT_PAGE: usize = 100;
 /// Maximum number of entries on a page.
 pub const MAX_PAGE: usize = 1_000;
-/// Maximum size of the names and values on a page, in bytes. A page has at least one entry, whatever its size.
+/// Maximum size of the names and values on a page, in bytes. A page has at least one entry,
+/// whatever its size.
 pub const MAX_PAGE_BYTES: usize = 1 << 20;
 
 /// One page of a list, sorted by the bytes of the names.
@@ -14,7 +15,8 @@ pub const MAX_PAGE_BYTES: usize = 1 << 20;
 pub struct List<T> {
     /// The page has every write up to this index of the log, and none after it.
     ///
-    /// Each page is read at another time. To follow a list, watch it from the revision of its first page.
+    /// Each page is read at another time. To follow a list, watch it from the revision of its first
+    /// page.
     pub revision: u64,
     #[allow(missing_docs)]
     pub entries: Vec<T>,

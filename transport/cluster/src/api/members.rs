@@ -30,7 +30,8 @@ pub struct Members {
 pub struct Recovery {
     /// The ids of the lost members.
     pub lost: Vec<u64>,
-    /// By the id of a survivor, the last of its entries that were dropped. No survivor knew them as committed.
+    /// By the id of a survivor, the last of its entries that were dropped. No survivor knew them as
+    /// committed.
     pub dropped: BTreeMap<u64, LogEntry>,
 }
 
@@ -66,7 +67,8 @@ pub struct Member {
 pub enum MemberRole {
     /// Votes, and can lead.
     Voter,
-    /// A new member that still receives the data. The leader makes it a voter when it has caught up.
+    /// A new member that still receives the data. The leader makes it a voter when it has caught
+    /// up.
     Learner,
 }
 
@@ -78,7 +80,8 @@ pub struct MemberProgress {
     pub active: bool,
     /// How many entries of the log the member still lacks.
     pub behind: u64,
-    /// If the member's state differs from the leader's: the index of the log at which the leader first found that.
+    /// If the member's state differs from the leader's: the index of the log at which the leader
+    /// first found that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub diverged_at: Option<u64>,
 }

@@ -1,7 +1,8 @@
 //! The HTTP API: paths, header names, JSON bodies and errors. Server and client share these types.
 //!
-//! [`API.md`](https://github.com/quorate/quorate/blob/main/transport/cluster/API.md) lists every route with its token, query, headers,
-//! statuses and an example. These are the types of the bodies:
+//! [`API.md`](https://github.com/quorate/quorate/blob/main/transport/cluster/API.md) lists every
+//! route with its token, query, headers, statuses and an example. These are the types of the
+//! bodies:
 //!
 //! | request | body | answer |
 //! |---|---|---|
@@ -27,14 +28,15 @@
 //! | `POST /v1/recover` | [`Recover`] | [`Members`] |
 //! | `GET`, `PUT /v1/faults` | [`Faults`] | [`Faults`] |
 //!
-//! `LEVEL` is `linearizable` (the default), `lease`, `session`, `bounded-<milliseconds>` or `eventual`.
+//! `LEVEL` is `linearizable` (the default), `lease`, `session`, `bounded-<milliseconds>` or
+//! `eventual`.
 //!
 //! Reads at the level `lease` trust the clocks of the nodes. They may be stale if
 //!
 //! * the clocks run at rates that are further off than `--clock-drift` allows, or
-//! * the host has paused the virtual machine of the leader, or moved it to another host. Its clocks stand still meanwhile, so for up to
-//!   an election timeout afterwards, the leader may not know that another one was elected. Time that a system sleeps is counted on
-//!   Linux.
+//! * the host has paused the virtual machine of the leader, or moved it to another host. Its clocks
+//!   stand still meanwhile, so for up to an election timeout afterwards, the leader may not know
+//!   that another one was elected. Time that a system sleeps is counted on Linux.
 //!
 //! Every error is a [`Problem`] (RFC 9457). [`header`] documents the headers.
 

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 const TYPE_PREFIX: &str = "urn:quorate:problem:";
 
-/// The kind of an error. After every kind but [`UnknownOutcome`](Self::UnknownOutcome) and [`Stopped`](Self::Stopped),
-/// nothing was written.
+/// The kind of an error. After every kind but [`UnknownOutcome`](Self::UnknownOutcome) and
+/// [`Stopped`](Self::Stopped), nothing was written.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[non_exhaustive]
 pub enum ProblemKind {
@@ -21,7 +21,8 @@ pub enum ProblemKind {
     MethodNotAllowed,
     /// The condition in `If-Match` or `If-None-Match` does not hold.
     RevisionMismatch,
-    /// The fencing token is too old: its lease was granted again, or the key has seen a newer token, or may have.
+    /// The fencing token is too old: its lease was granted again, or the key has seen a newer
+    /// token, or may have.
     StaleToken,
     /// The fencing token does not belong to this lease.
     UnknownToken,
@@ -41,7 +42,8 @@ pub enum ProblemKind {
     NotLeader,
     /// No leader is known.
     NoLeader,
-    /// Another node is the leader, but this node does not know its HTTP address. A retry at this node does not help.
+    /// Another node is the leader, but this node does not know its HTTP address. A retry at this
+    /// node does not help.
     LeaderAddressUnknown,
     /// Too many requests are waiting.
     Overloaded,
@@ -138,8 +140,8 @@ impl ProblemKind {
         self.row().3
     }
 
-    /// Whether a retry may succeed. After [`UnknownOutcome`](Self::UnknownOutcome), retry a write only if it has an
-    /// idempotency key.
+    /// Whether a retry may succeed. After [`UnknownOutcome`](Self::UnknownOutcome), retry a write
+    /// only if it has an idempotency key.
     pub fn is_worth_a_retry(self) -> bool {
         match self {
             Self::LeaderAddressUnknown => false,
@@ -180,8 +182,8 @@ pub struct Problem {
     /// For `revision-mismatch`: the revision of the key; 0 if it does not exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// For `stale-token`: the newest token that the key or lease has seen, or may have seen. For `unknown-token`: the
-    /// newest token that was granted.
+    /// For `stale-token`: the newest token that the key or lease has seen, or may have seen. For
+    /// `unknown-token`: the newest token that was granted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest_token: Option<u64>,
     /// For `lease-held`: the owner of the lease.

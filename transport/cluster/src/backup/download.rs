@@ -1,6 +1,7 @@
 //! Checks a backup while it arrives, and writes it.
 //!
-//! A piece is written only after its complete lines were checked. So a stream gets the last line only if the checksum in it is right.
+//! A piece is written only after its complete lines were checked. So a stream gets the last line
+//! only if the checksum in it is right.
 
 use std::io::{self, BufRead, Read};
 use std::thread;
@@ -31,7 +32,8 @@ pub(super) enum DownloadError {
     Write(io::Error),
 }
 
-/// Runs blocking work so that the caller can stop waiting for it. The end of a runtime would wait for `spawn_blocking`.
+/// Runs blocking work so that the caller can stop waiting for it. The end of a runtime would wait
+/// for `spawn_blocking`.
 pub(super) async fn detached<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<T> {

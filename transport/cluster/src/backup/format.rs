@@ -9,7 +9,8 @@
 //!
 //! The last line has the BLAKE3 hash of all lines before it, so a file without it is incomplete.
 //!
-//! If no leader has confirmed the state, the first line also has `"stale":{"max_age_ms":1500}`. Readers ignore fields that they do not know.
+//! If no leader has confirmed the state, the first line also has `"stale":{"max_age_ms":1500}`.
+//! Readers ignore fields that they do not know.
 
 use std::io::{self, BufRead};
 use std::{fmt, iter};
@@ -55,7 +56,8 @@ pub(crate) struct Header {
 /// How far a backup may be behind its cluster.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) struct Stale {
-    /// The backup has every write that was acknowledged this long before it began. `None` if unknown.
+    /// The backup has every write that was acknowledged this long before it began. `None` if
+    /// unknown.
     pub(crate) max_age_ms: Option<u64>,
 }
 

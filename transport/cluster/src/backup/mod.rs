@@ -1,4 +1,5 @@
-//! `quorate backup` and `quorate restore`: saves the keys and counters of a running cluster, and begins a new cluster with them.
+//! `quorate backup` and `quorate restore`: saves the keys and counters of a running cluster, and
+//! begins a new cluster with them.
 
 mod download;
 pub(crate) mod format;

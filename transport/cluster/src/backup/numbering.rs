@@ -1,12 +1,14 @@
 //! Where the revisions and fencing tokens of a restored cluster continue.
 //!
-//! The old cluster went on after the backup, and so did every cluster that was restored before. The file cannot tell how far. But a
-//! cluster uses fewer than a million numbers per second, so the calendar time in microseconds is beyond all of them. Nothing is added
-//! to the time: a later restore would fall behind a cluster whose numbers are ahead of the clock.
+//! The old cluster went on after the backup, and so did every cluster that was restored before. The
+//! file cannot tell how far. But a cluster uses fewer than a million numbers per second, so the
+//! calendar time in microseconds is beyond all of them. Nothing is added to the time: a later
+//! restore would fall behind a cluster whose numbers are ahead of the clock.
 
 use std::time::SystemTime;
 
-/// The largest start. It leaves 7 × 10¹² numbers below 2⁵³, up to which JavaScript reads them exactly.
+/// The largest start. It leaves 7 × 10¹² numbers below 2⁵³, up to which JavaScript reads them
+/// exactly.
 pub(crate) const MAX_START: u64 = 9_000_000_000_000_000;
 
 #[derive(Debug, Eq, PartialEq, thiserror::Error)]
@@ -23,7 +25,8 @@ pub(super) enum NumberingError {
     TooLarge { start: u64 },
 }
 
-/// The number after which the new cluster continues. `newest` is the largest one in the backup, and `after` the option `--after`.
+/// The number after which the new cluster continues. `newest` is the largest one in the backup, and
+/// `after` the option `--after`.
 pub(super) fn start(
     newest: u64,
     now: SystemTime,

@@ -21,7 +21,8 @@ pub async fn save(args: BackupArgs) -> ExitCode {
     }
 }
 
-/// The signals are caught before the unfinished file exists. After a signal, the drop of [`run`] removes that file.
+/// The signals are caught before the unfinished file exists. After a signal, the drop of [`run`]
+/// removes that file.
 async fn until_signal(args: &BackupArgs) -> Result<(), BackupError> {
     let interrupts = Interrupts::new();
     let mut interrupts = interrupts.map_err(|error| BackupError::write(&args.file, error))?;

@@ -18,7 +18,8 @@ pub(super) struct Source {
     pub(super) body: Incoming,
     /// `None` if the backup is current.
     pub(super) stale: Option<Stale>,
-    /// The entries at the end of the node's log that a stale backup lacks. They may have been acknowledged.
+    /// The entries at the end of the node's log that a stale backup lacks. They may have been
+    /// acknowledged.
     pub(super) unapplied: u64,
 }
 

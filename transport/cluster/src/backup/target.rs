@@ -129,7 +129,8 @@ fn directory_of(path: &Path) -> &Path {
     parent.unwrap_or_else(|| Path::new("."))
 }
 
-/// Whether the path is a link to standard output. It may be a socket, or the pipe of another user, which cannot be opened again.
+/// Whether the path is a link to standard output. It may be a socket, or the pipe of another user,
+/// which cannot be opened again.
 #[cfg(unix)]
 fn is_stdout(path: &Path) -> bool {
     use std::os::fd::AsFd;

@@ -1,7 +1,7 @@
 //! Says where an anomaly comes from, and which settings of PostgreSQL and MySQL prevent it.
 //!
-//! The sources are "Transaction Isolation" and "Asynchronous Commit" in the manual of PostgreSQL, and "Consistent Nonlocking Reads" in
-//! that of MySQL. MySQL means InnoDB.
+//! The sources are "Transaction Isolation" and "Asynchronous Commit" in the manual of PostgreSQL,
+//! and "Consistent Nonlocking Reads" in that of MySQL. MySQL means InnoDB.
 
 use std::collections::HashSet;
 
@@ -53,7 +53,8 @@ const WRITE_SKEW: &str = "\
 Snapshot isolation allows this, and so does REPEATABLE READ in PostgreSQL and MySQL.
 SERIALIZABLE prevents it in both, if all transactions use that level and run on the primary.";
 
-/// Returns advice on an anomaly, a sentence per line. `broken` is a weakest level that the anomaly breaks.
+/// Returns advice on an anomaly, a sentence per line. `broken` is a weakest level that the anomaly
+/// breaks.
 pub(super) fn advice(
     anomaly: &Anomaly,
     broken: Promise,
@@ -81,8 +82,9 @@ pub(super) fn advice(
     advice.join("\n")
 }
 
-/// Whether a cycle shows a transaction that began on a state older than its call. One server that loses no commit never does that,
-/// whatever its isolation. A write that is missed in any other way may have been concurrent.
+/// Whether a cycle shows a transaction that began on a state older than its call. One server that
+/// loses no commit never does that, whatever its isolation. A write that is missed in any other way
+/// may have been concurrent.
 fn begins_in_the_past(case: &Proof) -> bool {
     let Proof::Cycle(cycle) = case else {
         return false;
@@ -134,7 +136,8 @@ fn on_unwritten(history: &Transactions, options: &Options) -> String {
     }
 }
 
-/// Returns what follows the name of an option to give it this value in a shell; `None` if the value cannot be typed.
+/// Returns what follows the name of an option to give it this value in a shell; `None` if the value
+/// cannot be typed.
 fn argument(value: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(value).ok()?;
     if text.len() > 80 || text.contains(|one: char| one.is_control() || one == '\'') {

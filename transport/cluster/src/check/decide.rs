@@ -31,7 +31,8 @@ pub(super) enum Undecided {
 }
 
 impl Limits {
-    /// Checks a history. Shrinks a violation as far as the time allows, and shows it to `before_shrinking` first.
+    /// Checks a history. Shrinks a violation as far as the time allows, and shows it to
+    /// `before_shrinking` first.
     pub(super) fn decide<M: Model>(
         self,
         model: &M,
@@ -68,8 +69,8 @@ impl Limits {
                 .max(MIN_SHRINK_TIME)
                 .min(self.left() / 2);
             let found = Instant::now();
-            // Each attempt starts again with twice the steps, and takes about as long as all attempts before it. So
-            // the last one must start in the first half of the time.
+            // Each attempt starts again with twice the steps, and takes about as long as all
+            // attempts before it. So the last one must start in the first half of the time.
             let mut fuel = SLICE;
             while found.elapsed() < most / 2
                 && !violation.shrink(model, history, &mut Fuel::new(fuel))

@@ -18,8 +18,8 @@ pub(super) struct Example<'a> {
     pub(super) advice: String,
 }
 
-/// Returns a proof for each of the weakest broken levels, and an example of each other kind of anomaly. Those that break the expected
-/// level come first, and simple ones before long ones.
+/// Returns a proof for each of the weakest broken levels, and an example of each other kind of
+/// anomaly. Those that break the expected level come first, and simple ones before long ones.
 pub(super) fn examples<'a>(
     expected: Promise,
     file: &ElleFile,

@@ -132,7 +132,8 @@ fn indented(text: &str) -> String {
     text.lines().map(indent).collect()
 }
 
-/// Counts the anomalies by kind. If the expected level allows them all, says how to make the check fail.
+/// Counts the anomalies by kind. If the expected level allows them all, says how to make the check
+/// fail.
 fn summary(expected: Promise, diagnosis: &Diagnosis, examples: &[Example<'_>]) -> String {
     if examples.is_empty() {
         return "\n  No anomaly was found.\n".to_owned();

@@ -24,13 +24,15 @@ const MARGIN: f64 = 220.0;
 const MOST_CYCLES: usize = 4;
 const MOST_EDGES: usize = 16;
 
-/// Returns a page with the report, and drawings of the cycles: an arrow leads to the transaction that comes later.
+/// Returns a page with the report, and drawings of the cycles: an arrow leads to the transaction
+/// that comes later.
 pub(super) fn page(title: &str, report: &str, examples: &[Example<'_>]) -> String {
     let mut body = String::new();
     for example in examples {
         let _ = writeln!(body, "<h2>{}</h2>", escaped(&example.heading));
         let names = example.anomaly.transactions();
-        // Of a longer proof, the text tells only the beginning, and a few cycles out of context would mislead.
+        // Of a longer proof, the text tells only the beginning, and a few cycles out of context
+        // would mislead.
         if example.anomaly.proof.cases().count() <= MOST_CYCLES {
             for case in example.anomaly.proof.cases() {
                 if let Proof::Cycle(cycle) = case

@@ -11,8 +11,9 @@ use super::source::is_stdin;
 /// The bytes of the shortest line with a record: `r 1 1`.
 const SHORTEST: u64 = 6;
 
-/// Whether more than `limit` lines of a file begin a record. Only a regular file can be read twice, so any other passes, and so
-/// does a file with several records in a line. Their readers stop at the same limit.
+/// Whether more than `limit` lines of a file begin a record. Only a regular file can be read twice,
+/// so any other passes, and so does a file with several records in a line. Their readers stop at
+/// the same limit.
 pub(super) fn exceeds(path: &Path, format: Format, limit: usize) -> io::Result<bool> {
     let is_large = |file: fs::Metadata| file.is_file() && file.len() / SHORTEST >= limit as u64;
     if is_stdin(path) || !fs::metadata(path).is_ok_and(is_large) {

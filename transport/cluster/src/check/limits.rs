@@ -46,15 +46,16 @@ impl Limits {
         self.memory_mib.unwrap_or(SEARCH_MIB)
     }
 
-    /// The memory for a search that starts now. It is two thirds of what the history has left of `--memory`, because a table
-    /// that grows exists twice for a moment.
+    /// The memory for a search that starts now. It is two thirds of what the history has left of
+    /// `--memory`, because a table that grows exists twice for a moment.
     pub(super) fn search_bytes(self) -> u64 {
         let Some(mib) = self.memory_mib else {
             return SEARCH_MIB << 20;
         };
         let limit = mib.saturating_mul(1 << 20);
         let history = resident_bytes().saturating_sub(self.resident);
-        // The history is only measured, and other threads of a program that calls `run` count as well.
+        // The history is only measured, and other threads of a program that calls `run` count as
+        // well.
         (limit.saturating_sub(history) / 3 * 2).max(limit / 8)
     }
 
@@ -109,7 +110,8 @@ pub(super) fn container_bytes() -> Option<u64> {
     smallest_limit(&groups, Path::new("/sys/fs/cgroup"))
 }
 
-/// The smallest memory limit of these control groups and of the groups above them, in version 1 or 2.
+/// The smallest memory limit of these control groups and of the groups above them, in version 1
+/// or 2.
 fn smallest_limit(groups: &str, root: &Path) -> Option<u64> {
     let limits = groups.lines().filter_map(|line| {
         let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;

@@ -1,5 +1,5 @@
-//! `quorate check`: checks whether a recorded history is linearizable, or which isolation its transactions keep, and shows where it
-//! breaks its promise.
+//! `quorate check`: checks whether a recorded history is linearizable, or which isolation its
+//! transactions keep, and shows where it breaks its promise.
 
 mod advice;
 mod bar;

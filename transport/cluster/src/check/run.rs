@@ -34,7 +34,8 @@ pub(super) enum Checked {
 }
 
 impl Checked {
-    /// The exit code for all files: that of the worst result. A violation is worse than a file without a verdict.
+    /// The exit code for all files: that of the worst result. A violation is worse than a file
+    /// without a verdict.
     fn exit_code(all: &[Self]) -> u8 {
         let any = |checked| all.contains(&checked);
         if any(Self::Violated) {
@@ -80,11 +81,12 @@ impl CheckError {
     }
 }
 
-/// Checks every file and prints the result of each. Returns exit code 0 if all are linearizable or keep what is expected, 1 if one
-/// does not, 2 if one cannot be read or holds nothing to check, 3 if one cannot be decided within its time and memory.
+/// Checks every file and prints the result of each. Returns exit code 0 if all are linearizable or
+/// keep what is expected, 1 if one does not, 2 if one cannot be read or holds nothing to check, 3
+/// if one cannot be decided within its time and memory.
 ///
-/// The check runs on the calling thread, and the limits apply to the search. Only the `quorate` command also gives up a file
-/// that exceeds them while it is read.
+/// The check runs on the calling thread, and the limits apply to the search. Only the `quorate`
+/// command also gives up a file that exceeds them while it is read.
 pub fn run(args: CheckArgs) -> ExitCode {
     run_any(args.into())
 }
@@ -156,10 +158,12 @@ impl Answer {
     }
 }
 
-/// Takes a verdict as soon as it is known, with the report to print if the remaining work exceeds a limit.
+/// Takes a verdict as soon as it is known, with the report to print if the remaining work exceeds a
+/// limit.
 pub(super) type Found<'a> = &'a dyn Fn(Checked, Report);
 
-/// Checks a file in this process. `fallback` gets the answer that counts if the process ends before the check does.
+/// Checks a file in this process. `fallback` gets the answer that counts if the process ends before
+/// the check does.
 pub(super) fn answer(args: &CheckOptions, path: &Path, fallback: &dyn Fn(Answer)) -> Answer {
     let found = |checked, mut report: Report| {
         let rest = if args.html.is_some() {

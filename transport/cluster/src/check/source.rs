@@ -19,7 +19,8 @@ pub(super) fn is_stdin(path: &Path) -> bool {
 
 /// Returns a reader at the beginning of the history, and its length in bytes: 0 for a pipe.
 ///
-/// The first read of a pipe is as long as that of a file, so that the format can be detected from it.
+/// The first read of a pipe is as long as that of a file, so that the format can be detected from
+/// it.
 pub(super) fn open(path: &Path) -> io::Result<(Box<dyn Read + Send>, u64)> {
     let mut last_pipe = LAST_PIPE.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some((_, kept)) = last_pipe.as_ref().filter(|(last, _)| last == path) {

@@ -72,7 +72,8 @@ pub(super) fn check(
     if checked != Checked::Undecided {
         decided(checked == Checked::Holds);
     }
-    // The count begins with a step that cannot be stopped, so it gets only the first half of the time.
+    // The count begins with a step that cannot be stopped, so it gets only the first half of the
+    // time.
     let is_early = || limits.opened.elapsed() < limits.left();
     let tallies = diagnosis.count_packed_anomalies(history, &packed, &options, is_early);
     let proofs = diagnosis.broken().into_iter().map(|(_, anomaly)| anomaly);
@@ -108,7 +109,8 @@ fn located(error: Unusable, file: &ElleFile) -> CheckError {
     CheckError::Unusable(error, places)
 }
 
-/// Reads transactions in the named format, or detects the format. JSON and EDN leave the actions in `packed`.
+/// Reads transactions in the named format, or detects the format. JSON and EDN leave the actions in
+/// `packed`.
 pub(super) fn read(
     path: &Path,
     named: Option<AnyFormat>,

@@ -1,9 +1,10 @@
 //! Checks files in a second process, so that no file exceeds its limits or ends the command.
 //!
-//! A process cannot survive an allocation that fails, and cannot take memory back from a thread. So the command starts itself
-//! again as a *worker*, with the same arguments and the same stdin. The worker checks one file after the other and sends each
-//! result through a pipe. Its *watchdog* thread ends it when a file exceeds a limit, or when the command is gone. Whenever a
-//! worker ends, the command starts another one for the remaining files.
+//! A process cannot survive an allocation that fails, and cannot take memory back from a thread. So
+//! the command starts itself again as a *worker*, with the same arguments and the same stdin. The
+//! worker checks one file after the other and sends each result through a pipe. Its *watchdog*
+//! thread ends it when a file exceeds a limit, or when the command is gone. Whenever a worker ends,
+//! the command starts another one for the remaining files.
 
 use std::io::{self, BufRead, BufReader, IsTerminal, PipeReader, Write as _};
 use std::path::Path;
@@ -26,9 +27,11 @@ const TICK: Duration = Duration::from_millis(2);
 const TICKS_PER_HEARTBEAT: u32 = 50;
 /// A search that stops in time may finish its report this long after `--seconds`.
 const GRACE: Duration = Duration::from_millis(500);
-/// The worker may always grow by this much. A `--memory` that leaves less applies in full only to the search.
+/// The worker may always grow by this much. A `--memory` that leaves less applies in full only to
+/// the search.
 const MIN_GROWTH_BYTES: u64 = 32 << 20;
-/// A worker that has grown by this much ends after its file, so that the next file has all the memory.
+/// A worker that has grown by this much ends after its file, so that the next file has all the
+/// memory.
 const RETIRE_BYTES: u64 = 16 << 20;
 
 /// A line from the worker to the command.
@@ -67,7 +70,8 @@ impl Exceeded {
     }
 }
 
-/// Like [`run`](super::run()), with limits for the whole process. Only for the `main` of `quorate`: it starts the program again.
+/// Like [`run`](super::run()), with limits for the whole process. Only for the `main` of `quorate`:
+/// it starts the program again.
 #[doc(hidden)]
 pub fn run_in_workers(args: &CheckOptions) -> ExitCode {
     if let Some(skip) = env::var(SKIP).ok().and_then(|skip| skip.parse().ok()) {
@@ -148,7 +152,8 @@ impl Worker {
                     self.has_answered = true;
                     return Next::Answer(answer, self);
                 }
-                // Any other line is from stderr. What Rust prints before it aborts is replaced with our own message.
+                // Any other line is from stderr. What Rust prints before it aborts is replaced with
+                // our own message.
                 Err(_) => {
                     is_out_of_memory |= line.starts_with(b"memory allocation of");
                     if !is_out_of_memory && !line.trim_ascii().is_empty() {
@@ -167,7 +172,8 @@ impl Worker {
     }
 }
 
-/// The file that the worker checks, and when it was opened. The watchdog may answer for the file only while it is set.
+/// The file that the worker checks, and when it was opened. The watchdog may answer for the file
+/// only while it is set.
 type Current<'a> = Mutex<Option<(&'a Path, Instant)>>;
 
 /// Checks the files after the first `skip`, and ends the process.
@@ -176,7 +182,8 @@ fn work(args: &CheckOptions, skip: usize) -> ! {
     let current = Current::default();
     let lock = || current.lock().unwrap_or_else(PoisonError::into_inner);
     let fallback = |answer| {
-        // The lock keeps this line from following the watchdog's, where it would count for the next file.
+        // The lock keeps this line from following the watchdog's, where it would count for the next
+        // file.
         let _current = lock();
         send(&Message::Fallback(answer));
     };
@@ -218,7 +225,8 @@ fn prepare_to_die() {
     }
 }
 
-/// Ends the process when the current file exceeds a limit, or the command is gone. `--memory` counts as at least `least` bytes.
+/// Ends the process when the current file exceeds a limit, or the command is gone. `--memory`
+/// counts as at least `least` bytes.
 fn watch(args: &CheckOptions, least: u64, current: &Current<'_>) {
     let time = Duration::from_secs(args.seconds).saturating_add(GRACE);
     let container = container_bytes();

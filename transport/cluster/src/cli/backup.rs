@@ -8,8 +8,8 @@ use crate::client::normalize;
 
 /// Save all keys and counters of a running cluster in a file.
 ///
-/// The file has the state at one moment, while clients go on writing. It has no leases and no idempotency keys. Each line is JSON.
-/// Only you can read the file.
+/// The file has the state at one moment, while clients go on writing. It has no leases and no
+/// idempotency keys. Each line is JSON. Only you can read the file.
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "backup",
@@ -21,12 +21,13 @@ use crate::client::normalize;
 )]
 #[non_exhaustive]
 pub struct BackupArgs {
-    /// The file to write, or - for standard output. An existing file, also behind a link, is replaced when the backup is complete and
-    /// checked. A pipe or a device gets the backup as it arrives, and the summary then goes to stderr.
+    /// The file to write, or - for standard output. An existing file, also behind a link, is
+    /// replaced when the backup is complete and checked. A pipe or a device gets the backup as it
+    /// arrives, and the summary then goes to stderr.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// The HTTP address of any member: HOST:PORT, or a URL with http:// or https://. With several, separated by commas, the command
-    /// works while one of them is down.
+    /// The HTTP address of any member: HOST:PORT, or a URL with http:// or https://. With several,
+    /// separated by commas, the command works while one of them is down.
     #[arg(
         long = "server",
         value_name = "ADDR",
@@ -39,23 +40,27 @@ pub struct BackupArgs {
     pub servers: Vec<String>,
     #[command(flatten)]
     pub(crate) client: ClientArgs,
-    /// How long to retry until a current backup begins, and how long it may then stand still, in seconds. Without this option, the
-    /// command ends after 2 s if no address has ever accepted a connection.
+    /// How long to retry until a current backup begins, and how long it may then stand still, in
+    /// seconds. Without this option, the command ends after 2 s if no address has ever accepted a
+    /// connection.
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub timeout: u64,
-    /// If no leader confirms a backup within --timeout, save the newest state that a node of --server has. It may lack acknowledged
-    /// writes. The output says how old it may be, and so does the file if the node's version knows this option.
+    /// If no leader confirms a backup within --timeout, save the newest state that a node of
+    /// --server has. It may lack acknowledged writes. The output says how old it may be, and so
+    /// does the file if the node's version knows this option.
     #[arg(long)]
     pub allow_stale: bool,
 }
 
 /// Begin a new cluster with a backup.
 ///
-/// Makes the data directory of its first node. Start this node with `quorate serve`, and let the others join it with --join, empty
-/// directories and the same --cluster. Restore a backup only once for each cluster: two nodes with the same backup are two clusters.
+/// Makes the data directory of its first node. Start this node with `quorate serve`, and let the
+/// others join it with --join, empty directories and the same --cluster. Restore a backup only once
+/// for each cluster: two nodes with the same backup are two clusters.
 ///
-/// Nobody holds a lease in the new cluster. Its revisions and fencing tokens continue at the calendar time in microseconds. So with a
-/// correct clock, they are larger than all of the old cluster, and of earlier restores.
+/// Nobody holds a lease in the new cluster. Its revisions and fencing tokens continue at the
+/// calendar time in microseconds. So with a correct clock, they are larger than all of the old
+/// cluster, and of earlier restores.
 ///
 /// If a signal ends the restore, no node starts on the directory. Run the restore again.
 #[derive(Clone, Debug, Parser)]
@@ -76,18 +81,20 @@ pub struct RestoreArgs {
     /// The --id of the first node.
     #[arg(long, value_name = "N")]
     pub id: u64,
-    /// The data directory of this node. It may exist, but must not have the data of a node. If root restores, the files get the owner
-    /// of the directory.
+    /// The data directory of this node. It may exist, but must not have the data of a node. If root
+    /// restores, the files get the owner of the directory.
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
-    /// The name of the new cluster, for --cluster of all its nodes. Default: the old name with a random suffix.
+    /// The name of the new cluster, for --cluster of all its nodes. Default: the old name with a
+    /// random suffix.
     ///
-    /// Do not reuse the old name while a node of the old cluster runs, or may be started again: it could take over nodes of the new
-    /// cluster. With TLS, the nodes need certificates with the new name.
+    /// Do not reuse the old name while a node of the old cluster runs, or may be started again: it
+    /// could take over nodes of the new cluster. With TLS, the nodes need certificates with the new
+    /// name.
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
-    /// Continue the revisions and fencing tokens above this number, if the clock is behind it. If it is ahead of the clock, later
-    /// restores need a larger one.
+    /// Continue the revisions and fencing tokens above this number, if the clock is behind it. If
+    /// it is ahead of the clock, later restores need a larger one.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=MAX_START))]
     pub after: Option<u64>,
 }

@@ -9,13 +9,15 @@ use quorate_consistency::isolation::Promise;
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub struct CheckOptions {
-    /// The kind of the recorded object, to check whether it is linearizable. Without it, the files hold transactions, and the
-    /// command says which isolation the database kept.
+    /// The kind of the recorded object, to check whether it is linearizable. Without it, the files
+    /// hold transactions, and the command says which isolation the database kept.
     #[arg(long, value_enum)]
     pub model: Option<Model>,
-    /// What the transactions must keep, such as snapshot-isolation, serializable, causal or strict-serializable. The names of
-    /// Elle work, too. Put strong-session- before a level to demand the order of each process, or strong- to demand the order in
-    /// real time. REPEATABLE READ is snapshot-isolation in PostgreSQL, and read-committed in MySQL. The default allows lost updates.
+    /// What the transactions must keep, such as snapshot-isolation, serializable, causal or
+    /// strict-serializable. The names of Elle work, too. Put strong-session- before a level to
+    /// demand the order of each process, or strong- to demand the order in real time. REPEATABLE
+    /// READ is snapshot-isolation in PostgreSQL, and read-committed in MySQL. The default allows
+    /// lost updates.
     #[arg(
         long,
         value_name = "LEVEL",
@@ -26,20 +28,21 @@ pub struct CheckOptions {
     /// The format of the files. Detected for each file by default.
     #[arg(long, value_enum)]
     pub format: Option<AnyFormat>,
-    /// The initial value of a register, a counter, or each register of a multi-register, as the file writes it. By default
-    /// there is none. A read of nil found no value.
+    /// The initial value of a register, a counter, or each register of a multi-register, as the
+    /// file writes it. By default there is none. A read of nil found no value.
     #[arg(long, value_name = "VALUE")]
     pub initial: Option<String>,
     /// The time limit for each history, in seconds, from opening its file to the report.
     #[arg(long, value_name = "S", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub seconds: u64,
-    /// The memory limit of the process for each history, in MiB. The process may always grow by 32 MiB, so a lower limit
-    /// stops the search earlier than the process. By default, a history takes the memory that it needs, and a search at most 1024
-    /// MiB more.
+    /// The memory limit of the process for each history, in MiB. The process may always grow by 32
+    /// MiB, so a lower limit stops the search earlier than the process. By default, a history takes
+    /// the memory that it needs, and a search at most 1024 MiB more.
     #[arg(long = "memory", value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     pub memory_mib: Option<u64>,
-    /// Print a JSON object for each history, with the evidence: a valid order of the operations, or the operations that
-    /// contradict each other. Operations are numbered from 0 in the order of the file.
+    /// Print a JSON object for each history, with the evidence: a valid order of the operations, or
+    /// the operations that contradict each other. Operations are numbered from 0 in the order of
+    /// the file.
     #[arg(long)]
     pub json: bool,
     /// Draw the history and the evidence on an HTML page. Takes one history.
@@ -59,8 +62,8 @@ pub struct CheckArgs {
     /// The format of the files. Detected for each file by default.
     #[arg(long, value_enum)]
     pub format: Option<HistoryFormat>,
-    /// The initial value of a register, a counter, or each register of a multi-register, as the file writes it. By default
-    /// there is none. A read of nil found no value.
+    /// The initial value of a register, a counter, or each register of a multi-register, as the
+    /// file writes it. By default there is none. A read of nil found no value.
     #[arg(long, value_name = "VALUE")]
     pub initial: Option<String>,
     /// The time limit for each history, in seconds.
@@ -107,7 +110,8 @@ pub enum HistoryFormat {
     Json,
     /// The log of a Jepsen test, or its history.txt.
     JepsenLog,
-    /// EDN of Jepsen and Knossos, the logs of Porcupine's key-value tests, or the same events in JSON.
+    /// EDN of Jepsen and Knossos, the logs of Porcupine's key-value tests, or the same events in
+    /// JSON.
     Edn,
 }
 
@@ -120,7 +124,8 @@ pub enum AnyFormat {
     Json,
     /// The log of a Jepsen test, or its history.txt.
     JepsenLog,
-    /// EDN of Jepsen, Knossos and Elle, the logs of Porcupine's key-value tests, or the same events in JSON.
+    /// EDN of Jepsen, Knossos and Elle, the logs of Porcupine's key-value tests, or the same events
+    /// in JSON.
     Edn,
     /// Transactions of AWDIT.
     Awdit,
@@ -151,6 +156,7 @@ pub enum Model {
     PriorityQueue,
     /// A lock: acquire, release.
     Mutex,
-    /// A lease with fencing tokens, and the resource that it protects: acquire, renew, release, write, read.
+    /// A lease with fencing tokens, and the resource that it protects: acquire, renew, release,
+    /// write, read.
     Lease,
 }

@@ -10,8 +10,8 @@ use crate::client::normalize;
 #[derive(Args, Clone, Debug)]
 #[non_exhaustive]
 pub struct ConnectArgs {
-    /// The HTTP address of a member: HOST:PORT, or a URL with http:// or https://. With several, separated by commas, the command works
-    /// while one of them is down.
+    /// The HTTP address of a member: HOST:PORT, or a URL with http:// or https://. With several,
+    /// separated by commas, the command works while one of them is down.
     #[arg(
         long = "server",
         value_name = "ADDR",
@@ -25,8 +25,9 @@ pub struct ConnectArgs {
     pub servers: Vec<String>,
     #[command(flatten)]
     pub(crate) client: ClientArgs,
-    /// How long to retry until the cluster answers, in seconds. A retry never repeats a write that was done. Without this option, the
-    /// command ends after 2 s if no address has ever accepted a connection.
+    /// How long to retry until the cluster answers, in seconds. A retry never repeats a write that
+    /// was done. Without this option, the command ends after 2 s if no address has ever accepted a
+    /// connection.
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600), global = true)]
     pub timeout: u64,
     /// Print JSON.
@@ -34,8 +35,8 @@ pub struct ConnectArgs {
     pub json: bool,
 }
 
-// The options of the client beside --server and --timeout. The command must have a field `timeout` after this one, because
-// clap forgets the source of a value when it reads the value.
+// The options of the client beside --server and --timeout. The command must have a field `timeout`
+// after this one, because clap forgets the source of a value when it reads the value.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ClientArgs {
     /// A file with the token that the cluster asks for.

@@ -11,8 +11,8 @@ pub struct DemoArgs {
     /// The number of nodes. Prefer an odd number: one node more does not tolerate more failures.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=9))]
     pub nodes: u64,
-    /// The seed for the clients' operations and the attacks. The timing of real networks and disks still differs between
-    /// runs. The default is random, and printed.
+    /// The seed for the clients' operations and the attacks. The timing of real networks and disks
+    /// still differs between runs. The default is random, and printed.
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
     /// Also write the report to this file, as JSON.
@@ -27,8 +27,8 @@ pub struct DemoArgs {
 #[derive(Args, Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct PictureArgs {
-    /// Draw the run in this file, as a page for a browser: what the partition did to each consistency level, all attacks over
-    /// time, and an example of each broken promise.
+    /// Draw the run in this file, as a page for a browser: what the partition did to each
+    /// consistency level, all attacks over time, and an example of each broken promise.
     #[arg(long, value_name = "FILE", display_order = 100)]
     pub html: Option<PathBuf>,
     /// Draw the run in this file, as an SVG for a README.
@@ -36,8 +36,9 @@ pub struct PictureArgs {
     pub svg: Option<PathBuf>,
 }
 
-/// The options of `quorate holder`, which the demo starts. It prints a line of JSON for each action. It releases the lease
-/// and ends when it reads the line `release` or the end of its standard input.
+/// The options of `quorate holder`, which the demo starts. It prints a line of JSON for each
+/// action. It releases the lease and ends when it reads the line `release` or the end of its
+/// standard input.
 #[derive(Args, Clone, Debug)]
 pub struct HolderArgs {
     /// The HTTP address of each node, `host:port`.

@@ -1,7 +1,7 @@
 //! The command line as a whole.
 //!
-//! [`Command`] and [`ServeArgs`] are exhaustive, so a new variant or field would break programs that use them. The
-//! options and commands that came later are added to the parser here.
+//! [`Command`] and [`ServeArgs`] are exhaustive, so a new variant or field would break programs
+//! that use them. The options and commands that came later are added to the parser here.
 
 use std::ffi::OsString;
 

@@ -39,7 +39,8 @@ pub struct KvArgs {
 pub enum KvCommand {
     /// Print the value of a key.
     ///
-    /// A file or a pipe gets exactly the bytes of the value. On a terminal, control characters are escaped.
+    /// A file or a pipe gets exactly the bytes of the value. On a terminal, control characters are
+    /// escaped.
     #[command(after_help = "EXAMPLE: copy a file out of the cluster\n  \
         quorate kv get backup.tar > backup.tar")]
     Get {
@@ -60,7 +61,8 @@ pub enum KvCommand {
         /// The key to write.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         key: String,
-        /// The value. Without it, the value is read from standard input. A dash is a value like any other.
+        /// The value. Without it, the value is read from standard input. A dash is a value like any
+        /// other.
         #[arg(allow_negative_numbers = true)]
         value: Option<String>,
         /// Read the value from this file.
@@ -102,8 +104,9 @@ pub enum KvCommand {
     },
     /// Print each change of the keys when it happens, until Ctrl-C.
     ///
-    /// If the node stops or has no leader, the command goes on at the next one in --server. It ends if no node accepts it for --timeout.
-    /// It also ends if it has missed changes: list the keys again, and watch since then.
+    /// If the node stops or has no leader, the command goes on at the next one in --server. It ends
+    /// if no node accepts it for --timeout. It also ends if it has missed changes: list the keys
+    /// again, and watch since then.
     #[command(after_help = "EXAMPLES:\n  \
         quorate kv watch users/                      show who changes the keys that begin with users/\n  \
         quorate kv watch --since 17 --json           begin with the changes after revision 17")]
@@ -121,8 +124,8 @@ pub enum KvCommand {
 #[derive(Args, Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct LevelArgs {
-    /// How fresh the answer must be: linearizable, lease, bounded-MILLISECONDS or eventual. Without a majority of the
-    /// nodes, only eventual works.
+    /// How fresh the answer must be: linearizable, lease, bounded-MILLISECONDS or eventual. Without
+    /// a majority of the nodes, only eventual works.
     #[arg(long, value_name = "LEVEL", default_value = "linearizable")]
     pub consistency: Level,
 }
@@ -134,10 +137,12 @@ pub struct WriteArgs {
     /// Write only if the key is at this revision.
     #[arg(long, value_name = "N")]
     pub if_revision: Option<u64>,
-    /// Write only if nobody else got this lease since. Use what `quorate lease acquire` has printed.
+    /// Write only if nobody else got this lease since. Use what `quorate lease acquire` has
+    /// printed.
     #[arg(long, value_name = "NAME:TOKEN", env = "QUORATE_LEASE", hide_env_values = true, value_parser = lease)]
     pub lease: Option<Guard>,
-    /// Write at most once for this key, also if the command is repeated within 10 minutes. Default: a new key.
+    /// Write at most once for this key, also if the command is repeated within 10 minutes.
+    /// Default: a new key.
     #[arg(long, value_name = "KEY")]
     pub idempotency_key: Option<String>,
 }

@@ -9,8 +9,8 @@ use crate::service::Guard;
 
 /// Hold locks that expire.
 ///
-/// Each grant of a lease has a larger token than all before. Writes with `quorate kv put --lease NAME:TOKEN` fail after somebody
-/// else got the lease.
+/// Each grant of a lease has a larger token than all before. Writes with
+/// `quorate kv put --lease NAME:TOKEN` fail after somebody else got the lease.
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "lease",
@@ -81,17 +81,20 @@ pub enum LeaseCommand {
     },
     /// Run a command while the lease is held.
     ///
-    /// The lease is renewed until the command and all that it has started have ended, and then released. The command finds the lease in
-    /// QUORATE_LEASE, so its `quorate kv put` fails after somebody else got the lease. Signals are passed on to all its processes.
+    /// The lease is renewed until the command and all that it has started have ended, and then
+    /// released. The command finds the lease in QUORATE_LEASE, so its `quorate kv put` fails after
+    /// somebody else got the lease. Signals are passed on to all its processes.
     ///
-    /// A second process, lease-watchdog, ends these processes before the lease expires: if it cannot be renewed, or if `quorate` is killed or
-    /// stopped. They get SIGTERM, and SIGKILL a fifth of --ttl later. The lease is not renewed while the command is stopped, as after
+    /// A second process, lease-watchdog, ends these processes before the lease expires: if it
+    /// cannot be renewed, or if `quorate` is killed or stopped. They get SIGTERM, and SIGKILL a
+    /// fifth of --ttl later. The lease is not renewed while the command is stopped, as after
     /// Ctrl-Z.
     ///
-    /// The command can outlive its lease if `quorate` and lease-watchdog are both killed or stopped, if the machine is paused or sleeps,
-    /// or if the kernel cannot end a process. Processes of other users (sudo), and work that a server does for the command (ssh,
-    /// docker), cannot be ended. Processes that leave the command's process group are found only on Linux, if /proc shows
-    /// them. Only the fencing token protects data in all these cases.
+    /// The command can outlive its lease if `quorate` and lease-watchdog are both killed or
+    /// stopped, if the machine is paused or sleeps, or if the kernel cannot end a process.
+    /// Processes of other users (sudo), and work that a server does for the command (ssh, docker),
+    /// cannot be ended. Processes that leave the command's process group are found only on Linux,
+    /// if /proc shows them. Only the fencing token protects data in all these cases.
     #[command(
         after_help = "EXAMPLE: a cron job on several machines, which runs once if they start it within 5 minutes\n  \
         quorate lease run --hold 300 backup -- ./backup.sh\n\n\
@@ -127,11 +130,13 @@ pub struct AcquireArgs {
     /// Who holds the lease, for others to see. Default: the user and the machine.
     #[arg(long, value_name = "TEXT")]
     pub owner: Option<String>,
-    /// How long to wait while somebody else holds the lease or the cluster does not answer, in seconds. Waiters are served in order.
+    /// How long to wait while somebody else holds the lease or the cluster does not answer, in
+    /// seconds. Waiters are served in order.
     #[arg(long, value_name = "S", default_value_t = 0)]
     pub wait: u64,
-    /// Keep the lease for at least this long after its grant, in seconds, even if the command ends earlier. The lease then expires, at
-    /// most --ttl later. Without this option, a short command may run once on each machine.
+    /// Keep the lease for at least this long after its grant, in seconds, even if the command ends
+    /// earlier. The lease then expires, at most --ttl later. Without this option, a short command
+    /// may run once on each machine.
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=600))]
     pub hold: Option<u64>,
 }

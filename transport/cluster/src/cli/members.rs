@@ -4,7 +4,8 @@ use super::ClientArgs;
 
 /// List or change the members of a running cluster.
 ///
-/// Each command prints the members. A change is complete when the command ends with exit code 0. It can be repeated.
+/// Each command prints the members. A change is complete when the command ends with exit code 0. It
+/// can be repeated.
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "members",
@@ -20,7 +21,8 @@ pub struct MembersArgs {
     /// `None` lists the members.
     #[command(subcommand)]
     pub command: Option<MembersCommand>,
-    /// The HTTP address of any member, or of several, separated by commas: HOST:PORT, or a URL with http:// or https://.
+    /// The HTTP address of any member, or of several, separated by commas: HOST:PORT, or a URL with
+    /// http:// or https://.
     #[arg(
         long,
         value_name = "ADDR",
@@ -32,11 +34,12 @@ pub struct MembersArgs {
     pub server: String,
     #[command(flatten)]
     pub(crate) client: ClientArgs,
-    /// How long to retry until the cluster answers and the change is complete, in seconds. Without this option, the command ends after
-    /// 2 s if no address has ever accepted a connection.
+    /// How long to retry until the cluster answers and the change is complete, in seconds. Without
+    /// this option, the command ends after 2 s if no address has ever accepted a connection.
     #[arg(long, value_name = "S", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3_600), global = true)]
     pub timeout: u64,
-    /// For `recover`: the ids of the lost members, separated by commas. The recovery is refused if others do not answer.
+    /// For `recover`: the ids of the lost members, separated by commas. The recovery is refused if
+    /// others do not answer.
     #[arg(long, value_name = "ID", value_delimiter = ',', global = true)]
     pub(crate) lost: Option<Vec<u64>>,
     /// Print the members as JSON.
@@ -89,12 +92,14 @@ pub enum MembersCommand {
     },
     /// Go on with the members that answer, when a majority is lost for good.
     ///
-    /// Start all remaining nodes first. The command is refused if they are a majority, or if another one has newer data than the node at
-    /// --server, which must be one address. Without --lost, all members that do not answer count as lost. Once the node has answered, the
+    /// Start all remaining nodes first. The command is refused if they are a majority, or if
+    /// another one has newer data than the node at --server, which must be one address. Without
+    /// --lost, all members that do not answer count as lost. Once the node has answered, the
     /// command waits for the result for at least 90 s.
     ///
-    /// The revisions of lost writes are given to new ones. So watchers must list the keys again, and clients must read a key again before
-    /// they send `If-Match`. New fencing tokens are larger than all earlier ones.
+    /// The revisions of lost writes are given to new ones. So watchers must list the keys again,
+    /// and clients must read a key again before they send `If-Match`. New fencing tokens are larger
+    /// than all earlier ones.
     #[command(
         after_help = "EXAMPLE:\n  quorate members recover --server 127.0.0.1:8101 --lost 2,3 --accept-data-loss"
     )]

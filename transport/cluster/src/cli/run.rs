@@ -7,8 +7,8 @@ use crate::{backup, check, commands, demo, members, replay, serve, sim};
 
 impl Invocation {
     /// Runs the command.
-    // An async function is compiled in the crate that awaits it, with all generic code that it uses. In `main.rs`, this
-    // function would compile much of the library a second time.
+    // An async function is compiled in the crate that awaits it, with all generic code that it
+    // uses. In `main.rs`, this function would compile much of the library a second time.
     pub fn run(self) -> ExitCode {
         let runtime = match tokio::runtime::Builder::new_multi_thread()
             .enable_all()

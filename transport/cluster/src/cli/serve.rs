@@ -16,22 +16,23 @@ pub struct ServeArgs {
     /// The address to listen on for the other nodes.
     #[arg(long, value_name = "ADDR")]
     pub listen: SocketAddr,
-    /// Another node that founds the cluster: its number, its --listen address as this node reaches it, and its --http address
-    /// as clients reach it. Repeat the option for each other founder, with the same numbers on all of them and at every start.
-    /// Without HTTP_ADDR, clients may get status 503 instead of a redirect to that node. Without --peer and --join, this node
-    /// founds a cluster alone, which others can join later.
+    /// Another node that founds the cluster: its number, its --listen address as this node reaches
+    /// it, and its --http address as clients reach it. Repeat the option for each other founder,
+    /// with the same numbers on all of them and at every start. Without HTTP_ADDR, clients may get
+    /// status 503 instead of a redirect to that node. Without --peer and --join, this node founds a
+    /// cluster alone, which others can join later.
     #[arg(long = "peer", value_name = "ID=ADDR[,HTTP_ADDR]")]
     pub peers: Vec<Peer>,
     /// The address to listen on for clients.
     #[arg(long, value_name = "ADDR")]
     pub http: SocketAddr,
-    /// The cluster's name, the same on all nodes. Nodes refuse connections from clusters with another name. Without this
-    /// option, a directory with data keeps its name.
+    /// The cluster's name, the same on all nodes. Nodes refuse connections from clusters with
+    /// another name. Without this option, a directory with data keeps its name.
     #[arg(long, value_name = "NAME", default_value = "quorate")]
     pub cluster: String,
-    /// This node's certificate in PEM, for mutual TLS between the nodes. Its DNS name is node-ID.CLUSTER, for example
-    /// node-1.prod.example with --id 1 and --cluster prod.example. Use certificates on all nodes or on none. SIGHUP reloads
-    /// the three files.
+    /// This node's certificate in PEM, for mutual TLS between the nodes. Its DNS name is
+    /// node-ID.CLUSTER, for example node-1.prod.example with --id 1 and --cluster prod.example. Use
+    /// certificates on all nodes or on none. SIGHUP reloads the three files.
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
     pub tls_cert: Option<PathBuf>,
     /// The private key of --tls-cert, in PEM.
@@ -46,15 +47,16 @@ pub struct ServeArgs {
     /// The longest time to answer a request, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(10..=600_000))]
     pub request_timeout_ms: u64,
-    /// The election timeout in milliseconds, the same on all nodes. A node that hears no leader for one to two election
-    /// timeouts stands for election.
+    /// The election timeout in milliseconds, the same on all nodes. A node that hears no leader for
+    /// one to two election timeouts stands for election.
     #[arg(long, value_name = "MS", default_value_t = 500, value_parser = clap::value_parser!(u64).range(20..=60_000))]
     pub election_timeout_ms: u64,
     /// The number of log entries between two snapshots.
     #[arg(long, value_name = "N", default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_every: u64,
-    /// Keep the last calls of the Raft machine in this many MiB of memory. If the node fails, it writes them to
-    /// `raft.flight` in the data directory, for `quorate replay`. 0 disables the recorder.
+    /// Keep the last calls of the Raft machine in this many MiB of memory. If the node fails, it
+    /// writes them to `raft.flight` in the data directory, for `quorate replay`. 0 disables the
+    /// recorder.
     #[arg(long, value_name = "MIB", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=4_096))]
     pub flight_recorder: u64,
 }
@@ -63,55 +65,65 @@ pub struct ServeArgs {
 #[derive(Args, Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct MemberArgs {
-    /// Join a running cluster through this HTTP address of any member: HOST:PORT or a URL, or several, separated by commas. With
-    /// --http-cert, HOST:PORT means HTTPS. The node becomes a voter when it has caught up. Only the first start needs an answer: a
-    /// data directory that belongs to a member does not join again. Without an answer in 60 s, the node exits with code 6.
+    /// Join a running cluster through this HTTP address of any member: HOST:PORT or a URL, or
+    /// several, separated by commas. With --http-cert, HOST:PORT means HTTPS. The node becomes a
+    /// voter when it has caught up. Only the first start needs an answer: a data directory that
+    /// belongs to a member does not join again. Without an answer in 60 s, the node exits with
+    /// code 6.
     #[arg(long, value_name = "ADDR", conflicts_with = "peers")]
     pub join: Option<String>,
-    /// The address at which the other nodes reach this one. Required if --listen is 0.0.0.0 and the others do not name this
-    /// node with --peer. Default: the address of --listen.
+    /// The address at which the other nodes reach this one. Required if --listen is 0.0.0.0 and the
+    /// others do not name this node with --peer. Default: the address of --listen.
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise: Option<String>,
-    /// The address at which clients reach this node, for redirects. Behind a proxy, use its URL, such as
-    /// `https://api.example.com`. Overrides HTTP_ADDR in --peer. Default: the address of --http, or its port on the host of
-    /// --advertise.
+    /// The address at which clients reach this node, for redirects. Behind a proxy, use its URL,
+    /// such as `https://api.example.com`. Overrides HTTP_ADDR in --peer. Default: the address of
+    /// --http, or its port on the host of --advertise.
     #[arg(long, value_name = "HOST:PORT|URL")]
     pub advertise_http: Option<String>,
-    /// The certificate for clients in PEM, followed by intermediate ones. With it, --http speaks only HTTPS (TLS 1.3). It must name the
-    /// host at which clients reach this node: see --advertise-http. SIGHUP reloads it.
+    /// The certificate for clients in PEM, followed by intermediate ones. With it, --http speaks
+    /// only HTTPS (TLS 1.3). It must name the host at which clients reach this node: see
+    /// --advertise-http. SIGHUP reloads it.
     #[arg(long, value_name = "FILE", requires = "http_key")]
     pub http_cert: Option<PathBuf>,
     /// The private key of --http-cert, in PEM.
     #[arg(long, value_name = "FILE", requires = "http_cert")]
     pub http_key: Option<PathBuf>,
-    /// The certificate authorities that --join trusts for HTTPS, in PEM, beside those of the system.
+    /// The certificate authorities that --join trusts for HTTPS, in PEM, beside those of the
+    /// system.
     #[arg(long, value_name = "FILE")]
     pub http_ca: Option<PathBuf>,
-    /// A file with the token that clients need for data, status and metrics, the same on all nodes. Clients send it as
-    /// `Authorization: Bearer TOKEN`. SIGHUP reloads it. Default: no token is needed.
+    /// A file with the token that clients need for data, status and metrics, the same on all nodes.
+    /// Clients send it as `Authorization: Bearer TOKEN`. SIGHUP reloads it. Default: no token is
+    /// needed.
     #[arg(long, value_name = "FILE")]
     pub data_token_file: Option<PathBuf>,
-    /// A file with the token for backups, recovery, faults and changes of the members, the same on all nodes. It also works for
-    /// data, and --join sends it. SIGHUP reloads it. Default: the token of --data-token-file.
+    /// A file with the token for backups, recovery, faults and changes of the members, the same on
+    /// all nodes. It also works for data, and --join sends it. SIGHUP reloads it. Default: the
+    /// token of --data-token-file.
     #[arg(long, value_name = "FILE")]
     pub admin_token_file: Option<PathBuf>,
-    /// By how many percent the clock rate of each node may be wrong. If one is further off, reads with `consistency=lease` may be
-    /// stale. NTP clients may change the rate by up to 8 % to correct the time. Default: 10.
+    /// By how many percent the clock rate of each node may be wrong. If one is further off, reads
+    /// with `consistency=lease` may be stale. NTP clients may change the rate by up to 8 % to
+    /// correct the time. Default: 10.
     ///
-    /// No setting helps if the host pauses the virtual machine of the leader, because its clocks stand still: such reads may be stale
-    /// for up to an election timeout after the pause.
+    /// No setting helps if the host pauses the virtual machine of the leader, because its clocks
+    /// stand still: such reads may be stale for up to an election timeout after the pause.
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(..=50))]
     pub clock_drift: Option<u8>,
     /// The maximum size of all keys, counters and values in MiB. At first 512.
     ///
-    /// The limits are those of the cluster, and the leader sets them, so give all nodes the same. During an upgrade, they change when
-    /// all members have started with a version that has this option. Without it, the cluster keeps its limit.
+    /// The limits are those of the cluster, and the leader sets them, so give all nodes the same.
+    /// During an upgrade, they change when all members have started with a version that has this
+    /// option. Without it, the cluster keeps its limit.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=131_072))]
     pub max_data: Option<u64>,
-    /// The maximum number of leases that are held at the same time. At first 100,000. See --max-data.
+    /// The maximum number of leases that are held at the same time. At first 100,000. See
+    /// --max-data.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=4_000_000))]
     pub max_leases: Option<u32>,
-    /// The maximum number of idempotency keys whose response is stored. At first 1,000,000. See --max-data.
+    /// The maximum number of idempotency keys whose response is stored. At first 1,000,000. See
+    /// --max-data.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=8_000_000))]
     pub max_idempotency_keys: Option<u32>,
     /// The format of the log lines on stderr, and of the line "ready" on stdout. Default: text.

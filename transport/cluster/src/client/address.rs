@@ -1,12 +1,14 @@
 //! The addresses of nodes, as users write them and as nodes tell them.
 //!
-//! The normal form is `host:port` for plain HTTP without a path, and otherwise `scheme://host:port/path` without a final slash.
+//! The normal form is `host:port` for plain HTTP without a path, and otherwise
+//! `scheme://host:port/path` without a final slash.
 
 use std::net::Ipv6Addr;
 
 use hyper::Uri;
 
-/// Returns the normal form of an address, or what is wrong with it. A final `/v1` is dropped, because each route begins with it.
+/// Returns the normal form of an address, or what is wrong with it. A final `/v1` is dropped,
+/// because each route begins with it.
 pub(crate) fn normalize(text: &str) -> Result<String, &'static str> {
     let text = text.trim().trim_end_matches('/');
     parse(text.trim_end_matches("/v1"))

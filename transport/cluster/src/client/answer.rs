@@ -37,7 +37,8 @@ impl Answer {
 
     /// Whether a node has read its state, and has not found the key or the lease.
     ///
-    /// An unknown route has the same status and the same kind of problem. Only the answer to a read names its consistency level.
+    /// An unknown route has the same status and the same kind of problem. Only the answer to a read
+    /// names its consistency level.
     pub(super) fn is_absent(&self) -> bool {
         self.status == StatusCode::NOT_FOUND && self.headers.contains_key(names::CONSISTENCY_SERVED)
     }

@@ -34,7 +34,8 @@ pub struct Read<T = Found> {
     pub found: Option<T>,
     /// The consistency level that was served. It may be stronger than the requested one.
     pub served: Option<Level>,
-    /// The result includes every write that was acknowledged longer ago than this. `None` if unknown.
+    /// The result includes every write that was acknowledged longer ago than this. `None` if
+    /// unknown.
     pub staleness: Option<Duration>,
     /// The id of the node that answered.
     pub node: Option<u64>,
@@ -170,8 +171,9 @@ impl Client {
         self.write_json(Method::POST, &path, asked, options).await
     }
 
-    /// Like [`acquire`](Self::acquire), but joins the queue of a lease that is held. Repeat the call with the same idempotency key
-    /// within [`PLACE_TTL`](crate::service::PLACE_TTL) until it succeeds. `acquire` with this key leaves the queue.
+    /// Like [`acquire`](Self::acquire), but joins the queue of a lease that is held. Repeat the
+    /// call with the same idempotency key within [`PLACE_TTL`](crate::service::PLACE_TTL) until it
+    /// succeeds. `acquire` with this key leaves the queue.
     pub async fn queue(
         &mut self,
         name: &str,
@@ -209,7 +211,8 @@ impl Client {
         self.read("/v1/status", Route::Only(node)).await
     }
 
-    /// Why a node makes no progress, as text for people. `node` is its position in the list of [`Client::new`].
+    /// Why a node makes no progress, as text for people. `node` is its position in the list of
+    /// [`Client::new`].
     pub async fn explain(&mut self, node: usize) -> Outcome<String> {
         self.text("/v1/explain", node).await
     }
@@ -235,7 +238,8 @@ impl Client {
         .await
     }
 
-    /// Waits until a learner has caught up and votes. `replaces` is the id of a member to remove in the same step.
+    /// Waits until a learner has caught up and votes. `replaces` is the id of a member to remove in
+    /// the same step.
     pub async fn promote_member(&mut self, id: u64, replaces: Option<u64>) -> Outcome<Members> {
         let path = format!("/v1/members/{id}");
         let body = PromoteMember { replaces };
@@ -251,8 +255,9 @@ impl Client {
             .await
     }
 
-    /// Lets a node go on with the members that answer, when a majority is lost for good. **Writes that only the lost members had are lost.**
-    /// `node` is its position in the list of [`Client::new`].
+    /// Lets a node go on with the members that answer, when a majority is lost for good. **Writes
+    /// that only the lost members had are lost.** `node` is its position in the list of
+    /// [`Client::new`].
     pub async fn recover(&mut self, node: usize, accept_data_loss: bool) -> Outcome<Members> {
         let lost = None;
         self.recover_without(
@@ -282,7 +287,8 @@ impl Client {
         .and_then(|answer| json(&answer))
     }
 
-    /// Replaces the network faults of a node. `node` is its position in the list of [`Client::new`].
+    /// Replaces the network faults of a node. `node` is its position in the list of
+    /// [`Client::new`].
     pub async fn set_faults(&mut self, node: usize, faults: &Faults) -> Outcome<Faults> {
         let body = serde_json::to_vec(faults).unwrap_or_default();
         self.exchange(

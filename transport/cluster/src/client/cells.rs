@@ -20,8 +20,9 @@ const IMPOSSIBLE: u64 = 0;
 /// Cells in a cluster of `quorate serve`, for the locks and elections of
 /// [`quorate-leases-tokio`](https://docs.rs/quorate-leases-tokio).
 ///
-/// The service never deletes a cell, also if the time in [`Swap::keep`] is over. So do not use it for idempotency keys, which
-/// would fill its memory. Requests to the service itself can have an [idempotency key](WriteOptions::idempotency_key).
+/// The service never deletes a cell, also if the time in [`Swap::keep`] is over. So do not use it
+/// for idempotency keys, which would fill its memory. Requests to the service itself can have an
+/// [idempotency key](WriteOptions::idempotency_key).
 ///
 /// ```no_run
 /// use quorate::client::{Client, QuorateCells};
@@ -53,7 +54,8 @@ impl QuorateCells {
         }
     }
 
-    /// The key in the service. It is text of limited length, and the key of a cell can be longer, or no text.
+    /// The key in the service. It is text of limited length, and the key of a cell can be longer,
+    /// or no text.
     fn name(&self, key: &[u8]) -> String {
         let prefix = &self.prefix;
         match str::from_utf8(key) {
@@ -70,8 +72,8 @@ impl QuorateCells {
 
     /// Returns the cell, and the id of its last write.
     async fn read(&self, name: &str) -> Result<Option<(WriteId, Entry)>, CellError> {
-        // Each request has a client of its own, so several run at the same time. The next ones begin at the leader that this
-        // one found.
+        // Each request has a client of its own, so several run at the same time. The next ones
+        // begin at the leader that this one found.
         let mut client = self.client().clone();
         let read = client.get(name, Level::Linearizable, Route::Leader).await;
         *self.client() = client;

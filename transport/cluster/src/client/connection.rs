@@ -32,9 +32,9 @@ pub enum Route {
 
 /// A session with the cluster. It sends one request at a time.
 ///
-/// It remembers the leader, and sends the session token of each answer with the next request. So reads at level
-/// `session` see all earlier writes of this client. A clone begins with what this client has seen, and then has a session of
-/// its own. Clones share their connections.
+/// It remembers the leader, and sends the session token of each answer with the next request. So
+/// reads at level `session` see all earlier writes of this client. A clone begins with what this
+/// client has seen, and then has a session of its own. Clones share their connections.
 ///
 /// ```no_run
 /// use quorate::client::{Client, Route, WriteOptions};
@@ -69,10 +69,12 @@ pub struct Client {
 pub struct CredentialsError(String);
 
 impl Client {
-    /// A session with the nodes at these addresses. `timeout` is the maximum time for one request with its redirects.
+    /// A session with the nodes at these addresses. `timeout` is the maximum time for one request
+    /// with its redirects.
     ///
-    /// An address is `host:port`, or a URL with `http://` or `https://`, which may have the path of a proxy. HTTPS needs TLS 1.3, and
-    /// trusts the authorities of the system. Requests to an invalid address fail with [`Failure::Address`].
+    /// An address is `host:port`, or a URL with `http://` or `https://`, which may have the path of
+    /// a proxy. HTTPS needs TLS 1.3, and trusts the authorities of the system. Requests to an
+    /// invalid address fail with [`Failure::Address`].
     pub fn new<N: Into<String>>(nodes: impl IntoIterator<Item = N>, timeout: Duration) -> Self {
         let nodes = nodes.into_iter().map(Into::into);
         let nodes = nodes.map(|node: String| normalize(&node).unwrap_or(node));
@@ -91,9 +93,11 @@ impl Client {
         }
     }
 
-    /// Sends `Authorization: Bearer <token>` with each request. The client then follows no redirect from HTTPS to HTTP.
+    /// Sends `Authorization: Bearer <token>` with each request. The client then follows no redirect
+    /// from HTTPS to HTTP.
     ///
-    /// Ignores white space around the token. Fails unless the rest is printable ASCII without spaces.
+    /// Ignores white space around the token. Fails unless the rest is printable ASCII without
+    /// spaces.
     pub fn with_token(self, token: &str) -> Result<Self, CredentialsError> {
         match Token::new(token.as_bytes()) {
             Ok(token) => Ok(self.with_bearer(token)),
@@ -106,13 +110,15 @@ impl Client {
         self
     }
 
-    /// Also trusts the authorities in this PEM text for HTTPS. Fails if it has no certificate, or a damaged one.
+    /// Also trusts the authorities in this PEM text for HTTPS. Fails if it has no certificate, or a
+    /// damaged one.
     pub fn with_authorities(mut self, pem: &[u8]) -> Result<Self, CredentialsError> {
         self.pools.trust(pem).map_err(CredentialsError)?;
         Ok(self)
     }
 
-    /// Also follows redirects to nodes that are not in the list, and adds them to it. Use this if nodes can join the cluster.
+    /// Also follows redirects to nodes that are not in the list, and adds them to it. Use this if
+    /// nodes can join the cluster.
     pub fn discovering_nodes(mut self) -> Self {
         self.discovers_nodes = true;
         self
@@ -142,8 +148,8 @@ impl Client {
         self.has_reached_a_node
     }
 
-    /// A client with the same credentials for one address that the cluster has told. `None` if the address is invalid, or would take
-    /// the token from HTTPS to HTTP.
+    /// A client with the same credentials for one address that the cluster has told. `None` if the
+    /// address is invalid, or would take the token from HTTPS to HTTP.
     pub(crate) fn only_for(&self, address: &str) -> Option<Self> {
         let node = normalize(address).ok()?;
         let exposes_token = self.nodes.iter().any(|own| self.exposes_token(own, &node));
@@ -171,7 +177,8 @@ impl Client {
         }
     }
 
-    /// Sends a request, whose headers `dress` completes. The answer is a success, or [says that something is absent](Answer::is_absent).
+    /// Sends a request, whose headers `dress` completes. The answer is a success, or [says that
+    /// something is absent](Answer::is_absent).
     pub(super) async fn exchange(
         &mut self,
         method: Method,
@@ -196,7 +203,8 @@ impl Client {
         self.conclude(outcome, route)
     }
 
-    /// Sends a `GET`, and returns the address of the node with its successful answer. The timeout ends before the body.
+    /// Sends a `GET`, and returns the address of the node with its successful answer. The timeout
+    /// ends before the body.
     pub(crate) async fn open(
         &mut self,
         path: &str,
@@ -262,7 +270,8 @@ impl Client {
             if let Some(session) = headers.get(names::SESSION_TOKEN) {
                 self.session = Some(session.clone());
             }
-            // A proxy that the cluster advertises says nothing about the token. The leader may also be among the named nodes.
+            // A proxy that the cluster advertises says nothing about the token. The leader may also
+            // be among the named nodes.
             if at >= self.named
                 && matches!(status.as_u16(), 401 | 403)
                 && !headers.contains_key(names::NODE)
@@ -274,7 +283,8 @@ impl Client {
                 });
             }
             if status != StatusCode::TEMPORARY_REDIRECT {
-                // After a failure, the next node must follow the one that was asked first. Otherwise, some are never asked.
+                // After a failure, the next node must follow the one that was asked first.
+                // Otherwise, some are never asked.
                 if route == Route::Leader && !status.is_server_error() {
                     self.leader = at;
                 }

@@ -1,11 +1,11 @@
 //! An HTTP client that tells failed requests from requests with an unknown outcome.
 //!
-//! If a request gets no answer, it may not have arrived, it may have run, or it may run later. Most clients report all
-//! three as an error, so callers retry requests that have already run. This client returns an [`Outcome`], which tells
-//! them apart.
+//! If a request gets no answer, it may not have arrived, it may have run, or it may run later. Most
+//! clients report all three as an error, so callers retry requests that have already run. This
+//! client returns an [`Outcome`], which tells them apart.
 //!
-//! It never retries by itself. Only the caller knows whether a retry is safe, for example because the request has an
-//! idempotency key.
+//! It never retries by itself. Only the caller knows whether a retry is safe, for example because
+//! the request has an idempotency key.
 //!
 //! | to | use |
 //! |---|---|

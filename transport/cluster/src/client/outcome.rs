@@ -21,8 +21,8 @@ use crate::api::{Problem, ProblemKind};
 pub enum Outcome<T> {
     /// The request has run.
     Ok(T),
-    /// The service refused the request, and nothing was changed. The same request will be refused again unless the
-    /// problem [says otherwise](ProblemKind::is_worth_a_retry).
+    /// The service refused the request, and nothing was changed. The same request will be refused
+    /// again unless the problem [says otherwise](ProblemKind::is_worth_a_retry).
     Refused(Box<Problem>),
     /// The request may have run, or may run later.
     Unknown(Failure),
@@ -31,7 +31,8 @@ pub enum Outcome<T> {
 }
 
 impl<T> Outcome<T> {
-    /// Whether the service has answered the request: [`Ok`](Self::Ok) or [`Refused`](Self::Refused).
+    /// Whether the service has answered the request: [`Ok`](Self::Ok) or
+    /// [`Refused`](Self::Refused).
     pub fn is_definite(&self) -> bool {
         matches!(self, Self::Ok(_) | Self::Refused(_))
     }
@@ -128,7 +129,8 @@ impl Failure {
     }
 }
 
-/// The first cause, such as "Connection refused". The errors above it only name the layers of the HTTP client.
+/// The first cause, such as "Connection refused". The errors above it only name the layers of the
+/// HTTP client.
 pub(crate) fn cause(error: &dyn std::error::Error) -> &dyn std::error::Error {
     std::iter::successors(Some(error), |error| error.source())
         .last()

@@ -19,9 +19,9 @@ const MAX_SILENCE: Duration = Duration::from_secs(40);
 
 /// The changes of keys, from [`Client::watch`].
 ///
-/// The end of the connection is a [`Failure`]. Then watch again since [`revision`](Self::revision): no change is lost or repeated, also on
-/// another node. A node that has lost contact with the leader ends the connection, and fails the next watch. Then the client asks the next
-/// node.
+/// The end of the connection is a [`Failure`]. Then watch again since [`revision`](Self::revision):
+/// no change is lost or repeated, also on another node. A node that has lost contact with the
+/// leader ends the connection, and fails the next watch. Then the client asks the next node.
 #[derive(Debug)]
 pub struct Watch {
     node: String,
@@ -31,7 +31,8 @@ pub struct Watch {
 }
 
 impl Client {
-    /// Watches keys that begin with `prefix`. The first change is the next one after the revision `since`, or after now.
+    /// Watches keys that begin with `prefix`. The first change is the next one after the revision
+    /// `since`, or after now.
     pub async fn watch(&mut self, prefix: &str, since: Option<u64>) -> Outcome<Watch> {
         let mut path = format!("/v1/watch/kv?prefix={}", percent_encoded(prefix));
         if let Some(since) = since {
@@ -64,13 +65,14 @@ impl Watch {
         &self.node
     }
 
-    /// The watcher has got all changes up to this revision. `None` if the node has not said yet where it begins.
+    /// The watcher has got all changes up to this revision. `None` if the node has not said yet
+    /// where it begins.
     pub fn revision(&self) -> Option<u64> {
         self.revision
     }
 
-    /// Waits for the next change. Refused if the node does not know all changes any more: list the keys again, and watch since the
-    /// revision of the list.
+    /// Waits for the next change. Refused if the node does not know all changes any more: list the
+    /// keys again, and watch since the revision of the list.
     pub async fn next(&mut self) -> Outcome<KeyChange> {
         loop {
             let end = self.received.windows(2).position(|end| end == b"\n\n");

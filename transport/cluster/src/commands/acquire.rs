@@ -14,7 +14,8 @@ use crate::interrupts::Interrupts;
 
 /// The longest time between two requests of a waiter.
 const MAX_PAUSE: Duration = Duration::from_millis(500);
-/// The time that a node has to answer a waiter. The next node must be asked before the place in the queue expires.
+/// The time that a node has to answer a waiter. The next node must be asked before the place in the
+/// queue expires.
 const ATTEMPT: Duration = Duration::from_secs(2);
 
 pub(super) enum NotAcquired {
@@ -103,7 +104,8 @@ impl Request<'_> {
             match problem.kind() {
                 // This request has missed its turn.
                 Some(ProblemKind::LeaseLost) => self.options = once(),
-                // A cluster with commands of version 1 stores this answer, and would repeat it for ten minutes.
+                // A cluster with commands of version 1 stores this answer, and would repeat it for
+                // ten minutes.
                 Some(ProblemKind::LeaseHeld) if is_replayed => self.options = once(),
                 Some(ProblemKind::LeaseHeld) if queues => {
                     sleep(

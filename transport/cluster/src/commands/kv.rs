@@ -140,7 +140,8 @@ fn options(write: WriteArgs) -> WriteOptions {
     options
 }
 
-/// Explains a condition that does not hold by the options of this command. The service names HTTP headers.
+/// Explains a condition that does not hold by the options of this command. The service names HTTP
+/// headers.
 fn name_revision<T>(written: Outcome<T>, key: &str) -> Outcome<T> {
     match written {
         Outcome::Refused(mut problem) if problem.kind() == Some(ProblemKind::RevisionMismatch) => {

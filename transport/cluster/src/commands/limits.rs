@@ -7,7 +7,8 @@ use serde::Serialize;
 
 use crate::numbers::grouped;
 
-/// The limits that hold for the whole cluster, with the option of `quorate serve` that sets each. The others hold for one node.
+/// The limits that hold for the whole cluster, with the option of `quorate serve` that sets each.
+/// The others hold for one node.
 const OF_CLUSTER: [(&str, &str); 3] = [
     ("state_bytes", "--max-data"),
     ("leases", "--max-leases"),
@@ -42,7 +43,8 @@ impl fmt::Display for Limit {
     }
 }
 
-/// The limits of which nine tenths are used. A limit of bytes refuses writes before its last byte is used.
+/// The limits of which nine tenths are used. A limit of bytes refuses writes before its last byte
+/// is used.
 ///
 /// The metric `quorate_max_NAME` is the limit of `quorate_NAME`.
 pub(super) fn reached(metrics: &str) -> Vec<Limit> {

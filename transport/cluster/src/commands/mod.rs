@@ -1,6 +1,8 @@
-//! `quorate kv`, `quorate lease` and `quorate status`: a running cluster for people and shell scripts.
+//! `quorate kv`, `quorate lease` and `quorate status`: a running cluster for people and shell
+//! scripts.
 //!
-//! Each request is repeated until it is answered. Writes have an idempotency key, so they are done at most once.
+//! Each request is repeated until it is answered. Writes have an idempotency key, so they are done
+//! at most once.
 
 mod acquire;
 mod kv;

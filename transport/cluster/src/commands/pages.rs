@@ -7,7 +7,8 @@ use crate::api::List;
 use crate::client::{Client, Outcome, Page};
 use crate::terminal::{Table, print};
 
-/// Prints each page when it arrives: as JSON lines, or as a table. Returns the revision of the first one.
+/// Prints each page when it arrives: as JSON lines, or as a table. Returns the revision of the
+/// first one.
 pub(super) async fn print_pages<T: Serialize, const N: usize>(
     session: &mut Session,
     json: bool,

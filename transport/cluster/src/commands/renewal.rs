@@ -1,4 +1,5 @@
-//! Keeps the lease of `quorate lease run`. A [`LeaseHolder`] decides when to renew it, and until when the job may run.
+//! Keeps the lease of `quorate lease run`. A [`LeaseHolder`] decides when to renew it, and until
+//! when the job may run.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -35,7 +36,8 @@ impl Renewal {
         }
     }
 
-    /// The time that the job gets to end after its deadline. The lease lasts for a twentieth of its time beyond that.
+    /// The time that the job gets to end after its deadline. The lease lasts for a twentieth of its
+    /// time beyond that.
     pub(super) fn grace(&self) -> Duration {
         self.ttl / 5
     }
@@ -47,7 +49,8 @@ impl Renewal {
         }
     }
 
-    /// Renews the lease except while `is_paused`, and publishes each new deadline. Returns when the lease is lost.
+    /// Renews the lease except while `is_paused`, and publishes each new deadline. Returns when the
+    /// lease is lost.
     pub(super) async fn keep(&mut self, deadline: &watch::Sender<Instant>, is_paused: &AtomicBool) {
         let mut holder = self.holder();
         loop {
@@ -80,8 +83,8 @@ impl Renewal {
         }
     }
 
-    /// A holder that has the grant, but no time to act yet. The answer with the grant may be the stored one of an earlier attempt, so
-    /// only a renewal shows how long the lease lasts.
+    /// A holder that has the grant, but no time to act yet. The answer with the grant may be the
+    /// stored one of an earlier attempt, so only a renewal shows how long the lease lasts.
     fn holder(&self) -> LeaseHolder {
         let config = HolderConfig {
             margin: self.grace() + self.ttl / 20,
@@ -104,7 +107,8 @@ impl Renewal {
         holder
     }
 
-    /// A repeated renewal is harmless, so it has no idempotency key and takes no room in the cluster.
+    /// A repeated renewal is harmless, so it has no idempotency key and takes no room in the
+    /// cluster.
     async fn renew(&mut self, holder: &mut LeaseHolder, ticket: Ticket) {
         let asked = RenewLease {
             token: self.token,
@@ -117,7 +121,8 @@ impl Renewal {
         let is_lost = outcome.refusal() == Some(ProblemKind::LeaseLost);
         self.failure = match outcome {
             Outcome::Ok(renewed) => {
-                // With --hold the lease lasts longer. The job still ends within --ttl if this process stands still.
+                // With --hold the lease lasts longer. The job still ends within --ttl if this
+                // process stands still.
                 holder.handle_renewed(
                     ticket,
                     Duration::from_millis(renewed.ttl_ms).min(self.ttl),

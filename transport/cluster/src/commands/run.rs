@@ -32,7 +32,8 @@ pub(super) async fn run(
     command: &[OsString],
 ) -> ExitCode {
     let exit = hold(session, patience, args, command).await;
-    // Messages come last, when the job has ended and the lease is released, because stderr may block.
+    // Messages come last, when the job has ended and the lease is released, because stderr may
+    // block.
     if let Some(message) = exit.message {
         let (done, is_done) = oneshot::channel();
         let _ = std::thread::Builder::new().spawn(move || {

@@ -14,12 +14,13 @@ use crate::token::Token;
 
 /// Time between two attempts.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
-/// How long addresses that have never answered may refuse connections, unless the user names a limit. A node that was just started
-/// needs a moment.
+/// How long addresses that have never answered may refuse connections, unless the user names a
+/// limit. A node that was just started needs a moment.
 const STARTUP: Duration = Duration::from_secs(2);
 /// The longest time that a node has at first, before the next one is asked.
 const FIRST_ATTEMPT: Duration = Duration::from_secs(3);
-/// The last attempt may take this long. A write that is cut off at once would have an unknown outcome.
+/// The last attempt may take this long. A write that is cut off at once would have an unknown
+/// outcome.
 const LAST_ATTEMPT: Duration = Duration::from_secs(1);
 
 /// Retries a request on each node in turn, until one answers or the timeout expires.
@@ -28,7 +29,8 @@ pub(crate) struct Session {
     /// How long each request is retried.
     patience: Duration,
     is_patience_default: bool,
-    /// The time that a node has to answer. It doubles for one request whenever as many attempts as there are nodes have timed out.
+    /// The time that a node has to answer. It doubles for one request whenever as many attempts as
+    /// there are nodes have timed out.
     attempt: Duration,
 }
 
@@ -37,7 +39,8 @@ impl Session {
         Self::connect(&args.servers, args.timeout, &args.client)
     }
 
-    /// For commands with their own `--server` and `--timeout`, in seconds. Fails if a file of the options cannot be used.
+    /// For commands with their own `--server` and `--timeout`, in seconds. Fails if a file of the
+    /// options cannot be used.
     pub(crate) fn connect(
         servers: &[String],
         timeout: u64,
@@ -83,7 +86,8 @@ impl Session {
         self.client.set_timeout(attempt);
     }
 
-    /// Retries each of the next requests for this long instead of `--timeout`, also at addresses that have never answered.
+    /// Retries each of the next requests for this long instead of `--timeout`, also at addresses
+    /// that have never answered.
     pub(crate) fn set_patience(&mut self, patience: Duration) {
         self.patience = patience;
         self.is_patience_default = false;
@@ -100,7 +104,8 @@ impl Session {
         })
     }
 
-    /// Repeats a write until it is answered. The write must have an idempotency key, or be harmless when it is repeated.
+    /// Repeats a write until it is answered. The write must have an idempotency key, or be harmless
+    /// when it is repeated.
     pub(crate) async fn write<T>(
         &mut self,
         mut ask: impl AsyncFnMut(&mut Client) -> Outcome<T>,
@@ -181,7 +186,8 @@ impl Session {
         }
     }
 
-    /// Shortens the patience if all addresses seem to be wrong. An address that has answered once is right.
+    /// Shortens the patience if all addresses seem to be wrong. An address that has answered once
+    /// is right.
     fn patience_after(&self, tried: &Tried) -> Duration {
         if self.client.has_reached_a_node() || tried.attempts < self.client.nodes() {
             self.patience

@@ -55,8 +55,8 @@ impl From<ProcessError> for DemoError {
     }
 }
 
-/// Runs the demo. Returns exit code 0 if every promise was kept, 1 if one was broken or not tested, 2 if the demo could
-/// not run, 130 if it was interrupted and nothing was broken.
+/// Runs the demo. Returns exit code 0 if every promise was kept, 1 if one was broken or not tested,
+/// 2 if the demo could not run, 130 if it was interrupted and nothing was broken.
 pub async fn run(args: DemoArgs) -> ExitCode {
     run_and_draw(args, PictureArgs::default()).await
 }
@@ -133,7 +133,8 @@ async fn run_to_report(
 
 /// Starts the nodes, and waits until they all follow one leader.
 async fn start(nodes: u64) -> Result<(Cluster, Observer), DemoError> {
-    // The ports do not depend on the seed, so that two runs with the same seed can run at the same time.
+    // The ports do not depend on the seed, so that two runs with the same seed can run at the same
+    // time.
     let mut random = random::stream(arbitrary(), 0);
     let mut starts = 0;
     loop {

@@ -1,9 +1,12 @@
-//! `quorate demo`: starts real nodes, attacks them while clients use them, and checks what the clients saw.
+//! `quorate demo`: starts real nodes, attacks them while clients use them, and checks what the
+//! clients saw.
 //!
-//! [`run`] starts `quorate serve` processes on loopback, with durable data in a temporary directory. Clients use them
-//! over HTTP. Meanwhile the demo kills the leader, cuts it off and freezes it, attacks a follower too, replaces one whose disk is lost, and pauses lease
-//! holders until their leases expire. Each client records its requests, the answers and the times. The verdict depends
-//! only on these records. Nothing is scripted: the nodes and the kernel decide which requests are lost.
+//! [`run`] starts `quorate serve` processes on loopback, with durable data in a temporary
+//! directory. Clients use them over HTTP. Meanwhile the demo kills the leader, cuts it off and
+//! freezes it, attacks a follower too, replaces one whose disk is lost, and pauses lease holders
+//! until their leases expire. Each client records its requests, the answers and the times. The
+//! verdict depends only on these records. Nothing is scripted: the nodes and the kernel decide
+//! which requests are lost.
 //!
 //! | module | content |
 //! |---|---|

@@ -14,7 +14,8 @@ use super::record::{Recorder, Span, Trials};
 use crate::api::Faults;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// The links of the old leader stay cut until it got this many reads that it must not answer from its old state.
+/// The links of the old leader stay cut until it got this many reads that it must not answer from
+/// its old state.
 const MIN_TRIALS: Trials = Trials {
     bounded: 3,
     session: 2,
@@ -85,12 +86,14 @@ impl Nemesis<'_> {
         Ok(())
     }
 
-    /// Runs the phase with this attack on the leader, and the attack on a follower if it belongs to this phase.
+    /// Runs the phase with this attack on the leader, and the attack on a follower if it belongs to
+    /// this phase.
     async fn run_attack(&mut self, harm: Harm) -> Result<(), ObserveError> {
         let phase = harm.phase();
         let length = phase.length(self.seconds);
         let follower_too = self.plan.follower_in == phase;
-        // A killed leader restarts halfway. Other attacks last to the end, or leave the last quarter for the follower.
+        // A killed leader restarts halfway. Other attacks last to the end, or leave the last
+        // quarter for the follower.
         let attacked = match (harm, follower_too) {
             (Harm::Kill, _) => length / 2,
             (_, true) => length * 3 / 4,
@@ -177,7 +180,8 @@ impl Nemesis<'_> {
         Ok(())
     }
 
-    /// Deletes the data of a follower. The others must refuse the empty node, and a new node takes its place.
+    /// Deletes the data of a follower. The others must refuse the empty node, and a new node takes
+    /// its place.
     async fn replace_follower(&mut self) -> Result<(), ObserveError> {
         let phase = Phase::DiskLost;
         let leader = self.observer.wait_agreed(self.cluster).await?;

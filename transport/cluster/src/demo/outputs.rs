@@ -18,7 +18,8 @@ pub(super) struct OutputError {
     source: io::Error,
 }
 
-/// The files that the options name. They are created before the run, so that a wrong path fails at once.
+/// The files that the options name. They are created before the run, so that a wrong path fails at
+/// once.
 pub(super) struct Outputs {
     json: Option<(PathBuf, File)>,
     history: Option<(PathBuf, File)>,
@@ -43,7 +44,8 @@ impl Outputs {
         })
     }
 
-    /// Writes the files. If a promise was broken, also keeps the history, and the logs and data of the nodes.
+    /// Writes the files. If a promise was broken, also keeps the history, and the logs and data of
+    /// the nodes.
     pub(super) fn write(
         self,
         report: &mut Report,

@@ -54,7 +54,8 @@ impl Phase {
         }
     }
 
-    /// The planned length in a run of `seconds`. A phase lasts longer if, for example, an election takes longer.
+    /// The planned length in a run of `seconds`. A phase lasts longer if, for example, an election
+    /// takes longer.
     pub(super) fn length(self, seconds: u64) -> Duration {
         Duration::from_secs(seconds) * self.share() / 100
     }
@@ -165,7 +166,8 @@ mod tests {
     #[test]
     fn a_seed_chooses_the_order_of_the_attacks_and_a_follower_and_never_leaves_one_out() {
         let plans: BTreeSet<_> = (0..2_000).map(|seed| Plan::of(seed, 4)).collect();
-        // The seeds cover every combination of six orders, three phases, three harms and three followers.
+        // The seeds cover every combination of six orders, three phases, three harms and three
+        // followers.
         assert_eq!(plans.len(), 6 * 3 * 3 * 3);
         for plan in plans {
             let mut phases: Vec<_> = plan.phases().map(|(phase, _)| phase).collect();

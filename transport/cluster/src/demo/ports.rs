@@ -13,9 +13,9 @@ const TRIES_PER_PORT: usize = 200;
 
 /// Returns loopback addresses with free ports.
 ///
-/// A killed node needs the same port after its restart. So the ports are outside the range for outgoing connections,
-/// where any new connection may take the port of the dead node. Even another node that tries to reach it may do so: on
-/// loopback, a connection from a port to itself succeeds.
+/// A killed node needs the same port after its restart. So the ports are outside the range for
+/// outgoing connections, where any new connection may take the port of the dead node. Even another
+/// node that tries to reach it may do so: on loopback, a connection from a port to itself succeeds.
 pub(super) fn free_addresses(count: usize, random: &mut SplitMix64) -> Option<Vec<SocketAddr>> {
     let end = ephemeral_start().max(LOWEST + 1_000);
     let mut chosen = BTreeSet::new();

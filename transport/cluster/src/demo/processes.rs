@@ -200,8 +200,8 @@ impl Cluster {
             .stdout(log)
             .stderr(errors)
             .kill_on_drop(true);
-        // With its own process group, a node does not get the control-C of the terminal. The demo first reads its last
-        // data, and then stops it.
+        // With its own process group, a node does not get the control-C of the terminal. The demo
+        // first reads its last data, and then stops it.
         #[cfg(unix)]
         command.process_group(0);
         member.child = Some(command.spawn().map_err(failed)?);
@@ -237,7 +237,8 @@ impl Cluster {
         }
     }
 
-    /// Starts a new node at the addresses of a lost one. It joins through `contact`. Returns its id.
+    /// Starts a new node at the addresses of a lost one. It joins through `contact`. Returns its
+    /// id.
     pub(super) fn replace(&mut self, node: usize, contact: usize) -> Result<u64, ProcessError> {
         let newest = self.members.iter().map(|member| member.id).max();
         let id = newest.unwrap_or_default() + 1;

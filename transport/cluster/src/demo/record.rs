@@ -12,8 +12,8 @@ use super::tally::{Row, Tally};
 use super::timeline::{Request, Timeline};
 use crate::sync::{Lock, lock};
 
-/// Maximum number of recorded operations. Clients send slower in long runs to stay below it. The report counts the
-/// operations beyond it.
+/// Maximum number of recorded operations. Clients send slower in long runs to stay below it. The
+/// report counts the operations beyond it.
 pub(super) const MAX_OPERATIONS: usize = 600_000;
 
 /// Stands for a value that is not a number, which no client ever wrote.
@@ -101,7 +101,8 @@ pub(crate) struct GuardedWrite {
     pub(crate) revision: u64,
 }
 
-/// A lease holder was paused until its lease ended. Another one got a lease and wrote. Then the first wrote again.
+/// A lease holder was paused until its lease ended. Another one got a lease and wrote. Then the
+/// first wrote again.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pause {
     pub(super) phase: Phase,
@@ -133,8 +134,8 @@ pub(super) enum StaleWrite {
     Unanswered,
 }
 
-/// Reads that a node must refuse or delay: it was cut off, and missed the write that they had to show. Without such
-/// reads, a run does not test the weaker levels.
+/// Reads that a node must refuse or delay: it was cut off, and missed the write that they had to
+/// show. Without such reads, a run does not test the weaker levels.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) struct Trials {
     /// Bounded reads of a write that was acknowledged longer ago than the bound.
@@ -148,8 +149,8 @@ pub(super) struct Trials {
 struct CutOff {
     node: usize,
     from: u64,
-    /// The keys that were written after the cut: when the first of these writes was acknowledged, and the sessions that
-    /// wrote.
+    /// The keys that were written after the cut: when the first of these writes was acknowledged,
+    /// and the sessions that wrote.
     missed: BTreeMap<Arc<str>, (u64, BTreeSet<u64>)>,
 }
 
@@ -308,7 +309,8 @@ impl Recorder {
     }
 
     pub(super) fn addition(&self, addition: Addition) {
-        // Never dropped, because the check of a counter needs every increment. The pace of the clients limits them.
+        // Never dropped, because the check of a counter needs every increment. The pace of the
+        // clients limits them.
         lock(&self.recorded).additions.push(addition);
     }
 
@@ -381,7 +383,8 @@ mod tests {
         write(&recorder, "a");
         assert_eq!(ask(1, "a", Level::Session, 2), (0, 1));
         assert_eq!(ask(7, "a", at_once, 2), (1, 0));
-        // Another node, another session, a write before the cut, a long bound, a level that allows stale reads.
+        // Another node, another session, a write before the cut, a long bound, a level that allows
+        // stale reads.
         assert_eq!(ask(1, "a", Level::Session, 1), (0, 0));
         assert_eq!(ask(7, "a", Level::Session, 2), (0, 0));
         assert_eq!(ask(1, "before", Level::Session, 2), (0, 0));

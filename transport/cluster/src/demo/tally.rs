@@ -59,7 +59,8 @@ pub(super) struct Cell {
     staleness: Staleness,
 }
 
-/// How stale the reads were: the time since the acknowledgement of the first write that a read missed.
+/// How stale the reads were: the time since the acknowledgement of the first write that a read
+/// missed.
 #[derive(Clone, Copy, Debug, Default)]
 struct Staleness {
     reads: u64,
@@ -120,8 +121,8 @@ pub(super) struct Tally(BTreeMap<(Phase, Row), Cell>);
 impl Tally {
     /// Counts a request. Only requests with a definite answer have a latency.
     ///
-    /// Requests to the node under attack are counted separately, because it may be dead, or must refuse while it is cut
-    /// off. The other nodes show how available the service is.
+    /// Requests to the node under attack are counted separately, because it may be dead, or must
+    /// refuse while it is cut off. The other nodes show how available the service is.
     pub(super) fn attempt(
         &mut self,
         phase: Phase,

@@ -12,7 +12,8 @@ use rustix::process::{
 /// The processes that count as the job.
 #[derive(Clone, Copy)]
 pub(super) enum Family {
-    /// All descendants of this process, after [`adopt_orphans`]. `group` is the process group of the command.
+    /// All descendants of this process, after [`adopt_orphans`]. `group` is the process group of
+    /// the command.
     Descendants {
         group: Option<Pid>,
     },
@@ -29,8 +30,8 @@ impl Family {
                 let (inside, outside): (Vec<_>, Vec<_>) = descendants()
                     .into_iter()
                     .partition(|process| process.group == group);
-                // One call reaches a shell and its child together. The id of an empty group may belong to somebody else.
-                // `/proc` may hide a child, which `peek` still finds.
+                // One call reaches a shell and its child together. The id of an empty group may
+                // belong to somebody else. `/proc` may hide a child, which `peek` still finds.
                 let is_own = |group: &Pid| !inside.is_empty() || Self::Group(*group).peek().is_ok();
                 if let Some(group) = group.filter(is_own) {
                     let _ = kill_process_group(group, signal);
@@ -44,7 +45,8 @@ impl Family {
         }
     }
 
-    /// Like [`next_change`](Self::next_change), but leaves the child as it is. Fails if there is no child.
+    /// Like [`next_change`](Self::next_change), but leaves the child as it is. Fails if there is no
+    /// child.
     pub(super) fn peek(self) -> Result<Option<WaitIdStatus>, Errno> {
         let children = match self {
             Self::Descendants { .. } => WaitId::All,
@@ -90,8 +92,9 @@ impl Family {
     }
 }
 
-/// Makes this process the parent of all its descendants whose parents end. Returns `false` if the system cannot do that or cannot list
-/// the descendants, or if this process has children already, which are no part of the job.
+/// Makes this process the parent of all its descendants whose parents end. Returns `false` if the
+/// system cannot do that or cannot list the descendants, or if this process has children already,
+/// which are no part of the job.
 pub(super) fn adopt_orphans() -> bool {
     let own = getpid();
     // `/proc` may be that of another namespace.

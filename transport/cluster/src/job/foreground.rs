@@ -1,4 +1,5 @@
-//! The controlling terminal. Only the process group in its foreground may read it, and gets Ctrl-C and Ctrl-Z.
+//! The controlling terminal. Only the process group in its foreground may read it, and gets Ctrl-C
+//! and Ctrl-Z.
 
 use std::fs::File;
 use std::io;
@@ -24,10 +25,11 @@ impl Terminal {
         self.is_with(group)
     }
 
-    /// Passes the foreground from the group `job` to the group `wrapper`. For the watchdog, which leads a group of its own.
+    /// Passes the foreground from the group `job` to the group `wrapper`. For the watchdog, which
+    /// leads a group of its own.
     ///
-    /// The system stops a process in the background that changes the foreground, so the watchdog joins `job` for a moment. A process of
-    /// `job` must still exist, at least as a zombie.
+    /// The system stops a process in the background that changes the foreground, so the watchdog
+    /// joins `job` for a moment. A process of `job` must still exist, at least as a zombie.
     pub(super) fn take_back(&self, job: Pid, wrapper: Pid) {
         if self.is_with(job) && setpgid(None, Some(job)).is_ok() {
             self.give_to(wrapper);
@@ -46,13 +48,15 @@ pub(super) fn is_alone() -> bool {
     group_of(getpid()) == Some(getpid()) && output != Ok(FileType::Fifo)
 }
 
-/// Whether a shell would continue this process after a stop. No shell controls the process group that leads the session.
+/// Whether a shell would continue this process after a stop. No shell controls the process group
+/// that leads the session.
 pub(super) fn has_shell() -> bool {
     let group = group_of(getpid());
     group.is_some_and(|group| getsid(None).is_ok_and(|id| id.as_raw() != group.as_raw_pid()))
 }
 
-/// `None` if the leader of the group is outside of this container. The system then reports the id 0, on which rustix panics.
+/// `None` if the leader of the group is outside of this container. The system then reports the id
+/// 0, on which rustix panics.
 pub(super) fn group_of(process: Pid) -> Option<Pid> {
     let process = nix::unistd::Pid::from_raw(process.as_raw_pid());
     Pid::from_raw(getpgid(Some(process)).ok()?.as_raw())

@@ -14,7 +14,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 
-/// From the wrapper. Deadlines are nanoseconds of [`now`](super::now), so a message that is late extends nothing.
+/// From the wrapper. Deadlines are nanoseconds of [`now`](super::now), so a message that is late
+/// extends nothing.
 #[derive(Deserialize, Serialize)]
 pub(super) enum Order {
     Start {
@@ -40,7 +41,8 @@ pub(super) enum Report {
 /// How a job has ended.
 #[derive(Deserialize, Serialize)]
 pub(crate) enum End {
-    /// All processes have ended before the deadline. The code is that of the command, or 128 and the number of its signal.
+    /// All processes have ended before the deadline. The code is that of the command, or 128 and
+    /// the number of its signal.
     Exited(u8),
     /// The deadline has passed, and all processes have ended.
     Overdue,
@@ -59,7 +61,8 @@ impl Link {
         Ok(Self(BufReader::new(socket).lines()))
     }
 
-    /// Never blocks: drops the message if the other process has ended, or has left hundreds of messages unread.
+    /// Never blocks: drops the message if the other process has ended, or has left hundreds of
+    /// messages unread.
     pub(super) fn send(&mut self, message: &impl Serialize) {
         // Cannot fail: the messages have only text and numbers.
         let line = serde_json::to_string(message).unwrap_or_default() + "\n";

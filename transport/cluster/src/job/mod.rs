@@ -7,11 +7,11 @@
 //!       └─ its children
 //! ```
 //!
-//! The job is the command with all its descendants. The watchdog starts the command, so the job never runs without it. If the watchdog
-//! dies, the wrapper kills the job.
+//! The job is the command with all its descendants. The watchdog starts the command, so the job
+//! never runs without it. If the watchdog dies, the wrapper kills the job.
 //!
-//! The watchdog is this program with another name. A program that only links this library cannot be started like that. There the
-//! watchdog is a task, which ends with its process.
+//! The watchdog is this program with another name. A program that only links this library cannot be
+//! started like that. There the watchdog is a task, which ends with its process.
 
 mod family;
 mod foreground;
@@ -36,7 +36,8 @@ pub(crate) use self::link::End;
 use self::link::{Link, Order, Report};
 pub use self::watchdog::enter_watchdog;
 
-/// The longest time between two looks at the clock. The timers of tokio stand still while the machine sleeps.
+/// The longest time between two looks at the clock. The timers of tokio stand still while the
+/// machine sleeps.
 pub(crate) const TICK: Duration = Duration::from_millis(50);
 
 /// The clock of the deadlines. All processes share it, and it runs while the machine sleeps.
@@ -71,7 +72,8 @@ struct Watchdog {
 }
 
 impl Job {
-    /// Starts `command` with `lease` in its environment. The job gets SIGTERM at `deadline`, and SIGKILL `grace` later.
+    /// Starts `command` with `lease` in its environment. The job gets SIGTERM at `deadline`, and
+    /// SIGKILL `grace` later.
     pub(crate) fn start(
         command: &[OsString],
         lease: String,

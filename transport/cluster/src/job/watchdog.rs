@@ -20,12 +20,14 @@ use super::link::{End, Link, Order, Report, receive_stdin};
 use super::{TICK, now};
 use crate::interrupts::Interrupts;
 
-/// The name of the process. It is not that of the wrapper, so that `killall quorate` does not hit both.
+/// The name of the process. It is not that of the wrapper, so that `killall quorate` does not hit
+/// both.
 const NAME: &str = "lease-watchdog";
 
 static HAS_ENTRY: AtomicBool = AtomicBool::new(false);
 
-/// Runs the watchdog of `quorate lease run`, if this process was started as one. Call this first in `main`.
+/// Runs the watchdog of `quorate lease run`, if this process was started as one. Call this first in
+/// `main`.
 pub fn enter_watchdog() -> Option<ExitCode> {
     HAS_ENTRY.store(true, Ordering::Relaxed);
     let command = (0..).map_while(|at| std::env::var_os(word(at)));
@@ -33,7 +35,8 @@ pub fn enter_watchdog() -> Option<ExitCode> {
         .then(|| run(command.collect()).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
 }
 
-/// The variable with one word of the command. With the command in its arguments, `pkill -f COMMAND` would kill the watchdog, too.
+/// The variable with one word of the command. With the command in its arguments, `pkill -f COMMAND`
+/// would kill the watchdog, too.
 fn word(at: usize) -> String {
     format!("QUORATE_JOB_WORD_{at}")
 }
@@ -68,7 +71,8 @@ fn run(command: Vec<OsString>) -> io::Result<()> {
         .enable_all()
         .build()?;
     runtime.block_on(async {
-        // A service manager signals all processes of a service. The watchdog must outlive the job, so it catches and ignores signals.
+        // A service manager signals all processes of a service. The watchdog must outlive the job,
+        // so it catches and ignores signals.
         Interrupts::unless_ignored()?;
         for stop in [Signal::TSTP, Signal::TTIN] {
             drop(signal(SignalKind::from_raw(stop.as_raw()))?);
@@ -251,7 +255,8 @@ impl Watched {
             let Ok(Some(change)) = watched.peek() else {
                 return self.family.reap_except(self.command);
             };
-            // This must happen before the last process of the job is reaped. A job that still needs the terminal gets it again.
+            // This must happen before the last process of the job is reaped. A job that still needs
+            // the terminal gets it again.
             if let Some((terminal, wrapper)) = &self.terminal
                 && !change.continued()
             {
@@ -262,7 +267,8 @@ impl Watched {
             };
             self.code = self.code.or_else(|| exit_code(status));
             let stop = status.stopping_signal();
-            // The system forgets that a process has continued when it stops again, so each stop is reported.
+            // The system forgets that a process has continued when it stops again, so each stop is
+            // reported.
             if stop.is_some() || self.is_stopped {
                 self.is_stopped = stop.is_some();
                 link.send(&stop.map_or(Report::Continued, Report::Stopped));
@@ -271,7 +277,8 @@ impl Watched {
     }
 }
 
-/// That of the process, or 128 and the number of the signal that ended it, as shells do. `None` if it has not ended.
+/// That of the process, or 128 and the number of the signal that ended it, as shells do. `None` if
+/// it has not ended.
 fn exit_code(status: WaitStatus) -> Option<u8> {
     let code = status
         .exit_status()

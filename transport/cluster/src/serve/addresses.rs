@@ -15,13 +15,15 @@ use super::PeerAddresses;
 pub(super) struct Advertised {
     /// `host:port` for other nodes.
     pub(super) raft: String,
-    /// For clients: a URL, or `host:port` if other nodes may know better where clients reach this one. That is the case if
-    /// the node only knows where it listens, and the founders name each other's addresses with `--peer`.
+    /// For clients: a URL, or `host:port` if other nodes may know better where clients reach this
+    /// one. That is the case if the node only knows where it listens, and the founders name each
+    /// other's addresses with `--peer`.
     pub(super) http: String,
 }
 
 impl Advertised {
-    /// `raft` and `http` are the addresses on which the node listens. `has_peers` says whether it was started with `--peer`.
+    /// `raft` and `http` are the addresses on which the node listens. `has_peers` says whether it
+    /// was started with `--peer`.
     pub(super) fn new(
         advertise: Option<&str>,
         advertise_http: Option<&str>,
@@ -51,7 +53,8 @@ impl Advertised {
         Ok(Self { raft, http })
     }
 
-    /// `recorded` is what this node has told before. A node that has moved tells a URL, which wins over the old `--peer` of the others.
+    /// `recorded` is what this node has told before. A node that has moved tells a URL, which wins
+    /// over the old `--peer` of the others.
     pub(super) fn note_move(&mut self, recorded: &str) {
         let has_moved =
             !recorded.is_empty() && recorded.trim_start_matches("https://") != self.http;
@@ -60,7 +63,8 @@ impl Advertised {
         }
     }
 
-    /// For a node with `--http-cert`. The node tells the scheme, because other nodes may still speak plain HTTP.
+    /// For a node with `--http-cert`. The node tells the scheme, because other nodes may still
+    /// speak plain HTTP.
     pub(super) fn use_https(&mut self) -> Result<(), String> {
         if !self.http.is_empty() && !self.http.starts_with("https://") {
             let address = self.http.trim_start_matches("http://");
@@ -135,7 +139,8 @@ impl Addresses {
         Some(address.trim_start_matches("http://").to_owned())
     }
 
-    /// Whether this node knows nothing of another one. It has joined or was away, and will get the addresses with the log.
+    /// Whether this node knows nothing of another one. It has joined or was away, and will get the
+    /// addresses with the log.
     pub(super) fn is_stranger(&self, members: &Membership, id: NodeId) -> bool {
         members.contact(id).is_none() && !self.peers.contains_key(&id)
     }
@@ -151,7 +156,8 @@ impl Addresses {
     }
 }
 
-/// Whether `url` is an IP address with HTTPS, and `peer` is a host name with the same port. Certificates usually have only the name.
+/// Whether `url` is an IP address with HTTPS, and `peer` is a host name with the same port.
+/// Certificates usually have only the name.
 fn is_name_for(url: &str, peer: &str) -> bool {
     let told = url.strip_prefix("https://").map(str::parse::<SocketAddr>);
     let has_port = |told: SocketAddr| peer.ends_with(&format!(":{}", told.port()));

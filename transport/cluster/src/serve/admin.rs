@@ -83,7 +83,8 @@ pub(super) async fn explain(State(app): State<Arc<App>>) -> Answered {
     Ok(typed("text/plain; charset=utf-8", explanation(&app).await?))
 }
 
-/// Why there is no leader, what the next commit waits for, who lags, and whose state differs. Each fact has a line.
+/// Why there is no leader, what the next commit waits for, who lags, and whose state differs. Each
+/// fact has a line.
 pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
     let of_raft = app.node.explain().await.map_err(|_| Failure::stopped())?;
     let mut text = format!("{of_raft}\n");

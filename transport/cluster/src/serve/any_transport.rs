@@ -1,4 +1,5 @@
-//! One type for all transports of a node, so that the large code of the Raft driver is compiled once.
+//! One type for all transports of a node, so that the large code of the Raft driver is compiled
+//! once.
 
 use std::task::{Context, Poll};
 

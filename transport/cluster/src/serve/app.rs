@@ -27,7 +27,8 @@ use crate::service::{Answer, Command, LogClock, Operation};
 
 /// The only shard in session tokens: the cluster is one Raft group.
 pub(super) const SHARD: u64 = 0;
-/// Maximum length of a session token in an answer. Many servers and proxies accept only 8 KiB of headers.
+/// Maximum length of a session token in an answer. Many servers and proxies accept only 8 KiB of
+/// headers.
 const MAX_TOKEN_BYTES: usize = 4 << 10;
 
 pub(super) struct App {
@@ -55,7 +56,8 @@ pub(super) struct App {
     pub(super) tcp: Option<TcpStats>,
     /// For reads and writes, but not for operators.
     pub(super) requests: Permits,
-    /// For the bytes of bodies that are still arriving. A slow client takes only room for what it has sent.
+    /// For the bytes of bodies that are still arriving. A slow client takes only room for what it
+    /// has sent.
     pub(super) bodies: Permits,
     /// For the bytes of lists that clients have not accepted yet.
     pub(super) sent: Arc<Semaphore>,
@@ -74,8 +76,8 @@ pub(super) struct App {
 }
 
 impl App {
-    /// Starts a read or write. Call this when the whole request has arrived, so that a slow client does not keep a
-    /// permit.
+    /// Starts a read or write. Call this when the whole request has arrived, so that a slow client
+    /// does not keep a permit.
     pub(super) fn admit(&self) -> Result<Permit<'_>, Failure> {
         self.requests.take().ok_or_else(|| {
             let max = self.requests.max();
@@ -86,7 +88,8 @@ impl App {
         })
     }
 
-    /// Stamps a command, and proposes it in `term` only. In a later term, the stamp could end leases early.
+    /// Stamps a command, and proposes it in `term` only. In a later term, the stamp could end
+    /// leases early.
     pub(super) fn propose(
         &self,
         term: Term,
@@ -172,7 +175,8 @@ impl App {
 /// Tells the client what its session has seen.
 pub(super) fn set_session(headers: &mut HeaderMap, session: Session) {
     let mut token = session.into_token();
-    // This cluster needs a few bytes of the token. The rest is what the client has seen of other services.
+    // This cluster needs a few bytes of the token. The rest is what the client has seen of other
+    // services.
     let _ = token.fit_text(MAX_TOKEN_BYTES);
     // A token is always visible ASCII.
     if let Ok(token) = HeaderValue::try_from(token.to_string()) {

@@ -49,8 +49,8 @@ pub(super) async fn get_backup(State(app): State<Arc<App>>, head: Head) -> Answe
     Ok(response)
 }
 
-/// Returns true when this follower has applied every write that was acknowledged before the call. It then needs no redirect, which a
-/// client behind a proxy may be unable to follow.
+/// Returns true when this follower has applied every write that was acknowledged before the call.
+/// It then needs no redirect, which a client behind a proxy may be unable to follow.
 async fn catch_up_as_follower(app: &App) -> bool {
     let leader = app.node.status().raft.leader;
     if leader.is_none_or(|leader| leader == app.id) {

@@ -1,6 +1,7 @@
 //! The newest changes of keys, which watchers have yet to see.
 //!
-//! A change begins in memory. Soon after, the [`Archive`] moves its value to the file of a [`Block`].
+//! A change begins in memory. Soon after, the [`Archive`] moves its value to the file of a
+//! [`Block`].
 
 mod archive;
 mod block;
@@ -40,8 +41,8 @@ impl Default for ChangeLimits {
 
 /// The newest changes that this node has applied, in the order of their revisions.
 ///
-/// Every node has the same changes at the same revisions, so a watcher can go on at another node. A node that has just started, or has got
-/// a snapshot, knows fewer.
+/// Every node has the same changes at the same revisions, so a watcher can go on at another node. A
+/// node that has just started, or has got a snapshot, knows fewer.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     limits: ChangeLimits,
@@ -56,7 +57,8 @@ pub(super) struct Changes {
     bytes: usize,
     /// The size of all changes since the start.
     total_bytes: u64,
-    /// Every change is known after this revision. `None` if a snapshot was restored, and nothing is known since.
+    /// Every change is known after this revision. `None` if a snapshot was restored, and nothing is
+    /// known since.
     forgotten: Option<u64>,
     /// Is sent the revision of each change.
     news: watch::Sender<u64>,
@@ -132,12 +134,14 @@ impl Changes {
         self.news.send_modify(|_| {});
     }
 
-    /// Says that this node has applied the log up to `applied`, and returns the revision up to which changes are forgotten.
+    /// Says that this node has applied the log up to `applied`, and returns the revision up to
+    /// which changes are forgotten.
     pub(super) fn begin(&mut self, applied: u64) -> u64 {
         *self.forgotten.get_or_insert(applied)
     }
 
-    /// The next changes after `position`, of keys that start with `prefix`. `None` if some were forgotten.
+    /// The next changes after `position`, of keys that start with `prefix`. `None` if some were
+    /// forgotten.
     fn after(&self, position: u64, prefix: &str) -> Option<Next> {
         if self.forgotten.is_none_or(|forgotten| position < forgotten) {
             return None;
@@ -171,7 +175,8 @@ impl Changes {
         Some(Next::InMemory(piece))
     }
 
-    /// The oldest changes in memory, if those up to `revision` fill a block. A block has the limits of a piece.
+    /// The oldest changes in memory, if those up to `revision` fill a block. A block has the limits
+    /// of a piece.
     fn full_block(&self, revision: u64) -> Option<Vec<KeyChange>> {
         let ChangeLimits {
             piece, piece_bytes, ..
@@ -190,7 +195,8 @@ impl Changes {
         Some(self.newest.range(..count).cloned().collect())
     }
 
-    /// Replaces the result of [`full_block`](Self::full_block) with its block. Some or all of these changes may be forgotten by now.
+    /// Replaces the result of [`full_block`](Self::full_block) with its block. Some or all of these
+    /// changes may be forgotten by now.
     fn replace(&mut self, block: Block) {
         let known = self
             .newest

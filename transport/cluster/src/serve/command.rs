@@ -15,7 +15,8 @@ pub async fn run(args: ServeArgs) -> ExitCode {
     run_member(args, MemberArgs::default()).await
 }
 
-/// Runs one node until SIGTERM or SIGINT. Prints one line to stdout when the node is ready, and errors to stderr.
+/// Runs one node until SIGTERM or SIGINT. Prints one line to stdout when the node is ready, and
+/// errors to stderr.
 pub async fn run_member(args: ServeArgs, member: MemberArgs) -> ExitCode {
     let is_json = member.log_format == Some(LogFormat::Json);
     let Err(error) = run_until_signal(args, member, is_json).await else {
@@ -73,7 +74,8 @@ async fn run_until_signal(
     server.shutdown().await
 }
 
-/// Allows as many file descriptors as the system does. The usual limit of 1,024 is for programs that use `select`.
+/// Allows as many file descriptors as the system does. The usual limit of 1,024 is for programs
+/// that use `select`.
 fn allow_descriptors() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;

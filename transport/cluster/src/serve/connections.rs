@@ -28,20 +28,23 @@ use tokio_rustls::TlsAcceptor;
 use super::socket::{self, Stream};
 use crate::sync::{Lock, lock};
 
-/// How long a connection may wait for the head of a request. Many proxies reuse a connection that was idle for up to 60 s.
+/// How long a connection may wait for the head of a request. Many proxies reuse a connection that
+/// was idle for up to 60 s.
 const MAX_WAIT: Duration = Duration::from_secs(75);
 /// The content type of [`watch`](super::watch).
 pub(super) const EVENTS: &str = "text/event-stream";
 /// A client that sends nothing of a request body for this long may have to make room.
 const STALLED: Duration = Duration::from_secs(1);
-/// The time until another connection is closed to make room, or until accepting is tried again after an error.
+/// The time until another connection is closed to make room, or until accepting is tried again
+/// after an error.
 const PAUSE: Duration = Duration::from_millis(20);
 /// File descriptors for the log, the other nodes and everything else.
 const RESERVED_DESCRIPTORS: usize = 256;
 /// Each connection takes some KiB of memory.
 const MAX_CONNECTIONS: usize = 16_384;
 
-/// How many clients may be connected at the same time. The limit of file descriptors may allow fewer than usual.
+/// How many clients may be connected at the same time. The limit of file descriptors may allow
+/// fewer than usual.
 pub(super) fn max_connections() -> usize {
     let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let descriptors = usize::try_from(descriptors).unwrap_or(usize::MAX);
@@ -51,8 +54,9 @@ pub(super) fn max_connections() -> usize {
 
 /// Serves clients until `stopping` is true and their running requests are answered.
 ///
-/// `tls` returns the current certificate, if there is one. `free` has a permit for each connection. If none is left,
-/// a new one replaces the one whose client has sent nothing for longest, unless it waits for an answer.
+/// `tls` returns the current certificate, if there is one. `free` has a permit for each connection.
+/// If none is left, a new one replaces the one whose client has sent nothing for longest, unless it
+/// waits for an answer.
 pub(super) async fn serve(
     listener: TcpListener,
     tls: impl Fn() -> Option<TlsAcceptor>,

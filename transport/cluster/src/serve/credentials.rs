@@ -75,7 +75,8 @@ impl Credentials {
         all
     }
 
-    /// The warning for a node that listens for clients on `http`, if other machines reach it unprotected.
+    /// The warning for a node that listens for clients on `http`, if other machines reach it
+    /// unprotected.
     pub(super) fn exposure(&self, http: SocketAddr) -> Option<String> {
         let is_open = |needs| self.tokens.required(needs).is_none();
         let mut risks = Vec::new();

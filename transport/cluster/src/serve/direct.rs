@@ -1,7 +1,8 @@
 //! Finds the leader without the address that it advertises.
 //!
-//! The members record only one address for clients. It may be that of a proxy, which a new node cannot use. So a member tells where
-//! else the leader may listen, and the new node checks who answers there.
+//! The members record only one address for clients. It may be that of a proxy, which a new node
+//! cannot use. So a member tells where else the leader may listen, and the new node checks who
+//! answers there.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +29,8 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct Hints {
     /// The addresses of `--join`.
     pub(super) joined_through: Vec<String>,
-    /// The port on which this node listens for clients. Members on different machines usually have the same one.
+    /// The port on which this node listens for clients. Members on different machines usually have
+    /// the same one.
     pub(super) port: u16,
 }
 
@@ -56,7 +58,8 @@ pub(super) async fn candidates(State(app): State<Arc<App>>) -> Answered {
     Ok(json(&Candidates { addresses }))
 }
 
-/// Returns a client for the leader. `member` asks the node that has answered with `members`. `anonymous` has no token.
+/// Returns a client for the leader. `member` asks the node that has answered with `members`.
+/// `anonymous` has no token.
 pub(super) async fn find_leader(
     mut member: Client,
     members: &Members,
@@ -75,7 +78,8 @@ pub(super) async fn find_leader(
         let Some(id) = health.and_then(|(_, answer)| member_id(answer.headers(), members)) else {
             continue;
         };
-        // Two clusters without an id may have the same name and members, but not the same addresses.
+        // Two clusters without an id may have the same name and members, but not the same
+        // addresses.
         let told = node.members(Route::Only(0)).await.ok();
         let address_in = |members: &Members| {
             let mut members = members.members.iter();

@@ -57,7 +57,8 @@ pub enum ServeError {
         address: SocketAddr,
         source: io::Error,
     },
-    /// The log does not fit the options, its snapshot cannot be restored, or the node was removed from the cluster.
+    /// The log does not fit the options, its snapshot cannot be restored, or the node was removed
+    /// from the cluster.
     #[error("{}", start_advice(source))]
     Start { source: StartError },
     /// The node could not become a member of the cluster.

@@ -16,7 +16,8 @@ use crate::service::Service;
 
 type AnyError = Box<dyn Error + Send + Sync>;
 
-/// A data directory that is reserved for the founder. A drop before the end of [`found`](Self::found) gives it back.
+/// A data directory that is reserved for the founder. A drop before the end of
+/// [`found`](Self::found) gives it back.
 pub(crate) struct Founder(Directory);
 
 impl Founder {
@@ -42,7 +43,8 @@ impl Founder {
         found_log(&mut log, options.id, last, state).map_err(StoreError::into_inner)?;
         drop(log);
         directory.give_log_to_owner()?;
-        // This rename replaces the mark of the reservation. Only then does a node start on the directory.
+        // This rename replaces the mark of the reservation. Only then does a node start on the
+        // directory.
         Identity::begin(&System, &options.data, &options.cluster, None)?;
         Ok(directory.keep()?)
     }

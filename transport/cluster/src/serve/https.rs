@@ -111,7 +111,8 @@ fn unreadable(option: &str, path: &Path, content: &str, error: pem::Error) -> Se
 
 /// When the first of these certificates expires.
 pub(super) fn first_expiry(certificates: &[CertificateDer<'_>]) -> Option<UnixTime> {
-    // Rustls tells the date only of an expired certificate, so this checks each one at the end of time.
+    // Rustls tells the date only of an expired certificate, so this checks each one at the end of
+    // time.
     let end = UnixTime::since_unix_epoch(Duration::MAX);
     let roots = RootCertStore::empty();
     let expiries = certificates.iter().filter_map(|certificate| {

@@ -1,4 +1,5 @@
-//! The `identity` file in the data directory: the name of the cluster, and how often the node was started.
+//! The `identity` file in the data directory: the name of the cluster, and how often the node was
+//! started.
 //!
 //! The log knows to which node it belongs.
 
@@ -21,12 +22,13 @@ const LAST_LINE: &str = "log=begun";
 /// No more of the file is read. A valid one is far shorter.
 const MAX_BYTES: u64 = 64 << 10;
 pub(super) const LOG_DIRECTORY: &str = "log";
-/// An old copy of the log or of this file must not be put back: the node would forget writes that it has acknowledged.
+/// An old copy of the log or of this file must not be put back: the node would forget writes that
+/// it has acknowledged.
 pub(super) const REPLACE: &str = "replace this node: start a new one with an unused --id, an empty --data directory and --join ADDR, \
                        then run quorate members replace OLD NEW";
 
-/// The content of the file. Where this file exists, a log must exist, too. Without its log, the node would forget its
-/// vote and the writes that it has acknowledged.
+/// The content of the file. Where this file exists, a log must exist, too. Without its log, the
+/// node would forget its vote and the writes that it has acknowledged.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) struct Identity {
     pub(super) cluster: String,
@@ -88,7 +90,8 @@ pub enum IdentityError {
     UnfinishedRestore { dir: PathBuf },
 }
 
-/// The name of the cluster to which a data directory belongs. `None` also if the file is unreadable, which the start reports.
+/// The name of the cluster to which a data directory belongs. `None` also if the file is
+/// unreadable, which the start reports.
 pub(crate) fn cluster_in(dir: &Path) -> Option<String> {
     Some(Identity::read(&System, dir).ok()??.cluster)
 }
@@ -113,8 +116,8 @@ impl Identity {
 
     /// Writes the file for a new start of the node.
     ///
-    /// Call this when the log has its first record, and before the node votes or acknowledges anything. From then on,
-    /// an empty log means that data was lost.
+    /// Call this when the log has its first record, and before the node votes or acknowledges
+    /// anything. From then on, an empty log means that data was lost.
     pub(super) fn begin(
         files: &dyn FileSystem,
         dir: &Path,

@@ -16,9 +16,11 @@ use crate::commands::{CommandError, Session};
 /// How long a node tries to join. The members may start at the same time, and need a leader first.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Makes this node a learner of the cluster of `server`, the value of `--join`. Returns the addresses of the members for other nodes.
+/// Makes this node a learner of the cluster of `server`, the value of `--join`. Returns the
+/// addresses of the members for other nodes.
 ///
-/// The leader makes the node a voter when it has caught up: see [`promote_learners`](quorate_raft::seam::steps::promote_learners).
+/// The leader makes the node a voter when it has caught up: see
+/// [`promote_learners`](quorate_raft::seam::steps::promote_learners).
 pub(super) async fn join(
     settings: &Settings,
     server: &str,

@@ -1,7 +1,7 @@
 //! Receives the rest of a request body that nobody has read.
 //!
-//! So the client can use its connection for the next request. After a larger body, the connection ends: see
-//! [`linger`](super::socket::linger).
+//! So the client can use its connection for the next request. After a larger body, the connection
+//! ends: see [`linger`](super::socket::linger).
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -30,7 +30,8 @@ pub(super) async fn receive(app: &App, request: Request, next: Next) -> Response
     if request.body().is_end_stream() {
         return next.run(request).await;
     }
-    // Such a client sends its body only after it is told to continue, which happens when the body is read.
+    // Such a client sends its body only after it is told to continue, which happens when the body
+    // is read.
     let asks_first = request.headers().contains_key(header::EXPECT);
     let rest = Arc::default();
     let request = request.map(|body| {

@@ -38,7 +38,8 @@ impl App {
         read.await
     }
 
-    /// Makes the limits of this node those of the cluster, once all members can read the command. Only a leader can do so.
+    /// Makes the limits of this node those of the cluster, once all members can read the command.
+    /// Only a leader can do so.
     pub(super) async fn set_limits(&self, node: &NodeStatus) {
         let wanted = self.wanted_limits;
         if wanted == WantedLimits::default() {

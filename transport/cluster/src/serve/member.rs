@@ -156,8 +156,8 @@ impl Member {
         }
     }
 
-    /// The first step of a shutdown: transfers the leadership, sets [`stopping`](Self::stopping), and waits up to 5 s for `requests`,
-    /// the end of the running requests.
+    /// The first step of a shutdown: transfers the leadership, sets [`stopping`](Self::stopping),
+    /// and waits up to 5 s for `requests`, the end of the running requests.
     pub(crate) async fn drain(&self, requests: impl Future) {
         self.app.is_stopping.store(true, Ordering::Release);
         hand_over(&self.app.node).await;

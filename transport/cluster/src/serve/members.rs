@@ -203,8 +203,9 @@ pub(super) fn conflict(detail: impl Into<String>) -> Failure {
 
 /// Whether all members can read version 2 of [commands](crate::service::Command::encode_v2).
 ///
-/// Nodes that cannot read it cannot read records in a membership either. The leader writes the first records only when all members
-/// have shown that they can. A node that is added later has to read records before it can vote.
+/// Nodes that cannot read it cannot read records in a membership either. The leader writes the
+/// first records only when all members have shown that they can. A node that is added later has to
+/// read records before it can vote.
 pub(super) fn all_read_v2(members: &Membership) -> bool {
     !members.contacts().is_empty() || members.members().len() == 1
 }

@@ -14,21 +14,22 @@
 //! curl -X DELETE localhost:8101/v1/leases/disk?token=1
 //! ```
 //!
-//! With several nodes, use `curl -L` to follow redirects to the leader. [`api`](crate::api) documents requests and
-//! answers.
+//! With several nodes, use `curl -L` to follow redirects to the leader. [`api`](crate::api)
+//! documents requests and answers.
 //!
-//! A write becomes a [`Command`](crate::service::Command) in the replicated log. When a majority of the nodes has it,
-//! each node applies it to its [`Replica`]. A read is answered from the `Replica` of this node, or redirected to the
-//! leader if the requested consistency level needs it.
+//! A write becomes a [`Command`](crate::service::Command) in the replicated log. When a majority of
+//! the nodes has it, each node applies it to its [`Replica`]. A read is answered from the `Replica`
+//! of this node, or redirected to the leader if the requested consistency level needs it.
 //!
-//! A cluster begins with the nodes that name each other with `--peer`, or with a single node. More nodes join with
-//! `--join`, and `quorate members` removes and replaces them. The members and their addresses are replicated, so each node
-//! can redirect clients to the leader.
+//! A cluster begins with the nodes that name each other with `--peer`, or with a single node. More
+//! nodes join with `--join`, and `quorate members` removes and replaces them. The members and their
+//! addresses are replicated, so each node can redirect clients to the leader.
 //!
-//! The data directory has the `log`, and an `identity` file with the name of the cluster. A node does not start if its
-//! log was deleted: it would forget its vote and the writes that it has acknowledged. With two such nodes of three, the
-//! cluster would lose acknowledged writes. [`RECOVERY.md`](https://github.com/quorate/quorate/blob/main/transport/cluster/RECOVERY.md)
-//! says how to replace such a node.
+//! The data directory has the `log`, and an `identity` file with the name of the cluster. A node
+//! does not start if its log was deleted: it would forget its vote and the writes that it has
+//! acknowledged. With two such nodes of three, the cluster would lose acknowledged writes.
+//! [`RECOVERY.md`](https://github.com/quorate/quorate/blob/main/transport/cluster/RECOVERY.md) says
+//! how to replace such a node.
 
 mod access;
 mod addresses;

@@ -38,27 +38,28 @@ pub struct ServeOptions {
     pub peers: BTreeMap<NodeId, PeerAddresses>,
     /// The name of the cluster: one line of 1 to 255 bytes. Default: `quorate`.
     pub cluster: String,
-    /// The certificates for connections between nodes. Either all nodes have them, or none. Default: none.
+    /// The certificates for connections between nodes. Either all nodes have them, or none.
+    /// Default: none.
     pub tls: Option<TlsOptions>,
     /// Whether `PUT /v1/faults` works. Default: false.
     pub allow_faults: bool,
     /// Maximum time to answer a request. Default: 5 s.
     pub request_timeout: Duration,
-    /// How long a follower waits until it has seen what a session has seen, before it redirects the client to the
-    /// leader. Default: 1 s.
+    /// How long a follower waits until it has seen what a session has seen, before it redirects the
+    /// client to the leader. Default: 1 s.
     pub session_wait: Duration,
     /// Maximum number of reads and writes at the same time. Others get 503. Default: 4,096.
     pub max_requests: usize,
-    /// Memory for request bodies that are still arriving, in values of the maximum size. Bodies beyond it get 503.
-    /// Default: 1,024.
+    /// Memory for request bodies that are still arriving, in values of the maximum size. Bodies
+    /// beyond it get 503. Default: 1,024.
     pub max_bodies: usize,
-    /// A follower that hears nothing from a leader for one to two times this long starts an election. Must be equal on
-    /// all nodes. Default: 500 ms.
+    /// A follower that hears nothing from a leader for one to two times this long starts an
+    /// election. Must be equal on all nodes. Default: 500 ms.
     pub election_timeout: Duration,
     /// The number of log entries between two snapshots. Default: 20,000.
     pub snapshot_every: u64,
-    /// How many bytes of the last calls to the Raft core are kept. If the node fails, they are written to `raft.flight`
-    /// in the data directory. Default: 0, which disables the recorder.
+    /// How many bytes of the last calls to the Raft core are kept. If the node fails, they are
+    /// written to `raft.flight` in the data directory. Default: 0, which disables the recorder.
     pub flight_recorder_bytes: usize,
 }
 
@@ -88,40 +89,45 @@ pub struct PeerAddresses {
 pub struct MemberOptions {
     /// All other options.
     pub serve: ServeOptions,
-    /// The `host:port` at which other nodes reach this one. Default: [`ServeOptions::listen`], unless that is unspecified, such as
-    /// `0.0.0.0`.
+    /// The `host:port` at which other nodes reach this one. Default: [`ServeOptions::listen`],
+    /// unless that is unspecified, such as `0.0.0.0`.
     pub advertise: Option<String>,
-    /// The `host:port` or URL at which clients reach this node. Default: [`ServeOptions::http`], or its port on the host for other
-    /// nodes if it is unspecified.
+    /// The `host:port` or URL at which clients reach this node. Default: [`ServeOptions::http`], or
+    /// its port on the host for other nodes if it is unspecified.
     pub advertise_http: Option<String>,
-    /// The HTTP address of any member of a running cluster, or several with commas between them. At its first start, the node joins
-    /// this cluster. Later starts need no answer. Default: none, so the node founds a cluster with its [peers](ServeOptions::peers).
+    /// The HTTP address of any member of a running cluster, or several with commas between them. At
+    /// its first start, the node joins this cluster. Later starts need no answer. Default: none, so
+    /// the node founds a cluster with its [peers](ServeOptions::peers).
     pub join: Option<String>,
-    /// By how many percent the clock rate of each node may be wrong, at most 50. If one is further off, lease reads may be stale; the
-    /// [`api`](crate::api) says when else. Default: 10, as NTP clients may change the rate by up to 8 %.
+    /// By how many percent the clock rate of each node may be wrong, at most 50. If one is further
+    /// off, lease reads may be stale; the [`api`](crate::api) says when else. Default: 10, as NTP
+    /// clients may change the rate by up to 8 %.
     pub clock_drift: u8,
     /// The maximum size of all names and values, in bytes, from 1 to 128 GiB.
     ///
-    /// The limits are those of the cluster. The leader sets them in the log, so give all nodes the same, and only when all nodes run a
-    /// version that has this option. Default: as before; 512 MiB in a new cluster.
+    /// The limits are those of the cluster. The leader sets them in the log, so give all nodes the
+    /// same, and only when all nodes run a version that has this option. Default: as before; 512
+    /// MiB in a new cluster.
     pub max_data: Option<u64>,
-    /// Like [`max_data`](Self::max_data), the maximum number of leases that are held, from 1 to 4,000,000. 100,000 in a new cluster.
+    /// Like [`max_data`](Self::max_data), the maximum number of leases that are held, from 1 to
+    /// 4,000,000. 100,000 in a new cluster.
     pub max_leases: Option<u32>,
-    /// Like [`max_data`](Self::max_data), the maximum number of idempotency keys that are kept, from 1 to 8,000,000. 1,000,000 in a
-    /// new cluster.
+    /// Like [`max_data`](Self::max_data), the maximum number of idempotency keys that are kept,
+    /// from 1 to 8,000,000. 1,000,000 in a new cluster.
     pub max_idempotency_keys: Option<u32>,
-    /// The PEM file with the certificate for clients, followed by intermediate ones. With it, the node speaks only HTTPS to
-    /// clients. Default: none.
+    /// The PEM file with the certificate for clients, followed by intermediate ones. With it, the
+    /// node speaks only HTTPS to clients. Default: none.
     pub http_cert: Option<PathBuf>,
     /// The PEM file with the private key of [`http_cert`](Self::http_cert).
     pub http_key: Option<PathBuf>,
-    /// The PEM file with the authorities that this node trusts when it [joins](Self::join) over HTTPS. The node also trusts those of
-    /// the system.
+    /// The PEM file with the authorities that this node trusts when it [joins](Self::join) over
+    /// HTTPS. The node also trusts those of the system.
     pub http_ca: Option<PathBuf>,
-    /// The file with the bearer token for reading and writing. Default: none, so the data is open to all clients.
+    /// The file with the bearer token for reading and writing. Default: none, so the data is open
+    /// to all clients.
     pub data_token_file: Option<PathBuf>,
-    /// The file with the bearer token for administration, which also works for data. Default: none, so administration needs the
-    /// data token, if there is one.
+    /// The file with the bearer token for administration, which also works for data. Default: none,
+    /// so administration needs the data token, if there is one.
     pub admin_token_file: Option<PathBuf>,
 }
 

@@ -1,13 +1,15 @@
 //! Keeps pages of other sites from writing.
 //!
-//! A browser sends POST requests with plain text to any address that it can reach, whatever site asks for it. So a page that an
-//! operator visits could take a lease, or change the members of a cluster behind a firewall.
+//! A browser sends POST requests with plain text to any address that it can reach, whatever site
+//! asks for it. So a page that an operator visits could take a lease, or change the members of a
+//! cluster behind a firewall.
 
 use axum::http::{HeaderMap, HeaderValue, Method, header};
 
 use super::Failure;
 
-/// Returns an error if a browser has sent this write for a page of another site. `advertised` is this node's address for clients.
+/// Returns an error if a browser has sent this write for a page of another site. `advertised` is
+/// this node's address for clients.
 pub(super) fn check(method: &Method, headers: &HeaderMap, advertised: &str) -> Result<(), Failure> {
     if method.is_safe() || is_own(headers, advertised) {
         return Ok(());
@@ -20,7 +22,8 @@ pub(super) fn check(method: &Method, headers: &HeaderMap, advertised: &str) -> R
 
 /// A page cannot set any of these headers in a request to another site.
 fn is_own(headers: &HeaderMap, advertised: &str) -> bool {
-    // Browsers leave it out if the connection is neither encrypted nor local. `none` means that the user made the request.
+    // Browsers leave it out if the connection is neither encrypted nor local. `none` means that the
+    // user made the request.
     if let Some(site) = headers.get("sec-fetch-site") {
         return site == "same-origin" || site == "none";
     }

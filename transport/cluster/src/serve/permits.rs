@@ -66,8 +66,8 @@ impl Drop for Permit<'_> {
 
 /// The idempotency keys of writes that this node has proposed and not answered yet.
 ///
-/// This only saves a second round through the log. [`Service::apply`](crate::service::Service::apply) makes sure that a
-/// key runs once.
+/// This only saves a second round through the log.
+/// [`Service::apply`](crate::service::Service::apply) makes sure that a key runs once.
 #[derive(Debug, Default)]
 pub(super) struct RunningKeys(Lock<BTreeSet<String>>);
 

@@ -1,6 +1,7 @@
 //! `If-Match` and `If-None-Match` (RFC 9110 §13.1).
 //!
-//! The tags of this service are revisions, such as `"17"`. Clients may also send other tags, which match nothing.
+//! The tags of this service are revisions, such as `"17"`. Clients may also send other tags, which
+//! match nothing.
 
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
@@ -25,7 +26,8 @@ impl Preconditions {
         })
     }
 
-    /// For a read: answers with 412 or 304 if the preconditions say so. `revision` is `None` if nothing exists.
+    /// For a read: answers with 412 or 304 if the preconditions say so. `revision` is `None` if
+    /// nothing exists.
     pub(super) fn answer_read(&self, revision: Option<u64>) -> Option<Response> {
         if let Some(tags) = &self.if_match
             && !tags.match_strongly(revision)
@@ -201,7 +203,8 @@ fn parse_tag(text: &[u8]) -> Option<(Tag, &[u8])> {
             let is_opaque = |byte: &u8| matches!(byte, 0x21 | 0x23..=0x7e | 0x80..);
             (opaque.iter().all(is_opaque).then_some(opaque)?, rest)
         }
-        // Not a tag of RFC 9110: the plain number from the `Revision` header, for people who use `curl`.
+        // Not a tag of RFC 9110: the plain number from the `Revision` header, for people who use
+        // `curl`.
         None if !is_weak && text[0].is_ascii_digit() => {
             let digits = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
             text.split_at(digits)

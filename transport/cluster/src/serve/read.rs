@@ -94,7 +94,8 @@ pub(super) fn lease_state(name: String, found: (String, u64, Instant), now: Inst
     }
 }
 
-/// The log's time. The state knows only the time of the last write; a leader knows how much time has passed since.
+/// The log's time. The state knows only the time of the last write; a leader knows how much time
+/// has passed since.
 pub(super) fn log_time_now(app: &App, applied: Instant) -> Instant {
     let raft = app.node.status().raft;
     if raft.role != Role::Leader {
@@ -217,7 +218,8 @@ async fn read_here<R: Send + 'static>(
 
 /// Waits until this node has applied everything that the session has seen.
 ///
-/// Returns false if the session token does not say what the session has seen. Then only a linearizable read is safe.
+/// Returns false if the session token does not say what the session has seen. Then only a
+/// linearizable read is safe.
 async fn catch_up(app: &App, head: &Head) -> Result<bool, Failure> {
     let required = match head.session.admit(Op::Read, SHARD, 0) {
         Admit::Serve => return Ok(true),

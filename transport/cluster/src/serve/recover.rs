@@ -28,7 +28,8 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
         ));
     }
     let lost = lost.map(|lost| lost.into_iter().map(NodeId).collect());
-    // The lost members may have granted leases. Like a restore, continue at the calendar time in microseconds.
+    // The lost members may have granted leases. Like a restore, continue at the calendar time in
+    // microseconds.
     let next = app.env.wall().as_nanos() / 1_000;
     let newest = app.node.read(ReadLevel::Local, |replica, _| {
         replica.service().contents().last_token

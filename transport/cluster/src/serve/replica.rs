@@ -56,7 +56,8 @@ impl StateMachine for Replica {
 
     fn apply(&mut self, index: Index, command: &Bytes) -> Answer {
         let (answer, change) = self.service.apply_with_change(index.0, command);
-        // The other nodes may have run it. If this one went on without it, the replicas would differ.
+        // The other nodes may have run it. If this one went on without it, the replicas would
+        // differ.
         if let Answer::Malformed(error @ CodecError::Version { .. }) = &answer {
             panic!("command {index}: {error}");
         }

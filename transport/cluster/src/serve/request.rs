@@ -25,7 +25,8 @@ use crate::service::{Condition, Guard};
 
 /// Maximum size of a JSON body.
 const MAX_JSON_BYTES: usize = 16 << 10;
-/// A JSON body of this size needs no room, so that uploads of other clients cannot block the renewal of a lease.
+/// A JSON body of this size needs no room, so that uploads of other clients cannot block the
+/// renewal of a lease.
 const SMALL_JSON_BYTES: usize = 256;
 /// How long a body may take to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -145,7 +146,8 @@ impl Head {
         Ok((query, level))
     }
 
-    /// The prefix to watch, and the revision after which the events begin. `Last-Event-ID` counts if a browser connects again.
+    /// The prefix to watch, and the revision after which the events begin. `Last-Event-ID` counts
+    /// if a browser connects again.
     pub(super) fn watch(&self) -> Result<(String, Option<u64>), Failure> {
         let WatchQuery { prefix, since } = self.query("prefix=<text> and since=<revision>")?;
         let Some(last) = single_header(&self.headers, names::LAST_EVENT_ID)? else {
@@ -284,8 +286,8 @@ pub(super) async fn value(app: &App, body: Body) -> Result<Bytes, Failure> {
     read(app, body, "the value", MAX_VALUE_BYTES).await
 }
 
-/// Reads a JSON object. Serde would also accept an array of the fields, whose meaning would change with every new
-/// field.
+/// Reads a JSON object. Serde would also accept an array of the fields, whose meaning would change
+/// with every new field.
 pub(super) async fn json<T: DeserializeOwned>(app: &App, body: Body) -> Result<T, Failure> {
     match optional_json(app, body).await? {
         Some(value) => Ok(value),

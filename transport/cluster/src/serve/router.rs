@@ -142,11 +142,11 @@ async fn method_not_allowed() -> Failure {
     )
 }
 
-/// Counts and times every request, and adds the id of this node to the answer. No cache may keep it: reads would be stale, and
-/// clients would get the session tokens of others.
+/// Counts and times every request, and adds the id of this node to the answer. No cache may keep
+/// it: reads would be stale, and clients would get the session tokens of others.
 ///
-/// This does not limit the number of requests, so that operators always get an answer. [`App::admit`] limits reads and
-/// writes.
+/// This does not limit the number of requests, so that operators always get an answer.
+/// [`App::admit`] limits reads and writes.
 async fn observe(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
     let start = app.env.now();
     let route = route_of(request.uri().path());

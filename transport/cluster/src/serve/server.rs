@@ -52,8 +52,8 @@ impl Server {
         Self::start_on(options, raft, http).await
     }
 
-    /// Like [`start`](Self::start), but uses sockets that already listen: for socket activation, and for tests in which
-    /// the nodes must know each other's ports first.
+    /// Like [`start`](Self::start), but uses sockets that already listen: for socket activation,
+    /// and for tests in which the nodes must know each other's ports first.
     pub async fn start_on(
         options: impl Into<MemberOptions>,
         raft: TcpListener,
@@ -154,13 +154,15 @@ impl Server {
         self.http_address
     }
 
-    /// Reloads only the certificates for other nodes, without their metric: see [`reload`](Self::reload). `None` without TLS.
+    /// Reloads only the certificates for other nodes, without their metric: see
+    /// [`reload`](Self::reload). `None` without TLS.
     pub fn certificates(&self) -> Option<&Certificates> {
         self.certificates.as_ref()
     }
 
-    /// Reads the files of all certificates and tokens again, as `quorate serve` does at SIGHUP. If a file cannot be used, this logs an
-    /// error, and the node keeps the old content. Reads from disk, so it may block for a moment.
+    /// Reads the files of all certificates and tokens again, as `quorate serve` does at SIGHUP. If
+    /// a file cannot be used, this logs an error, and the node keeps the old content. Reads from
+    /// disk, so it may block for a moment.
     pub fn reload(&self) {
         self.credentials.reload(self.certificates.as_ref());
     }
@@ -184,7 +186,8 @@ impl Server {
         }
     }
 
-    /// Transfers the leadership if this node leads, answers running requests for up to 5 s, and stops the node.
+    /// Transfers the leadership if this node leads, answers running requests for up to 5 s, and
+    /// stops the node.
     ///
     /// Until another node leads, this one serves requests. From then on, it redirects them.
     pub async fn shutdown(mut self) -> Result<(), ServeError> {
@@ -256,7 +259,8 @@ fn tcp_options(
     let cluster = cluster_number(&options.cluster);
     let mut tcp = TcpOptions::new(options.id, cluster, options.listen, peers);
     tcp.listener = Some(listener);
-    // With equal incarnations, a node of another cluster with the same id would keep replacing the connections of this one.
+    // With equal incarnations, a node of another cluster with the same id would keep replacing the
+    // connections of this one.
     tcp.incarnation =
         Incarnation(prepared.identity.incarnation.0 << 32 | u64::from(record.disk.0 as u32));
     tcp.seed = prepared.settings.node.seed;

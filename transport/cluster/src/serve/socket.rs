@@ -1,4 +1,5 @@
-//! How the connection of a client begins and ends: the TLS handshake, and a close that loses no answer.
+//! How the connection of a client begins and ends: the TLS handshake, and a close that loses no
+//! answer.
 
 use std::io;
 use std::time::Duration;
@@ -72,8 +73,8 @@ fn use_https() -> String {
 
 /// Ends the answers, and discards what the client still sends.
 ///
-/// Closing a socket with unread data resets the connection. A client that sends its whole body before it reads would then get
-/// an error in place of the answer (RFC 9112, section 9.6).
+/// Closing a socket with unread data resets the connection. A client that sends its whole body
+/// before it reads would then get an error in place of the answer (RFC 9112, section 9.6).
 pub(super) async fn linger(socket: &mut TcpStream) {
     let discard = async {
         socket.shutdown().await?;

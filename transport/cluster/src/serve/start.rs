@@ -1,6 +1,7 @@
 //! The steps of a start that need no sockets: from the options to the open data directory.
 //!
-//! [`Server`](super::Server) and `quorate sim --real` both take these steps, and go on with a [`Member`](super::Member).
+//! [`Server`](super::Server) and `quorate sim --real` both take these steps, and go on with a
+//! [`Member`](super::Member).
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -85,8 +86,8 @@ impl Settings {
         })
     }
 
-    /// At the first start with `--join`, returns the address of the cluster and the request that makes this node a learner. The
-    /// request must succeed before [`open`](Self::open).
+    /// At the first start with `--join`, returns the address of the cluster and the request that
+    /// makes this node a learner. The request must succeed before [`open`](Self::open).
     pub(crate) fn request_to_join(
         &self,
         env: &dyn Env,
@@ -112,7 +113,8 @@ impl Settings {
             self.own.note_move(&recorded.client_address);
             self.node.client_address.clone_from(&self.own.http);
         }
-        // It differs for each node and each start, so that nodes do not start elections or reconnect at the same time.
+        // It differs for each node and each start, so that nodes do not start elections or
+        // reconnect at the same time.
         self.node.seed = (self.options.id.0 << 32) ^ identity.incarnation.0;
         Ok(Prepared {
             env,
@@ -186,8 +188,8 @@ fn open(
     // `Node::start` checks this, too, but only after `Identity::begin` has changed the directory.
     log.founders(options.id, &settings.node.raft.founders)
         .map_err(|source| ServeError::NotOwner { source })?;
-    // An empty log must mean that data was lost. So a new log gets a first record before the node takes part: a term
-    // without a vote.
+    // An empty log must mean that data was lost. So a new log gets a first record before the node
+    // takes part: a term without a vote.
     let first = HardState {
         term: Term(1),
         vote: None,
@@ -228,7 +230,8 @@ fn check_addresses(
         return Err(ServeError::no_address(options.listen));
     }
     let mut contacts = members.contacts().iter();
-    // A node that has joined may have only the first memberships. The others know its address, and connect to it.
+    // A node that has joined may have only the first memberships. The others know its address, and
+    // connect to it.
     if founders.contains(options.id)
         && contacts.all(|(id, contact)| *id == options.id || contact.address.is_empty())
     {

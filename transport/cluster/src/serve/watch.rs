@@ -25,14 +25,17 @@ use super::connections::EVENTS;
 use super::request::Head;
 use crate::api::{KeyChange, ProblemKind};
 
-/// How often a watcher is sent its position. This also keeps the connection open, as many proxies close idle ones after a minute.
+/// How often a watcher is sent its position. This also keeps the connection open, as many proxies
+/// close idle ones after a minute.
 const HEARTBEAT: Duration = Duration::from_secs(15);
-/// How long a watcher looks at no more changes when the last ones were of other keys. Otherwise, many watchers would slow down every
-/// write.
+/// How long a watcher looks at no more changes when the last ones were of other keys. Otherwise,
+/// many watchers would slow down every write.
 const PAUSE: Duration = Duration::from_millis(50);
-/// A node ends its streams if its state may be older than this many election timeouts. An election takes less.
+/// A node ends its streams if its state may be older than this many election timeouts. An election
+/// takes less.
 const MAX_AGE_IN_ELECTIONS: u32 = 6;
-/// The least value of that limit. With a short election timeout, a busy machine would otherwise end streams.
+/// The least value of that limit. With a short election timeout, a busy machine would otherwise end
+/// streams.
 const MIN_MAX_AGE: Duration = Duration::from_secs(3);
 
 pub(super) async fn watch_keys(
@@ -51,7 +54,8 @@ pub(super) async fn watch_keys(
     if response.status() != StatusCode::SERVICE_UNAVAILABLE {
         return Ok(response);
     }
-    // After another status than 200, an `EventSource` never connects again. It does after an empty stream, and ignores the comment.
+    // After another status than 200, an `EventSource` never connects again. It does after an empty
+    // stream, and ignores the comment.
     Ok(typed(EVENTS, format!("retry: 1000\n: {problem}\n\n")))
 }
 
@@ -153,7 +157,8 @@ async fn position(app: &App, level: ReadLevel) -> Result<Position, ReadFailed> {
     read.await
 }
 
-/// Like [`position`], when this node has applied everything that was committed before. Waits for a leader.
+/// Like [`position`], when this node has applied everything that was committed before. Waits for a
+/// leader.
 async fn current_position(app: &App) -> Result<Position, ReadFailed> {
     loop {
         if app.node.leader().await.is_err() {
@@ -207,7 +212,8 @@ struct Watcher {
     position: u64,
     /// The last id that the client has got.
     told: Option<u64>,
-    /// The node had applied this revision at the last check. It can be beyond the last change of a key.
+    /// The node had applied this revision at the last check. It can be beyond the last change of a
+    /// key.
     applied: u64,
     news: watch::Receiver<u64>,
     stopping: watch::Receiver<bool>,
@@ -220,9 +226,11 @@ struct Watcher {
 }
 
 impl Watcher {
-    /// The next events. `None` at the end of the stream, after which the client should connect again.
+    /// The next events. `None` at the end of the stream, after which the client should connect
+    /// again.
     ///
-    /// Fails only if the client has missed changes, because clients take the event of a problem for final.
+    /// Fails only if the client has missed changes, because clients take the event of a problem for
+    /// final.
     async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         while self.phase != Phase::Ended {
             if self.phase == Phase::Running && *self.stopping.borrow() {

@@ -1,4 +1,5 @@
-//! Writes: a request becomes a [`Command`], the cluster replicates it, and its outcome becomes the answer.
+//! Writes: a request becomes a [`Command`], the cluster replicates it, and its outcome becomes the
+//! answer.
 //!
 //! [`Service::apply`](crate::service::Service::apply) runs the command on every node.
 
@@ -172,7 +173,8 @@ fn checked_ttl(ttl_ms: u64) -> Result<u64, Failure> {
 
 /// Proposes an operation, waits until this node has applied it, and answers with its outcome.
 async fn write(app: &App, head: Head, operation: Operation) -> Answered {
-    // The requests of other clients must not end a lease, or cost a waiter its place. The limit of connections bounds these.
+    // The requests of other clients must not end a lease, or cost a waiter its place. The limit of
+    // connections bounds these.
     let is_urgent = matches!(
         operation,
         Operation::Renew { .. } | Operation::Release { .. } | Operation::Queue { .. }
@@ -259,15 +261,16 @@ async fn has_seen_v4(app: &App, level: ReadLevel) -> Result<bool, ReadFailed> {
     read.await
 }
 
-/// Whether this node may propose an [`Operation::Queue`]. After an election, the leader may not know the versions of all members, but the
-/// state remembers that they were new enough.
+/// Whether this node may propose an [`Operation::Queue`]. After an election, the leader may not
+/// know the versions of all members, but the state remembers that they were new enough.
 async fn has_queues(app: &App, head: &Head) -> Result<bool, Failure> {
     if all_read(4, &app.node.status())
         || matches!(has_seen_v4(app, ReadLevel::Local).await, Ok(true))
     {
         return Ok(true);
     }
-    // The state of a node that has just started may be old. A wrong `false` would remove the waiter from its queue.
+    // The state of a node that has just started may be old. A wrong `false` would remove the waiter
+    // from its queue.
     let confirmed = has_seen_v4(app, ReadLevel::Linearizable);
     match app.env.timeout(app.request_timeout, confirmed).await {
         Ok(Ok(has_queues)) => Ok(has_queues),
@@ -305,8 +308,8 @@ fn unknown_outcome(why: &str) -> Failure {
     )
 }
 
-/// While this node leads, sets the limits of the cluster, and proposes an [`Operation::Tick`] when [`LogClock::tick`] asks for one. Runs
-/// forever.
+/// While this node leads, sets the limits of the cluster, and proposes an [`Operation::Tick`] when
+/// [`LogClock::tick`] asks for one. Runs forever.
 pub(super) async fn tick(app: &App) {
     let mut due = app.env.now();
     loop {
@@ -318,7 +321,8 @@ pub(super) async fn tick(app: &App) {
         }
         app.set_limits(&node).await;
         let term = node.raft.term;
-        // The rules of version 4 must be switched on while all members answer. A later leader may never hear from one of them.
+        // The rules of version 4 must be switched on while all members answer. A later leader may
+        // never hear from one of them.
         let has_peers = node.raft.membership.members().len() > 1;
         let switches = has_peers
             && all_read(4, &node)

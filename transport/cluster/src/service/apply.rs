@@ -10,12 +10,13 @@ use super::state::{Counter, Rules, Service, Value, entry_bytes};
 use super::{Answer, CodecError, Command, Condition, Guard, Operation, Outcome};
 use crate::api::KeyChange;
 
-/// Work on expired idempotency keys that one command does. Each command adds at most one key, which takes about a dozen
-/// steps to remove, so this keeps up. A million keys that expire together do not delay the log. No answer depends on
-/// it: an expired key counts as absent.
+/// Work on expired idempotency keys that one command does. Each command adds at most one key, which
+/// takes about a dozen steps to remove, so this keeps up. A million keys that expire together do
+/// not delay the log. No answer depends on it: an expired key counts as absent.
 const EXPIRY_STEPS: u64 = 64;
 
-/// Idempotency keys beyond the limit that only deletions may use. Requests for leases may use half of them.
+/// Idempotency keys beyond the limit that only deletions may use. Requests for leases may use half
+/// of them.
 // Unit tests use a small reserve, so that random commands use it up.
 const RESERVED_KEYS: u64 = if cfg!(test) { 4 } else { 100_000 };
 
@@ -66,8 +67,8 @@ impl Service {
         (answer, change)
     }
 
-    /// Runs the operation unless one with the same key has run. The effect and the stored outcome belong to one
-    /// command, so neither exists without the other.
+    /// Runs the operation unless one with the same key has run. The effect and the stored outcome
+    /// belong to one command, so neither exists without the other.
     fn run_once(
         &mut self,
         index: u64,
@@ -95,8 +96,8 @@ impl Service {
                 };
             }
             Ok(Claim::Mismatch { .. }) => return Answer::KeyReused,
-            // A retry is safe without a stored outcome. The lease table recognizes a repeated acquisition, and a token renews or
-            // releases only its own grant.
+            // A retry is safe without a stored outcome. The lease table recognizes a repeated
+            // acquisition, and a token renews or releases only its own grant.
             Err(ClaimError::Full { .. }) if is_of_lease => {
                 return Answer::Ran(self.run(index, operation, Some(key)));
             }
@@ -213,7 +214,8 @@ impl Service {
         let freed = self.check_condition(&key, condition)?;
         let value = Value {
             revision: index,
-            // `value` shares the memory of a network frame or a piece of the log, which may be a thousand times larger.
+            // `value` shares the memory of a network frame or a piece of the log, which may be a
+            // thousand times larger.
             bytes: Bytes::copy_from_slice(value),
         };
         self.make_room(freed, value.size(&key) + fence_bytes(&key, new_fence))?;
@@ -269,8 +271,8 @@ impl Service {
 
     /// Returns the size of the key's entry; 0 if it does not exist.
     ///
-    /// The caller has called [`check_guard`](Self::check_guard) before. So a new lease holder shuts out the old one
-    /// even if the condition does not hold.
+    /// The caller has called [`check_guard`](Self::check_guard) before. So a new lease holder shuts
+    /// out the old one even if the condition does not hold.
     fn check_condition(&self, key: &str, condition: Condition) -> Result<u64, Outcome> {
         let old = self.values.get(key);
         let revision = old.map_or(0, |old| old.revision);
@@ -292,7 +294,8 @@ impl Service {
         self.values.get(key).map_or(0, |value| value.revision)
     }
 
-    /// Fails if the state would grow beyond [`Limits::bytes`](super::Limits::bytes). It may always shrink or stay the same.
+    /// Fails if the state would grow beyond [`Limits::bytes`](super::Limits::bytes). It may always
+    /// shrink or stay the same.
     fn make_room(&mut self, freed: u64, taken: u64) -> Result<(), Outcome> {
         let held = self.held_bytes.saturating_sub(freed).saturating_add(taken);
         if held > self.limits.bytes && taken > freed {

@@ -46,7 +46,8 @@ impl Service {
         }
     }
 
-    /// For a new state without leases: grants only fencing tokens that are larger than `last_token`.
+    /// For a new state without leases: grants only fencing tokens that are larger than
+    /// `last_token`.
     ///
     /// It needs no fences, because it refuses every earlier token: none belongs to a lease.
     pub(crate) fn continue_with(mut self, limits: Limits, last_token: u64) -> Self {

@@ -10,14 +10,16 @@ use crate::sync::{Lock, lock};
 
 /// Stamps commands with the log's time.
 ///
-/// Replicas must agree on when a lease expires. So they do not use their own clocks, but the stamps of the commands in
-/// the log. In each term the leader continues from the newest stamp that it has applied, and adds the time that passes
-/// on its own monotonic clock. It follows that
+/// Replicas must agree on when a lease expires. So they do not use their own clocks, but the stamps
+/// of the commands in the log. In each term the leader continues from the newest stamp that it has
+/// applied, and adds the time that passes on its own monotonic clock. It follows that
 ///
-/// * a lease lasts at least as long as promised, because the log's time never runs faster than the leader's clock;
-/// * a failover ends no lease early, because the log's time stands still while there is no leader. Leases last longer
-///   by the time without a leader, and up to [`TICK`](Self::TICK);
-/// * leases expire even if nobody writes, because a leader proposes [ticks](Self::tick) while there are leases;
+/// * a lease lasts at least as long as promised, because the log's time never runs faster than the
+///   leader's clock;
+/// * a failover ends no lease early, because the log's time stands still while there is no leader.
+///   Leases last longer by the time without a leader, and up to [`TICK`](Self::TICK);
+/// * leases expire even if nobody writes, because a leader proposes [ticks](Self::tick) while there
+///   are leases;
 /// * wall clocks have no effect.
 ///
 /// ```
@@ -33,8 +35,8 @@ use crate::sync::{Lock, lock};
 /// let second = clock.stamp(7, Instant::from_millis(9_005));
 /// assert_eq!(second.since(first), Duration::from_millis(5));
 /// ```
-// The anchor must not move with each applied command. A command is applied some milliseconds after it was stamped, so
-// under constant load the log's time would stand still.
+// The anchor must not move with each applied command. A command is applied some milliseconds after
+// it was stamped, so under constant load the log's time would stand still.
 #[derive(Debug, Default)]
 pub struct LogClock {
     newest_applied_nanos: AtomicU64,
@@ -73,8 +75,9 @@ impl LogClock {
         self.has_leases.store(has_leases, Ordering::Release);
     }
 
-    /// Returns the stamp for an [`Operation::Tick`](super::Operation::Tick) if the leader should propose one: there are
-    /// leases, and the newest applied stamp is at least half a [`TICK`](Self::TICK) old.
+    /// Returns the stamp for an [`Operation::Tick`](super::Operation::Tick) if the leader should
+    /// propose one: there are leases, and the newest applied stamp is at least half a
+    /// [`TICK`](Self::TICK) old.
     pub fn tick(&self, term: u64, now: Instant) -> Option<Instant> {
         self.tick_by(term, || now)
     }
@@ -89,10 +92,12 @@ impl LogClock {
         (stamp.since(newest) >= Self::TICK / 2).then_some(stamp)
     }
 
-    /// The stamp for a command that the leader of `term` proposes. `now` is from its own monotonic clock.
+    /// The stamp for a command that the leader of `term` proposes. `now` is from its own monotonic
+    /// clock.
     ///
-    /// The command must not enter the log in a later term. The log's time stood still in between, so this stamp can be ahead of it,
-    /// and would end leases early. So would a `now` that is older than in an earlier call: read the clock and call this under one lock.
+    /// The command must not enter the log in a later term. The log's time stood still in between,
+    /// so this stamp can be ahead of it, and would end leases early. So would a `now` that is older
+    /// than in an earlier call: read the clock and call this under one lock.
     pub fn stamp(&self, term: u64, now: Instant) -> Instant {
         self.stamp_by(term, || now)
     }
@@ -101,7 +106,8 @@ impl LogClock {
     pub(crate) fn stamp_by(&self, term: u64, clock: impl FnOnce() -> Instant) -> Instant {
         let mut anchor = lock(&self.anchor);
         let newest = self.newest_applied();
-        // The clock is read last. An anchor of a new stamp and an old reading would make the log's time jump ahead.
+        // The clock is read last. An anchor of a new stamp and an old reading would make the log's
+        // time jump ahead.
         let now = clock();
         let stamp = anchor.clock.at(now);
         if term > anchor.term || stamp < newest {
@@ -143,7 +149,8 @@ mod tests {
         let clock = LogClock::default();
         assert_eq!(clock.stamp(1, ms(50)), ms(0));
         clock.observe(clock.stamp(1, ms(80)));
-        // In between, another node led for 5 ms and wrote one command. Then there was no leader for a long time.
+        // In between, another node led for 5 ms and wrote one command. Then there was no leader for
+        // a long time.
         clock.observe(ms(35));
         assert_eq!(clock.stamp(3, ms(100_000)), ms(35));
         assert_eq!(clock.stamp(3, ms(100_001)), ms(36));

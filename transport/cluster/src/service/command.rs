@@ -15,16 +15,17 @@ use crate::api::{
     MIN_LEASE_TTL_MS,
 };
 
-// The versions of the encoding. Every change needs a new one, also a new operation, and a release that reads it before one that writes
-// it: a node stops at a version that it does not know, and would skip an unknown operation.
+// The versions of the encoding. Every change needs a new one, also a new operation, and a release
+// that reads it before one that writes it: a node stops at a version that it does not know, and
+// would skip an unknown operation.
 /// Retries of a command get [`Outcome::Held`](super::Outcome::Held) again.
 const V1: u8 = 1;
 /// Retries of a command that found the lease held run again. The bytes are those of [`V1`].
 const V2: u8 = 2;
 /// The command is an [`Operation::SetLimits`]. No other command has this version.
 const V3: u8 = 3;
-/// Like [`V2`], with [`Operation::Queue`] and [`Operation::RaiseTokens`]. The first such command switches the state to
-/// [`Rules::Fair`].
+/// Like [`V2`], with [`Operation::Queue`] and [`Operation::RaiseTokens`]. The first such command
+/// switches the state to [`Rules::Fair`].
 const V4: u8 = 4;
 /// The newest version that this program reads. The members tell it to the leader.
 pub(crate) const COMMAND_VERSION: u8 = V4;
@@ -33,7 +34,8 @@ pub(crate) const COMMAND_VERSION: u8 = V4;
 const ACQUIRE: u8 = 3;
 const QUEUE: u8 = 9;
 
-/// Maximum size of an encoded command in bytes: a value of maximum size, and room for the other fields.
+/// Maximum size of an encoded command in bytes: a value of maximum size, and room for the other
+/// fields.
 pub const MAX_COMMAND_BYTES: usize = MAX_VALUE_BYTES + 4_096;
 
 /// Maximum number of revisions in one [`Operation::AtAny`].
@@ -95,7 +97,8 @@ pub enum Operation {
         owner: String,
         ttl_ms: u64,
     },
-    /// Extends a lease: it expires `ttl_ms` from now, or when it would have expired anyway if that is later.
+    /// Extends a lease: it expires `ttl_ms` from now, or when it would have expired anyway if that
+    /// is later.
     Renew {
         name: String,
         token: u64,
@@ -114,15 +117,17 @@ pub enum Operation {
     Tick,
     /// Changes the limits of the service.
     SetLimits(Limits),
-    /// Like [`Acquire`](Self::Acquire), but joins the queue of a lease that is held. A retry with the same idempotency key keeps the
-    /// place for another [`PLACE_TTL`](super::PLACE_TTL), and gets the lease when its turn has come. An `Acquire` with this key leaves
-    /// the queue. Without a key, the command does not join the queue.
+    /// Like [`Acquire`](Self::Acquire), but joins the queue of a lease that is held. A retry with
+    /// the same idempotency key keeps the place for another [`PLACE_TTL`](super::PLACE_TTL), and
+    /// gets the lease when its turn has come. An `Acquire` with this key leaves the queue. Without
+    /// a key, the command does not join the queue.
     Queue {
         name: String,
         owner: String,
         ttl_ms: u64,
     },
-    /// Makes the next fencing token of all leases at least `next`. Leases that are held keep their tokens.
+    /// Makes the next fencing token of all leases at least `next`. Leases that are held keep their
+    /// tokens.
     RaiseTokens { next: u64 },
 }
 
@@ -140,7 +145,8 @@ pub enum Condition {
     Absent,
 }
 
-/// The lease under which a client writes. The write fails if the lease was granted to somebody else since.
+/// The lease under which a client writes. The write fails if the lease was granted to somebody else
+/// since.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Guard {
     /// The name of the lease.
@@ -152,7 +158,8 @@ pub struct Guard {
 /// A command, and what its bytes say besides.
 pub(super) struct Decoded {
     pub(super) command: Command,
-    /// The bytes of the operation. They must be equal for two requests with the same idempotency key, in all versions.
+    /// The bytes of the operation. They must be equal for two requests with the same idempotency
+    /// key, in all versions.
     pub(super) payload: Bytes,
     /// Whether retries get [`Outcome::Held`](super::Outcome::Held) again.
     pub(super) replays_held: bool,
@@ -161,17 +168,21 @@ pub(super) struct Decoded {
 }
 
 impl Command {
-    /// The command as bytes, in version 1, which every node can read. An [`Operation::SetLimits`] always has version 3.
-    /// [`Operation::Queue`] and [`Operation::RaiseTokens`] always have version 4.
+    /// The command as bytes, in version 1, which every node can read. An [`Operation::SetLimits`]
+    /// always has version 3. [`Operation::Queue`] and [`Operation::RaiseTokens`] always have
+    /// version 4.
     ///
-    /// Retries with the same idempotency key get every outcome again, except [`Outcome::Full`](super::Outcome::Full).
+    /// Retries with the same idempotency key get every outcome again, except
+    /// [`Outcome::Full`](super::Outcome::Full).
     pub fn encode(&self) -> Bytes {
         self.encode_as(V1)
     }
 
-    /// The command as bytes, in version 2. A retry runs again if the lease was [held](super::Outcome::Held) by somebody else.
+    /// The command as bytes, in version 2. A retry runs again if the lease was
+    /// [held](super::Outcome::Held) by somebody else.
     ///
-    /// Nodes that cannot read the disks in a [`Membership`](quorate_raft_core::Membership) skip such a command.
+    /// Nodes that cannot read the disks in a [`Membership`](quorate_raft_core::Membership) skip
+    /// such a command.
     pub fn encode_v2(&self) -> Bytes {
         self.encode_as(V2)
     }
@@ -216,7 +227,8 @@ impl Command {
             )));
         }
         if matches!(operation, Operation::Queue { .. }) {
-            // The retry of a request may be an `Acquire`: it leaves the queue, or its leader does not know queues.
+            // The retry of a request may be an `Acquire`: it leaves the queue, or its leader does
+            // not know queues.
             payload = [&[ACQUIRE], &payload[1..]].concat().into();
         }
         let command = Self {

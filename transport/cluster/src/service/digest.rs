@@ -55,7 +55,8 @@ impl Hash {
             .number(place.until.as_nanos())
     }
 
-    /// Mixes with the finalizer of SplitMix64, so each bit of `number` changes about half of the bits.
+    /// Mixes with the finalizer of SplitMix64, so each bit of `number` changes about half of the
+    /// bits.
     fn number(self, number: u64) -> Self {
         let mut bits = self.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ number;
         bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -69,7 +70,8 @@ impl Hash {
     }
 }
 
-/// The sum of the hashes of some entries. It does not depend on the order in which they came and went.
+/// The sum of the hashes of some entries. It does not depend on the order in which they came and
+/// went.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) struct Sum(u64);
 
@@ -89,7 +91,8 @@ impl FromIterator<Hash> for Sum {
 }
 
 impl Service {
-    /// Reads no data but the queues of the leases. The docs of the module [`service`](super) say what it covers.
+    /// Reads no data but the queues of the leases. The docs of the module [`service`](super) say
+    /// what it covers.
     pub(crate) fn digest(&self) -> u64 {
         let numbers = [
             self.sum.0,
@@ -137,7 +140,8 @@ impl Service {
         ))
     }
 
-    /// `None` unless the fence is pinned. The set forgets other fences without telling their tokens.
+    /// `None` unless the fence is pinned. The set forgets other fences without telling their
+    /// tokens.
     pub(super) fn hash_of_fence(&self, name: &str) -> Option<Hash> {
         let is_pinned = self.fences.is_pinned(name);
         is_pinned.then(|| Hash::of_fence(name, self.fences.fence(name).newest()))

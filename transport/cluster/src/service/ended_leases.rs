@@ -13,7 +13,8 @@ pub(super) const MAX_ENDED_LEASES: usize = if cfg!(test) { 4 } else { 65_536 };
 
 /// The last token of each lease that has ended and was not granted again.
 ///
-/// Forgets the oldest tokens beyond [`MAX_ENDED_LEASES`]. Writes under a forgotten lease are refused.
+/// Forgets the oldest tokens beyond [`MAX_ENDED_LEASES`]. Writes under a forgotten lease are
+/// refused.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub(super) struct EndedLeases {
     by_name: OrdMap<String, FencingToken>,

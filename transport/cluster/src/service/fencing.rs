@@ -1,15 +1,16 @@
 //! Refuses writes of clients whose lease has passed to somebody else.
 //!
-//! A client that was paused for longer than its lease does not know that another client holds the lease. So it sends
-//! its fencing token with every write. The service refuses the write if
+//! A client that was paused for longer than its lease does not know that another client holds the
+//! lease. So it sends its fencing token with every write. The service refuses the write if
 //!
 //! * the token is not the newest one that was granted for the lease, or
 //! * the key has seen a newer token of any lease.
 //!
-//! Every key and counter that was written under a lease has a fence, which remembers the newest token. The fence is
-//! pinned while the key exists. It outlives the key, so that an old holder cannot bring a deleted key back. Beyond
-//! [`MAX_GONE_FENCES`](super::MAX_GONE_FENCES), the set forgets the oldest fences of deleted keys. From then on, a key
-//! without a fence refuses every token that is older than a forgotten one.
+//! Every key and counter that was written under a lease has a fence, which remembers the newest
+//! token. The fence is pinned while the key exists. It outlives the key, so that an old holder
+//! cannot bring a deleted key back. Beyond [`MAX_GONE_FENCES`](super::MAX_GONE_FENCES), the set
+//! forgets the oldest fences of deleted keys. From then on, a key without a fence refuses every
+//! token that is older than a forgotten one.
 
 use quorate_leases::{Fence, FencingToken, Mode};
 
@@ -27,8 +28,8 @@ impl Service {
     /// Checks the lease under which a client writes, and raises the fence of `name`.
     ///
     /// If `name` has no fence, returns the token for a new one. The caller creates the fence with
-    /// [`pin_fence`](Self::pin_fence) or [`unpin_fence`](Self::unpin_fence) when nothing else can refuse the write, so
-    /// a refused write uses no memory.
+    /// [`pin_fence`](Self::pin_fence) or [`unpin_fence`](Self::unpin_fence) when nothing else can
+    /// refuse the write, so a refused write uses no memory.
     pub(super) fn check_guard(
         &mut self,
         space: Space,
@@ -73,7 +74,8 @@ impl Service {
         }
     }
 
-    /// Keeps the fence of `name` while `name` exists. `new` comes from [`check_guard`](Self::check_guard).
+    /// Keeps the fence of `name` while `name` exists. `new` comes from
+    /// [`check_guard`](Self::check_guard).
     pub(super) fn pin_fence(&mut self, space: Space, name: &str, new: Option<FencingToken>) {
         let name = fence_name(space, name);
         if let Some(token) = new.or_else(|| self.fences.get(&name).map(Fence::newest)) {
@@ -98,8 +100,8 @@ impl Service {
     }
 }
 
-/// The name of a fence in [`Service::fences`]: the [`Space`] as a character, followed by the name of the key or
-/// counter.
+/// The name of a fence in [`Service::fences`]: the [`Space`] as a character, followed by the name
+/// of the key or counter.
 pub(super) fn fence_name(space: Space, name: &str) -> String {
     let mut fence = String::with_capacity(1 + name.len());
     fence.push(char::from(space as u8));

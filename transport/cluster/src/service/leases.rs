@@ -1,7 +1,8 @@
 //! What commands do to leases and their queues.
 //!
-//! When a lease ends, the table grants it to the first waiter for [`PLACE_TTL`]. The waiter's next retry extends the grant to the time
-//! that the waiter asked for. So a waiter that has died blocks the lease only briefly.
+//! When a lease ends, the table grants it to the first waiter for [`PLACE_TTL`]. The waiter's next
+//! retry extends the grant to the time that the waiter asked for. So a waiter that has died blocks
+//! the lease only briefly.
 
 use std::time::Duration;
 
@@ -12,8 +13,8 @@ use super::Outcome;
 use super::digest::Hash;
 use super::state::{Rules, Service, millis_up};
 
-/// How long a waiter for a lease keeps its place without a retry, and how long the lease is kept for a waiter whose turn has come: 5 s
-/// of the log's time.
+/// How long a waiter for a lease keeps its place without a retry, and how long the lease is kept
+/// for a waiter whose turn has come: 5 s of the log's time.
 pub const PLACE_TTL: Duration = Duration::from_secs(5);
 
 impl Service {
@@ -34,8 +35,8 @@ impl Service {
         }
     }
 
-    /// `key` identifies the request in the table. If the lease is held, the request joins the queue if it `waits`, and otherwise
-    /// leaves the queue.
+    /// `key` identifies the request in the table. If the lease is held, the request joins the queue
+    /// if it `waits`, and otherwise leaves the queue.
     pub(super) fn acquire(
         &mut self,
         index: u64,
@@ -59,7 +60,8 @@ impl Service {
             Ok(Acquired::Granted(grant)) => {
                 self.ended_leases.remove(&name);
                 self.held_leases.insert(name.clone());
-                // The grant may be older than this command, but the client counts its time from this request.
+                // The grant may be older than this command, but the client counts its time from
+                // this request.
                 if grant.remaining < ttl {
                     return self.renew(index, name, grant.token.0, ttl_ms);
                 }

@@ -1,4 +1,5 @@
-//! The limits of the state. They are part of it, so that all replicas decide the same about each command.
+//! The limits of the state. They are part of it, so that all replicas decide the same about each
+//! command.
 
 use std::time::Duration;
 
@@ -19,12 +20,14 @@ pub(crate) const MAX_WAITERS: u32 = 10_000;
 const MAX_WAITERS_PER_LEASE: u32 = 1_000;
 const KEY_RESPONSE_BYTES: u64 = 2_048;
 
-/// How much the service may hold. An [`Operation::SetLimits`](super::Operation::SetLimits) changes it.
+/// How much the service may hold. An [`Operation::SetLimits`](super::Operation::SetLimits) changes
+/// it.
 ///
 /// Nothing is dropped if a limit becomes smaller than what the service holds.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Limits {
-    /// The size of all names and values, in bytes. Each entry counts 64 bytes more. Default: 512 MiB.
+    /// The size of all names and values, in bytes. Each entry counts 64 bytes more. Default: 512
+    /// MiB.
     pub bytes: u64,
     /// Leases that are held at the same time. Default: 100,000.
     pub leases: u32,

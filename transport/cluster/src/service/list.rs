@@ -20,7 +20,8 @@ impl Service {
             .map(|(key, value)| (&key[..], value.revision, &value.bytes))
     }
 
-    /// The counters that start with `prefix` and come after `after`, with their revisions and values.
+    /// The counters that start with `prefix` and come after `after`, with their revisions and
+    /// values.
     pub fn counters<'a>(
         &'a self,
         prefix: &'a str,
@@ -32,7 +33,8 @@ impl Service {
             .map(|(name, counter)| (&name[..], counter.revision, counter.sum))
     }
 
-    /// The names of the leases that start with `prefix` and come after `after`, each with the result of [`lease`](Self::lease).
+    /// The names of the leases that start with `prefix` and come after `after`, each with the
+    /// result of [`lease`](Self::lease).
     pub fn leases<'a>(
         &'a self,
         prefix: &'a str,

@@ -1,8 +1,9 @@
 //! The replicated state machine: keys, counters, leases and idempotency keys.
 //!
-//! Every write is a [`Command`] in the replicated log. All nodes [apply](Service::apply) the same commands in the same
-//! order, and get the same state and the same [`Outcome`]s, byte for byte. [`Service`] reads no clock: the leader
-//! stamps each command with the time of its [`LogClock`], and leases and idempotency keys expire by these stamps.
+//! Every write is a [`Command`] in the replicated log. All nodes [apply](Service::apply) the same
+//! commands in the same order, and get the same state and the same [`Outcome`]s, byte for byte.
+//! [`Service`] reads no clock: the leader stamps each command with the time of its [`LogClock`],
+//! and leases and idempotency keys expire by these stamps.
 //!
 //! ```
 //! use quorate::service::{Answer, Command, Condition, Operation, Outcome, Service};
@@ -32,9 +33,10 @@
 //!
 //! # Replicas that differ
 //!
-//! After every 4,096 entries of the log, the leader compares a digest of each member's state with its own. Each command updates the
-//! digest, so a comparison reads no data. A restored snapshot has the same digest as its original. A new leader knows no earlier
-//! comparisons, so an alarm is silent from a change of the leader until the next comparison.
+//! After every 4,096 entries of the log, the leader compares a digest of each member's state with
+//! its own. Each command updates the digest, so a comparison reads no data. A restored snapshot has
+//! the same digest as its original. A new leader knows no earlier comparisons, so an alarm is
+//! silent from a change of the leader until the next comparison.
 //!
 //! | part of the state | the digest covers |
 //! |---|---|
@@ -46,13 +48,15 @@
 //! | the log's time, the newest token, the limits | all |
 //! | idempotency keys | nothing, because replicas free expired keys at different times. A difference shows when a retry runs on only some replicas |
 //!
-//! The digest finds commands that had different results. It does not read old values again, so it finds a flipped bit in memory only
-//! when the value is overwritten or the node restarts from a snapshot.
+//! The digest finds commands that had different results. It does not read old values again, so it
+//! finds a flipped bit in memory only when the value is overwritten or the node restarts from a
+//! snapshot.
 //!
 //! # Versions
 //!
-//! The first command of version 4 switches on the queues of leases, and the exceptions from the limit of idempotency keys. A leader
-//! writes that command when all members have told it that they read it. From then on, a node that cannot read version 4 stops.
+//! The first command of version 4 switches on the queues of leases, and the exceptions from the
+//! limit of idempotency keys. A leader writes that command when all members have told it that they
+//! read it. From then on, a node that cannot read version 4 stops.
 //!
 //! # Limits
 //!

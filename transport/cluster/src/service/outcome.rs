@@ -16,7 +16,8 @@ const VERSION: u8 = 1;
 pub enum Answer {
     /// The command ran.
     Ran(Outcome),
-    /// An earlier command with the same idempotency key ran, with this outcome. This one did not run.
+    /// An earlier command with the same idempotency key ran, with this outcome. This one did not
+    /// run.
     Replayed(Outcome),
     /// The idempotency key was used for a different operation. The command did not run.
     KeyReused,
@@ -44,8 +45,10 @@ impl Answer {
 
 /// The result of a command that ran. A revision is the index of the command in the log.
 ///
-/// A retry with the same idempotency key gets the same outcome. After [`Held`](Self::Held) and [`Full`](Self::Full) it runs again,
-/// because both are temporary. [`RevisionMismatch`](Self::RevisionMismatch) may be temporary, too, but the client may have acted on it.
+/// A retry with the same idempotency key gets the same outcome. After [`Held`](Self::Held) and
+/// [`Full`](Self::Full) it runs again, because both are temporary.
+/// [`RevisionMismatch`](Self::RevisionMismatch) may be temporary, too, but the client may have
+/// acted on it.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
@@ -89,32 +92,35 @@ pub enum Outcome {
         /// The newest token that was granted.
         newest: u64,
     },
-    /// The fencing token does not belong to this lease, or the lease ended so long ago that its token was forgotten.
+    /// The fencing token does not belong to this lease, or the lease ended so long ago that its
+    /// token was forgotten.
     UnknownGrant,
     /// The key may have seen a newer fencing token, but its fence was forgotten.
     ForgottenFence {
         /// The oldest token that can still write to keys without a fence.
         floor: u64,
     },
-    /// Somebody else holds the lease. A retry gets this outcome again if the command was [encoded](super::Command::encode) in version 1.
+    /// Somebody else holds the lease. A retry gets this outcome again if the command was
+    /// [encoded](super::Command::encode) in version 1.
     Held {
         holder: String,
         remaining_ms: u64,
     },
-    /// The lease with this token has ended, so it cannot be renewed or released. Or a request was granted the lease, and the grant has
-    /// ended before this retry.
+    /// The lease with this token has ended, so it cannot be renewed or released. Or a request was
+    /// granted the lease, and the grant has ended before this retry.
     Lost,
     /// The sum does not fit 64 bits.
     Overflow,
-    /// The limit of [leases](super::Limits::leases) is reached if the command acquires one, otherwise that of
-    /// [bytes](super::Limits::bytes).
+    /// The limit of [leases](super::Limits::leases) is reached if the command acquires one,
+    /// otherwise that of [bytes](super::Limits::bytes).
     Full,
     /// The answer to [`Operation::Tick`](super::Operation::Tick).
     Ticked,
 }
 
 impl Outcome {
-    /// Whether a retry with the same idempotency key gets this outcome again. Otherwise the retry runs.
+    /// Whether a retry with the same idempotency key gets this outcome again. Otherwise the retry
+    /// runs.
     pub(super) fn is_replayed(&self, replays_held: bool) -> bool {
         match self {
             Self::Full => false,

@@ -13,10 +13,11 @@
 //! length u32, snapshot of the key store
 //! ```
 //!
-//! A state has version 4 after a command of version 4. Otherwise it has version 3 if its limits are not the default.
+//! A state has version 4 after a command of version 4. Otherwise it has version 3 if its limits are
+//! not the default.
 //!
-//! Numbers are little-endian. Names have their length in front as a `u16`. Each list is sorted and has no duplicates.
-//! Equal states have equal bytes, and only such bytes can be restored.
+//! Numbers are little-endian. Names have their length in front as a `u16`. Each list is sorted and
+//! has no duplicates. Equal states have equal bytes, and only such bytes can be restored.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -121,8 +122,8 @@ impl Service {
         out.into()
     }
 
-    /// Returns a view of the state that later commands do not change, to write it on another thread. The keys, the counters and
-    /// all answers are shared, not copied.
+    /// Returns a view of the state that later commands do not change, to write it on another
+    /// thread. The keys, the counters and all answers are shared, not copied.
     pub fn freeze(&self) -> FrozenService {
         FrozenService {
             rules: self.rules,
@@ -137,7 +138,8 @@ impl Service {
         }
     }
 
-    /// Restores a state from its [`snapshot`](Self::snapshot). The state does not share memory with `bytes`.
+    /// Restores a state from its [`snapshot`](Self::snapshot). The state does not share memory with
+    /// `bytes`.
     ///
     /// # Errors
     ///
@@ -263,7 +265,8 @@ impl Service {
     }
 }
 
-/// Returns `None` if a name is in both lists, a token is zero, or there are too many unpinned fences.
+/// Returns `None` if a name is in both lists, a token is zero, or there are too many unpinned
+/// fences.
 fn restore_fences(
     pinned: &BTreeMap<String, FencingToken>,
     floor: FencingToken,
@@ -305,8 +308,8 @@ fn put_count(out: &mut BytesMut, count: usize) {
     out.put_u32_le(u32::try_from(count).unwrap_or(u32::MAX));
 }
 
-/// Reads a list of unique names in ascending order. Allocates only for elements that are there, whatever the length
-/// says.
+/// Reads a list of unique names in ascending order. Allocates only for elements that are there,
+/// whatever the length says.
 fn read_list<V>(
     reader: &mut Reader<'_>,
     what: &str,

@@ -14,13 +14,15 @@ use super::digest::{Hash, Sum};
 use super::ended_leases::EndedLeases;
 use crate::api::MAX_NAME_BYTES;
 
-// All limits in this file must be equal on all replicas. Otherwise replicas would decide differently about the same
-// command.
+// All limits in this file must be equal on all replicas. Otherwise replicas would decide
+// differently about the same command.
 
-/// How long the answer to an idempotency key is kept, in the log's time: 600 s. A later retry runs again.
+/// How long the answer to an idempotency key is kept, in the log's time: 600 s. A later retry runs
+/// again.
 pub const RETENTION: Duration = Duration::from_secs(600);
 
-/// The default of [`Limits::bytes`]. Beyond it, writes that need more room answer [`Outcome::Full`](super::Outcome::Full).
+/// The default of [`Limits::bytes`]. Beyond it, writes that need more room answer
+/// [`Outcome::Full`](super::Outcome::Full).
 pub const MAX_HELD_BYTES: u64 = 512 << 20;
 
 /// Bytes that each entry counts in addition to its name and its value.
@@ -34,15 +36,18 @@ pub const MAX_IDEMPOTENCY_KEYS: u64 = 1_000_000;
 // Unit tests use a small limit, so that random commands reach it.
 pub const MAX_GONE_FENCES: usize = if cfg!(test) { 4 } else { 65_536 };
 
-/// How long an attempt to run a command may take. It begins and ends within one command, so any value works.
+/// How long an attempt to run a command may take. It begins and ends within one command, so any
+/// value works.
 const ATTEMPT: Duration = Duration::from_secs(1);
 
-/// The rules by which commands are applied. They are part of the state, so all replicas switch at the same place in the log.
+/// The rules by which commands are applied. They are part of the state, so all replicas switch at
+/// the same place in the log.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Rules {
     /// Until the first command of version 4.
     Plain,
-    /// Leases have queues. Deletions and requests for leases run although the limit of idempotency keys is reached.
+    /// Leases have queues. Deletions and requests for leases run although the limit of idempotency
+    /// keys is reached.
     Fair,
 }
 

@@ -21,7 +21,8 @@ pub struct SimArgs {
     /// The protocol to simulate.
     #[arg(long, value_enum, default_value_t = Protocol::Raft)]
     pub protocol: Protocol,
-    /// Run a scene instead: a small run that shows one property of distributed systems, and explains it.
+    /// Run a scene instead: a small run that shows one property of distributed systems, and
+    /// explains it.
     #[arg(long, value_name = "NAME", value_parser = scene_names(), conflicts_with_all = ["seed", "seeds", "plant"])]
     pub scene: Option<Scene>,
     /// Run this seed only.
@@ -33,15 +34,18 @@ pub struct SimArgs {
     /// The number of nodes. With several numbers, separated by commas, the seeds take turns.
     #[arg(long, value_name = "N", default_value = "3")]
     pub nodes: Sizes,
-    /// The faults that can happen, separated by commas, or `all` or `none`. Each seed draws some of them. Network: loss,
-    /// bursts, duplicates, delays, bandwidth, corruption, misdelivery, partitions, hints. Disks: slow-syncs,
-    /// failing-syncs, full-disks, kept-writes, torn-writes, lying-syncs, bit-rot, misdirected-writes. Clocks: skew,
-    /// clock-steps, backward-clocks, clock-freezes. Nodes: crashes, amnesia, pauses, churn, mixed. `all` does not
-    /// include lying-syncs, which Raft does not tolerate. Amnesia is survived only with churn: then members recognise lost
-    /// disks, and operators replace the members that lose them. Name these faults to see what they do alone.
+    /// The faults that can happen, separated by commas, or `all` or `none`. Each seed draws some of
+    /// them. Network: loss, bursts, duplicates, delays, bandwidth, corruption, misdelivery,
+    /// partitions, hints. Disks: slow-syncs, failing-syncs, full-disks, kept-writes, torn-writes,
+    /// lying-syncs, bit-rot, misdirected-writes. Clocks: skew, clock-steps, backward-clocks,
+    /// clock-freezes. Nodes: crashes, amnesia, pauses, churn, mixed. `all` does not include
+    /// lying-syncs, which Raft does not tolerate. Amnesia is survived only with churn: then members
+    /// recognise lost disks, and operators replace the members that lose them. Name these faults to
+    /// see what they do alone.
     #[arg(long, value_name = "LIST", default_value = "all")]
     pub faults: Kinds,
-    /// The time with faults, in simulated seconds. After it, the faults end and the cluster must recover.
+    /// The time with faults, in simulated seconds. After it, the faults end and the cluster must
+    /// recover.
     #[arg(long, value_name = "S", default_value = "15", value_parser = seconds)]
     pub seconds: Duration,
     /// Of all operations of clients and operators, run those numbered from A to B, without B.
@@ -50,28 +54,29 @@ pub struct SimArgs {
     /// Leave out membership changes, leadership transfers and reads on followers.
     #[arg(long)]
     pub no_operators: bool,
-    /// After each seed, run N variations that branch off from its rarest states. This finds bugs that need several rare
-    /// events in a row.
+    /// After each seed, run N variations that branch off from its rarest states. This finds bugs
+    /// that need several rare events in a row.
     #[arg(long, value_name = "N", default_value_t = 0, conflicts_with_all = ["branch", "scene"])]
     pub futures: u64,
-    /// Repeat a variation that --futures ran: the step at which it branches off from --seed, and its number. Separate
-    /// several branches by commas.
+    /// Repeat a variation that --futures ran: the step at which it branches off from --seed, and
+    /// its number. Separate several branches by commas.
     #[arg(long, value_name = "STEP:N", requires = "seed", default_value = "")]
     pub branch: Branches,
-    /// Plant a bug, to see how it is caught: forgets-vote, grants-every-vote, goes-back, acknowledges-early,
-    /// skips-command, reads-at-once, alters-command, refutes-early, applies-uncommitted, forces-members,
-    /// counts-laggards-as-current or withholds-snapshots.
+    /// Plant a bug, to see how it is caught: forgets-vote, grants-every-vote, goes-back,
+    /// acknowledges-early, skips-command, reads-at-once, alters-command, refutes-early,
+    /// applies-uncommitted, forces-members, counts-laggards-as-current or withholds-snapshots.
     #[arg(long, value_name = "NAME", default_value_t = Plant::Nothing)]
     pub plant: Plant,
-    /// Reduce a failing run to the fewest nodes, faults and operations and the shortest time that still fail. Without this
-    /// option, only unnecessary faults are removed, and with --real nothing.
+    /// Reduce a failing run to the fewest nodes, faults and operations and the shortest time that
+    /// still fail. Without this option, only unnecessary faults are removed, and with --real
+    /// nothing.
     #[arg(long)]
     pub shrink: bool,
     /// The number of last events to draw as a ladder diagram when a promise is broken.
     #[arg(long, value_name = "N", default_value_t = 40, value_parser = clap::value_parser!(u16).range(1..=2_000))]
     pub rows: u16,
-    /// Also write the ladder diagram to this file, as HTML, or as SVG if its name ends in `.svg`. With --seed, it is also
-    /// written if the run keeps every promise.
+    /// Also write the ladder diagram to this file, as HTML, or as SVG if its name ends in `.svg`.
+    /// With --seed, it is also written if the run keeps every promise.
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
     /// Print every event in the run of --seed.
@@ -80,12 +85,14 @@ pub struct SimArgs {
     /// Continue after a failing seed, and list all that fail.
     #[arg(long)]
     pub keep_going: bool,
-    /// The number of seeds to run in parallel. The default is the number of processors. It does not change the results.
+    /// The number of seeds to run in parallel. The default is the number of processors. It does not
+    /// change the results.
     #[arg(long, value_name = "N")]
     pub threads: Option<NonZeroUsize>,
 }
 
-/// The options of `quorate sim`, which also simulates the whole service. Only its binary needs this.
+/// The options of `quorate sim`, which also simulates the whole service. Only its binary needs
+/// this.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 #[non_exhaustive]

@@ -1,6 +1,8 @@
-//! `quorate sim`: runs simulated clusters with random faults, and explains the first run that breaks a guarantee.
+//! `quorate sim`: runs simulated clusters with random faults, and explains the first run that
+//! breaks a guarantee.
 //!
-//! Without `--real`, the nodes are Raft cores with a small stand-in for their driver. This is the fastest way to test the protocol.
+//! Without `--real`, the nodes are Raft cores with a small stand-in for their driver. This is the
+//! fastest way to test the protocol.
 //!
 #![doc = include_str!("real/about.md")]
 

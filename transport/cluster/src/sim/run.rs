@@ -25,8 +25,9 @@ use crate::numbers::grouped;
 /// With this many seeds, every event that a cluster must survive happens at least once.
 const MANY_SEEDS: u64 = 500;
 
-/// Runs the simulation, and returns the exit code: 0 if all seeds passed, 1 if one broke a guarantee, or if many seeds
-/// passed but never caused an event that they must test, 2 if a page could not be written.
+/// Runs the simulation, and returns the exit code: 0 if all seeds passed, 1 if one broke a
+/// guarantee, or if many seeds passed but never caused an event that they must test, 2 if a page
+/// could not be written.
 pub fn run(args: &SimArgs) -> ExitCode {
     run_any(&SimOptions {
         args: args.clone(),
@@ -156,8 +157,8 @@ fn report_failures(options: &SimOptions, swept: &Swept, first: &Failure) {
     } else {
         None
     };
-    // For a cluster that does not recover, draw the step that caused it. The end of the run shows only that nothing
-    // happens.
+    // For a cluster that does not recover, draw the step that caused it. The end of the run shows
+    // only that nothing happens.
     let (lost, ladder) = match lost {
         Some((lost, ladder)) => (Some(lost), ladder),
         None => (None, last_events(options, seed, small, branches)),

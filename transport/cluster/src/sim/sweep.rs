@@ -15,8 +15,8 @@ use quorate_sim::Failure;
 pub(super) struct Swept {
     /// Seeds that passed. Without `keep_going`, only those before the first failure.
     pub(super) passed: u64,
-    /// The counts of all seeds that passed. Empty if the sweep stopped at a failure: the threads may also have run some
-    /// later seeds, and which ones differs between runs.
+    /// The counts of all seeds that passed. Empty if the sweep stopped at a failure: the threads
+    /// may also have run some later seeds, and which ones differs between runs.
     pub(super) sum: Report,
     /// By seed. Without `keep_going`, only the first one.
     pub(super) failures: BTreeMap<u64, Failure>,

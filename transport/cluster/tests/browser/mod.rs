@@ -1,7 +1,7 @@
 //! The page of a node and the picture of the demo, in a real browser.
 //!
-//! They need the programs `chromium` and `chromedriver`. Without them, the tests say on stderr that they did not run, or fail if the
-//! environment variable `CI` is set.
+//! They need the programs `chromium` and `chromedriver`. Without them, the tests say on stderr that
+//! they did not run, or fail if the environment variable `CI` is set.
 
 mod driver;
 
@@ -88,7 +88,8 @@ async fn a_cluster_is_watched_and_attacked_from_its_page() {
     assert_eq!(focused, "heal");
     assert_eq!(browser.errors().await, Vec::<String>::new());
 
-    // The election after the isolation changes the height of the page, so a click could miss the button.
+    // The election after the isolation changes the height of the page, so a click could miss the
+    // button.
     browser.press("#freeze", driver::ENTER).await;
     browser.wait_for("Node 1 has not answered since").await;
     browser.wait_for_not("Node 1 has not answered since").await;

@@ -251,7 +251,8 @@ async fn the_port_for_nodes_refuses_calls_with_and_without_tokens() {
         let server = Server::start(options).await.unwrap();
         soon("a leader", server.node().leader()).await.unwrap();
 
-        // The head of a request about members. The node refuses the connection, so the body does not matter.
+        // The head of a request about members. The node refuses the connection, so the body does
+        // not matter.
         let address = server.raft_address().to_string();
         let answer = soon("an answer", calls.call(&address, vec![1, 1, 0].into())).await;
         assert!(

@@ -197,7 +197,8 @@ impl<'a> Part<'a> {
     }
 }
 
-/// Whether a text is like the example, except for white space, the values of numbers, and `…` for any text.
+/// Whether a text is like the example, except for white space, the values of numbers, and `…` for
+/// any text.
 fn is_like(text: &str, example: &str) -> bool {
     let shape = |text: &str| -> String {
         let chars = text.chars().filter(|char| !char.is_whitespace());

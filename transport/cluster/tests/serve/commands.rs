@@ -181,8 +181,9 @@ async fn a_command_runs_while_its_lease_is_held() {
     fails(&node, &["lease", "show", "job"], 1).await;
     fails(&node, &["lease", "run", "job", "/does/not/exist"], 127).await;
 
-    // Somebody takes the lease away. Neither the command nor what it has started may go on: the output ends when both have.
-    // Each request gets a sixth of the TTL, and the renewal after a third notices the loss.
+    // Somebody takes the lease away. Neither the command nor what it has started may go on: the
+    // output ends when both have. Each request gets a sixth of the TTL, and the renewal after a
+    // third notices the loss.
     let arguments = ["lease", "run", "job", "--ttl", "15", "--"];
     let print = ["sh", "-c", "echo $QUORATE_LEASE; sleep 1000; true"];
     let mut running = quorate(node.http.address(), &[&arguments[..], &print].concat())

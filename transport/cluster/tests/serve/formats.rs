@@ -12,7 +12,8 @@ use super::support::directory;
 
 const SEGMENT: &str = "segment-00000000000000000001.log";
 
-/// Copies the data directory of a node that was killed. Its segment is stored without the zeros at its end.
+/// Copies the data directory of a node that was killed. Its segment is stored without the zeros at
+/// its end.
 fn copy(from: &Path, to: &Path) {
     let log = to.join("log");
     fs::create_dir_all(&log).unwrap();

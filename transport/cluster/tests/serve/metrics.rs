@@ -59,8 +59,8 @@ async fn requests_and_the_state_are_counted() {
     }
 }
 
-/// Checks the rules of <https://prometheus.io/docs/instrumenting/exposition_formats/>, and that counters end in `_total`. Returns
-/// each sample with its labels.
+/// Checks the rules of <https://prometheus.io/docs/instrumenting/exposition_formats/>, and that
+/// counters end in `_total`. Returns each sample with its labels.
 fn check_format(text: &str) -> BTreeMap<&str, f64> {
     assert!(text.ends_with('\n'));
     let mut samples = BTreeMap::new();

@@ -19,9 +19,11 @@ pub(crate) use quorate_test_kit::nowhere;
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon};
 use serde::de::DeserializeOwned;
 
-/// The election timeout for tests that rely on one leader. A busy machine does not stall a node for this long.
+/// The election timeout for tests that rely on one leader. A busy machine does not stall a node for
+/// this long.
 ///
-/// It cannot be as long as [`PATIENCE`], because a node that starts must not vote for one election timeout.
+/// It cannot be as long as [`PATIENCE`], because a node that starts must not vote for one election
+/// timeout.
 pub(crate) const STEADY: Duration = Duration::from_secs(2);
 
 /// Long enough for a write on an overloaded disk.

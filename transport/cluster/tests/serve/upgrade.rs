@@ -1,4 +1,5 @@
-//! Follows `UPGRADING.md` with two programs: that of the last release, and this one. `.ci/long upgrade` runs these tests.
+//! Follows `UPGRADING.md` with two programs: that of the last release, and this one.
+//! `.ci/long upgrade` runs these tests.
 
 mod load;
 mod nodes;
@@ -32,7 +33,8 @@ async fn a_cluster_is_upgraded_under_load() {
         }
     }
 
-    // The way back before the last node, from a log and a snapshot that the new program wrote as the leader.
+    // The way back before the last node, from a log and a snapshot that the new program wrote as
+    // the leader.
     nodes.elect(New).await;
     write_many(nodes.leader().await, 512).await;
     load.advance_watchers(nodes.leader().await).await;
@@ -68,7 +70,8 @@ async fn a_cluster_is_upgraded_under_load() {
     assert!(is_table_full(nodes.leader().await).await);
     load.finish(nodes.leader().await).await;
 
-    // Only members of one version compare their states. An earlier difference would still be part of them.
+    // Only members of one version compare their states. An earlier difference would still be part
+    // of them.
     eventually("a comparison of the states", async || {
         let leader = nodes.leader().await;
         write_many(leader, 256).await;

@@ -207,7 +207,8 @@ async fn a_slow_watcher_is_told_that_it_has_missed_changes() {
     let node = single(dir.path()).await;
     let mut events = node.http.watch("/v1/watch/kv", &[]).await;
     let mut seen = 0;
-    // Much more than the node remembers. The client reads a little, so that its connection is not closed.
+    // Much more than the node remembers. The client reads a little, so that its connection is not
+    // closed.
     for number in 0..120 {
         node.http.put("/v1/kv/a", vec![b'x'; 1 << 20]).await.ok();
         if number % 10 == 0 {
@@ -259,7 +260,8 @@ fn client(cluster: &Cluster) -> Client {
     Client::new(cluster.servers(), Duration::from_secs(10)).discovering_nodes()
 }
 
-/// Waits until the leader knows where a node is. If it died before, the others could not find each other.
+/// Waits until the leader knows where a node is. If it died before, the others could not find each
+/// other.
 async fn wait_for_address(cluster: &Cluster, id: u64) {
     let (mut client, address) = (client(cluster), cluster.http(id));
     eventually("the new address at the leader", async || {

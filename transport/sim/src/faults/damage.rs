@@ -76,12 +76,13 @@ fn clear(bytes: &mut [u8]) -> bool {
 /// ```
 #[derive(Debug, Eq, PartialEq)]
 pub enum Harm<'a, W> {
-    /// The node crashed during this write, and only a part of it is on the disk. The node was not told that the
-    /// write is durable.
+    /// The node crashed during this write, and only a part of it is on the disk. The node was not
+    /// told that the write is durable.
     TornWrite(&'a W),
     /// Bits of durable data have changed.
     BitRot,
-    /// A durable write went to the wrong place. It is missing in its own place, and has overwritten something else.
+    /// A durable write went to the wrong place. It is missing in its own place, and has overwritten
+    /// something else.
     MisdirectedWrite,
 }
 
@@ -105,7 +106,8 @@ impl<W> Copy for Harm<'_, W> {}
 pub enum Recovery {
     /// The node starts from what [`Process::harm`](crate::Process::harm) has left on the disk.
     Starts,
-    /// The node refuses to start. It stays down until its disk is [replaced](crate::World::replace_disk).
+    /// The node refuses to start. It stays down until its disk is
+    /// [replaced](crate::World::replace_disk).
     Refuses,
 }
 

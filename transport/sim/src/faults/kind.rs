@@ -95,8 +95,9 @@ faults! {
 impl Fault {
     /// Whether [`Faults::swarm`] leaves this fault out.
     ///
-    /// Most protocols cannot survive these faults, because they rely on durable disks or on clocks of nearly the same
-    /// rate. Switch them on to test a protocol that relies on less, or to see that your checks notice the damage.
+    /// Most protocols cannot survive these faults, because they rely on durable disks or on clocks
+    /// of nearly the same rate. Switch them on to test a protocol that relies on less, or to see
+    /// that your checks notice the damage.
     ///
     /// ```
     /// use quorate_sim::Fault;
@@ -125,7 +126,8 @@ const STEPS: Steps = Steps {
 };
 
 impl Faults {
-    /// Switches one kind of fault off. All other faults happen exactly as before: see [`Draws`](crate::Draws).
+    /// Switches one kind of fault off. All other faults happen exactly as before: see
+    /// [`Draws`](crate::Draws).
     #[must_use]
     pub fn without(self, fault: Fault) -> Self {
         const NONE: Faults = Faults::NONE;
@@ -179,8 +181,8 @@ impl Faults {
         faults
     }
 
-    /// Switches one kind of fault on, often enough to matter. Changes nothing if it is on already. Some faults only
-    /// show after a crash, so they need [`Fault::Crashes`] too.
+    /// Switches one kind of fault on, often enough to matter. Changes nothing if it is on already.
+    /// Some faults only show after a crash, so they need [`Fault::Crashes`] too.
     ///
     /// ```
     /// use quorate_sim::{Fault, Faults};

@@ -38,7 +38,8 @@ impl Span {
 
 /// The distribution of delays between the shortest and the longest.
 ///
-/// Delays are computed with integers, because floating-point logarithms may differ between machines.
+/// Delays are computed with integers, because floating-point logarithms may differ between
+/// machines.
 ///
 /// ```
 /// use quorate_sim::{Distribution, Link, Span};
@@ -52,8 +53,8 @@ pub enum Distribution {
     Uniform,
     /// Most delays are short. On average a delay is an eighth of the span above the shortest.
     Exponential,
-    /// Nearly all delays are close to the shortest, and one in a thousand is the longest. This Pareto distribution
-    /// resembles the queues of real networks.
+    /// Nearly all delays are close to the shortest, and one in a thousand is the longest. This
+    /// Pareto distribution resembles the queues of real networks.
     Pareto,
 }
 
@@ -74,7 +75,8 @@ pub struct Rate {
     pub queue_bytes: u64,
 }
 
-/// The behaviour of a link in one direction. Messages can overtake each other if their delays differ.
+/// The behaviour of a link in one direction. Messages can overtake each other if their delays
+/// differ.
 ///
 /// Fields ending in `_ppm` are probabilities in a million: 10,000 is 1 %.
 ///
@@ -88,8 +90,8 @@ pub struct Rate {
 pub struct Link {
     /// How often a single message is lost.
     pub loss_ppm: u32,
-    /// How often a burst begins. All messages in a burst are lost (the bad state in Gilbert, "Capacity of a burst-noise
-    /// channel", 1960).
+    /// How often a burst begins. All messages in a burst are lost (the bad state in Gilbert,
+    /// "Capacity of a burst-noise channel", 1960).
     pub burst_ppm: u32,
     /// The largest number of messages in a burst.
     pub burst_messages: u32,
@@ -107,7 +109,8 @@ pub struct Link {
     pub rate: Option<Rate>,
     /// How often a message arrives damaged. See [`Process::damaged`](crate::Process::damaged).
     pub corrupt_ppm: u32,
-    /// How often a message arrives at the wrong node. See [`Process::misdelivered`](crate::Process::misdelivered).
+    /// How often a message arrives at the wrong node. See
+    /// [`Process::misdelivered`](crate::Process::misdelivered).
     pub misdeliver_ppm: u32,
 }
 

@@ -49,7 +49,8 @@ pub struct Steps {
 
 /// The faults of a [`World`](crate::World), and how often they happen.
 ///
-/// Fields ending in `_ppm` are probabilities in a million: 10,000 is 1 %. A schedule that is `None` is off.
+/// Fields ending in `_ppm` are probabilities in a million: 10,000 is 1 %. A schedule that is `None`
+/// is off.
 ///
 /// ```
 /// use quorate_sim::{Fault, Faults, Link, Schedule, Span};
@@ -66,13 +67,15 @@ pub struct Steps {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Faults {
-    /// The behaviour of all links, except those changed by [`World::set_link`](crate::World::set_link).
+    /// The behaviour of all links, except those changed by
+    /// [`World::set_link`](crate::World::set_link).
     pub link: Link,
-    /// How often a sender is told with `handle_unreachable` that its message cannot arrive because a link is cut or a
-    /// node is down.
+    /// How often a sender is told with `handle_unreachable` that its message cannot arrive because
+    /// a link is cut or a node is down.
     pub hint_ppm: u32,
-    /// Partitions. The shape is random: an isolated node, two sides, a minority, two halves with a bridge between them,
-    /// a ring in which each node only reaches its neighbours, or a single link.
+    /// Partitions. The shape is random: an isolated node, two sides, a minority, two halves with a
+    /// bridge between them, a ring in which each node only reaches its neighbours, or a single
+    /// link.
     pub partition: Option<Schedule>,
     /// The share of partitions that cut only one direction.
     pub one_way_ppm: u32,
@@ -83,12 +86,13 @@ pub struct Faults {
     pub keep_unsynced_ppm: u32,
     /// How often a crash leaves a part of a write. See [`Harm::TornWrite`].
     pub torn_write_ppm: u32,
-    /// How often a sync fails. The node then stops at once, because a driver must not continue after a failed sync, and
-    /// restarts within a second.
+    /// How often a sync fails. The node then stops at once, because a driver must not continue
+    /// after a failed sync, and restarts within a second.
     pub failing_sync_ppm: u32,
     /// Full disks. Every sync fails until there is space again.
     pub full_disk: Option<Schedule>,
-    /// How often a sync reports success although nothing is durable. The next honest sync makes the data durable.
+    /// How often a sync reports success although nothing is durable. The next honest sync makes the
+    /// data durable.
     pub lying_sync_ppm: u32,
     /// How often a crash is followed by changed bits in durable data.
     pub bit_rot_ppm: u32,
@@ -101,8 +105,8 @@ pub struct Faults {
     pub clock_drift_ppm: u32,
     /// Clocks that jump.
     pub clock_steps: Option<Steps>,
-    /// Clocks that freeze for a while, as when a virtual machine is moved. Afterwards they continue from the time that
-    /// they show.
+    /// Clocks that freeze for a while, as when a virtual machine is moved. Afterwards they continue
+    /// from the time that they show.
     pub clock_freeze: Option<Schedule>,
 
     /// Nodes that crash and restart from their disks.
@@ -115,7 +119,8 @@ pub struct Faults {
     pub pause: Option<Schedule>,
     /// Nodes that are removed and replaced by a new node with a new id.
     pub churn: Option<Schedule>,
-    /// Whether nodes have different versions and settings. See [`Life::variant`](crate::Life::variant).
+    /// Whether nodes have different versions and settings. See
+    /// [`Life::variant`](crate::Life::variant).
     pub is_mixed: bool,
 }
 
@@ -146,7 +151,8 @@ impl Faults {
         is_mixed: false,
     };
 
-    /// Keeps only these kinds of faults. [Opt-in](Fault::is_opt_in) faults in the list are switched on.
+    /// Keeps only these kinds of faults. [Opt-in](Fault::is_opt_in) faults in the list are switched
+    /// on.
     ///
     /// ```
     /// use quorate_sim::{Fault, Faults};

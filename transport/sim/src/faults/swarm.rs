@@ -39,8 +39,8 @@ impl Faults {
     /// A random mix of faults. Each kind is in about half of the mixes, with a random strength.
     /// [Opt-in](crate::Fault::is_opt_in) faults are in none.
     ///
-    /// Mixes find more bugs than all faults at once, because some bugs only appear while other faults are absent (Groce
-    /// et al., "Swarm testing", ISSTA 2012).
+    /// Mixes find more bugs than all faults at once, because some bugs only appear while other
+    /// faults are absent (Groce et al., "Swarm testing", ISSTA 2012).
     pub fn swarm(seed: u64) -> Self {
         let mix = Mix(Draws::new(seed));
         let delay_max = if mix.on(1) {

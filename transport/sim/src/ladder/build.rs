@@ -126,7 +126,8 @@ impl<L> Builder<L> {
                 self.row(at, step, happening.to_string(), mark);
             }
             Moment::Sent { from, to, number } => {
-                // Messages are sent in the last row. Create one if that event is too old to be recorded.
+                // Messages are sent in the last row. Create one if that event is too old to be
+                // recorded.
                 self.add(at, step, None, None);
                 let row = self.rows.len() - 1;
                 self.sent.insert((*from, *to, *number), (row, at));

@@ -51,8 +51,8 @@ impl fmt::Display for Escaped<'_> {
                 '>' => f.write_str("&gt;")?,
                 '"' => f.write_str("&quot;")?,
                 '\'' => f.write_str("&#39;")?,
-                // Control characters are invalid in XML, and characters that change the direction of text mislead
-                // readers.
+                // Control characters are invalid in XML, and characters that change the direction
+                // of text mislead readers.
                 '\0'..='\u{1f}'
                 | '\u{7f}'..='\u{9f}'
                 | '\u{202a}'..='\u{202e}'

@@ -15,14 +15,16 @@ use crate::trace::Happening;
 
 /// A diagram of the last events: a lane for each node, an arrow for each message.
 ///
-/// It shows which messages were in flight when a node crashed, and what each node knew at that time.
+/// It shows which messages were in flight when a node crashed, and what each node knew at that
+/// time.
 ///
-/// Time runs down, with one row per event, not to scale. A node is `|` while it runs, `z` while it is paused and `:`
-/// while it is down. A message goes from `o` to an arrowhead, or to an `x` if it is lost. The text on the right
-/// describes the event.
+/// Time runs down, with one row per event, not to scale. A node is `|` while it runs, `z` while it
+/// is paused and `:` while it is down. A message goes from `o` to an arrowhead, or to an `x` if it
+/// is lost. The text on the right describes the event.
 ///
-/// Its text is for a terminal. [`to_svg`](Self::to_svg) and [`to_html`](Self::to_html) draw the same. Both are complete
-/// files that load nothing, and they escape all messages. The same run always gives the same diagram.
+/// Its text is for a terminal. [`to_svg`](Self::to_svg) and [`to_html`](Self::to_html) draw the
+/// same. Both are complete files that load nothing, and they escape all messages. The same run
+/// always gives the same diagram.
 ///
 /// ```
 /// # use core::time::Duration;
@@ -107,7 +109,8 @@ struct Row {
 /// A symbol in a row. Lanes and rows are indices.
 #[derive(Clone, Debug, Eq, PartialEq)]
 enum Mark {
-    /// A message arrives or is lost. `sent` is the row in which it was sent, or `None` if that was before the first.
+    /// A message arrives or is lost. `sent` is the row in which it was sent, or `None` if that was
+    /// before the first.
     Arrow {
         from: usize,
         to: usize,
@@ -190,7 +193,8 @@ impl Ladder {
         self
     }
 
-    /// Leaves out the timeouts that have no visible effect. The last row stays, because a run may have failed there.
+    /// Leaves out the timeouts that have no visible effect. The last row stays, because a run may
+    /// have failed there.
     #[doc(hidden)]
     #[must_use]
     pub fn without_idle_timeouts(mut self) -> Self {

@@ -28,8 +28,8 @@ details{padding:1rem 2rem 2rem}summary{cursor:pointer}pre{font:12px/1.4 ui-monos
 .again code{background:#1b212c}.keys label,.heads{border-color:#465269}.how{color:#8d9ab3}}";
 
 impl Ladder {
-    /// Draws the ladder as an HTML page, in which you can hide kinds of messages. The page also contains the ladder as
-    /// text.
+    /// Draws the ladder as an HTML page, in which you can hide kinds of messages. The page also
+    /// contains the ladder as text.
     pub fn to_html(&self) -> String {
         let mut out = String::new();
         // Writing to a string cannot fail.

@@ -118,8 +118,8 @@ impl Turn {
 }
 
 impl<M> Action<M> {
-    /// Orders this action among those of the same instant. The result does not depend on the other actions, so an
-    /// additional action does not reorder the rest.
+    /// Orders this action among those of the same instant. The result does not depend on the other
+    /// actions, so an additional action does not reorder the rest.
     pub(crate) fn tie(&self, draws: Draws, at: Instant, place: (u64, u64), count: u64) -> u64 {
         let (knob, count) = match self {
             Self::Deliver { .. } => (TIE[0], count),
@@ -134,7 +134,8 @@ impl<M> Action<M> {
     }
 }
 
-/// An element of the heap. It is small because the heap moves its elements. The action stays in its slot.
+/// An element of the heap. It is small because the heap moves its elements. The action stays in its
+/// slot.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 struct Entry {
     /// The instant in the upper half, the order within the instant in the lower half.

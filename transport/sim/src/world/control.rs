@@ -23,8 +23,8 @@ impl<P: Process> World<P> {
         }
     }
 
-    /// Cuts the links between all nodes that share no group, in both directions. A node in no group is isolated. A node
-    /// in several groups is a bridge between them.
+    /// Cuts the links between all nodes that share no group, in both directions. A node in no group
+    /// is isolated. A node in several groups is a bridge between them.
     pub fn partition(&mut self, groups: &[&[NodeId]]) {
         let together = |a: usize, b: usize| {
             let ids = [self.nodes[a].id, self.nodes[b].id];
@@ -37,8 +37,8 @@ impl<P: Process> World<P> {
         self.fabric.cut(links);
     }
 
-    /// Loses all messages that are on their way to or from a node. Without this call, a message can arrive after its
-    /// sender or receiver has restarted.
+    /// Loses all messages that are on their way to or from a node. Without this call, a message can
+    /// arrive after its sender or receiver has restarted.
     pub fn disconnect(&mut self, id: NodeId) {
         if let Some(at) = self.find(id) {
             self.fabric.disconnect(at);
@@ -50,8 +50,8 @@ impl<P: Process> World<P> {
         self.fabric.mend_all();
     }
 
-    /// Ends all faults, to check that the system recovers. All links are restored, all nodes are restarted or resumed,
-    /// and no fault happens afterwards.
+    /// Ends all faults, to check that the system recovers. All links are restored, all nodes are
+    /// restarted or resumed, and no fault happens afterwards.
     ///
     /// Clocks keep their offset and drift, and nodes keep their [variant](crate::Life::variant).
     pub fn calm(&mut self) {
@@ -75,7 +75,8 @@ impl<P: Process> World<P> {
         }
     }
 
-    /// Adds a new node with an empty disk. Does nothing if the world has, or had, a node with this id.
+    /// Adds a new node with an empty disk. Does nothing if the world has, or had, a node with this
+    /// id.
     pub fn join(&mut self, id: NodeId) {
         if !self.fabric.ids.contains(&id) {
             self.add(id);
@@ -107,7 +108,8 @@ impl<P: Process> World<P> {
         }
     }
 
-    /// Sets a node's clock. The new clock may show an earlier time than the old one, as when an operator sets it back.
+    /// Sets a node's clock. The new clock may show an earlier time than the old one, as when an
+    /// operator sets it back.
     pub fn set_clock(&mut self, id: NodeId, clock: Clock) {
         if let Some(at) = self.find(id) {
             let (now, node) = (self.fabric.now, &mut self.nodes[at]);
@@ -150,8 +152,8 @@ impl<P: Process> World<P> {
         }
     }
 
-    /// Restarts a node from its disk. Does nothing if the node is up, or [refuses](crate::Recovery::Refuses) to start
-    /// from its disk.
+    /// Restarts a node from its disk. Does nothing if the node is up, or
+    /// [refuses](crate::Recovery::Refuses) to start from its disk.
     pub fn restart(&mut self, id: NodeId) {
         let can_start = |at: &usize| {
             let node = &self.nodes[*at];

@@ -9,11 +9,11 @@ use crate::{Failure, Knob, Process, World};
 const BRANCH: Knob = Knob::named("branch");
 
 impl<P: Process + Clone> World<P> {
-    /// Like [`run_until`](Self::run_until), for a slow check. Calls `check` only after every `every` steps. If it
-    /// fails, a binary search finds the failing step.
+    /// Like [`run_until`](Self::run_until), for a slow check. Calls `check` only after every
+    /// `every` steps. If it fails, a binary search finds the failing step.
     ///
-    /// The result is a step after which the check fails and before which it passed. It is the first such step if the
-    /// check keeps failing once it has failed.
+    /// The result is a step after which the check fails and before which it passed. It is the first
+    /// such step if the check keeps failing once it has failed.
     ///
     /// # Errors
     ///
@@ -58,11 +58,11 @@ impl<P: Process + Clone> World<P> {
         }
     }
 
-    /// Copies the world and continues it with other random decisions, which depend on `number`. Messages in flight
-    /// still arrive as scheduled.
+    /// Copies the world and continues it with other random decisions, which depend on `number`.
+    /// Messages in flight still arrive as scheduled.
     ///
-    /// A failure of the copy names the original seed and [where it branched](Failure::branches), so you can reproduce
-    /// it.
+    /// A failure of the copy names the original seed and [where it branched](Failure::branches), so
+    /// you can reproduce it.
     #[must_use]
     pub fn branch(&self, number: u64) -> Self {
         let mut branch = self.clone();

@@ -67,8 +67,8 @@ impl<P: Process> World<P> {
         }
     }
 
-    /// Whether the running sync fails. A failed sync stops the node, so it never fails if the node is paused or if too
-    /// many nodes are down.
+    /// Whether the running sync fails. A failed sync stops the node, so it never fails if the node
+    /// is paused or if too many nodes are down.
     fn sync_fails(&self, at: usize) -> bool {
         let node = &self.nodes[at];
         let ppm = self.fabric.faults.failing_sync_ppm;
@@ -118,8 +118,8 @@ impl<P: Process> World<P> {
         });
     }
 
-    /// Crashes a node. Writes that are not durable are lost, and so are messages in flight to it. Does nothing if the
-    /// node is down.
+    /// Crashes a node. Writes that are not durable are lost, and so are messages in flight to it.
+    /// Does nothing if the node is down.
     pub fn crash(&mut self, id: NodeId) {
         let Some(at) = self.find(id).filter(|at| self.nodes[*at].machine.is_some()) else {
             return;
@@ -157,7 +157,8 @@ impl<P: Process> World<P> {
         }
     }
 
-    /// Damages the disk of a node and returns what the node does with it. Returns `None` if the node is up.
+    /// Damages the disk of a node and returns what the node does with it. Returns `None` if the
+    /// node is up.
     ///
     /// Unlike random faults, this can damage the disks of a majority.
     pub fn harm(&mut self, id: NodeId, harm: Harm<'_, WriteOf<P>>) -> Option<Recovery> {
@@ -192,8 +193,8 @@ impl<P: Process> World<P> {
         recovery
     }
 
-    /// Replaces the disk of a stopped node with an empty one. The node then starts as a new node. Protocols that
-    /// rely on durable disks break, unless the other nodes know of the replacement.
+    /// Replaces the disk of a stopped node with an empty one. The node then starts as a new node.
+    /// Protocols that rely on durable disks break, unless the other nodes know of the replacement.
     pub fn replace_disk(&mut self, id: NodeId) {
         if let Some(at) = self.find(id).filter(|at| self.nodes[*at].machine.is_none()) {
             self.wipe(at);
@@ -217,8 +218,8 @@ impl<P: Process> World<P> {
         self.nodes[at].was_harmed || (harmed + 1) * 2 < there.count()
     }
 
-    /// Whether [`Faults::most_down`](crate::Faults::most_down) allows one more node to go down. A node with a full disk
-    /// counts as down.
+    /// Whether [`Faults::most_down`](crate::Faults::most_down) allows one more node to go down. A
+    /// node with a full disk counts as down.
     pub(crate) fn may_end(&self, at: usize) -> bool {
         let is_down = |(other, node): &(usize, &super::node::Node<P>)| {
             *other != at && !node.is_gone && (node.machine.is_none() || node.is_full)

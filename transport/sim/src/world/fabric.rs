@@ -95,7 +95,8 @@ pub(crate) struct Fabric<M> {
     /// Recorded for a ladder.
     pub(crate) story: Option<Box<Story<M>>>,
     pub(crate) agenda: Agenda<M>,
-    /// The ids of all nodes, also of removed ones. Everything else here refers to a node by its index in this list.
+    /// The ids of all nodes, also of removed ones. Everything else here refers to a node by its
+    /// index in this list.
     pub(crate) ids: Vec<NodeId>,
     /// By sender and receiver. Grows when a link is first used.
     links: Vec<Vec<LinkState>>,
@@ -137,7 +138,8 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
         }
     }
 
-    /// `place` and `count` identify the action, so that its order within the instant does not depend on other actions.
+    /// `place` and `count` identify the action, so that its order within the instant does not
+    /// depend on other actions.
     pub(crate) fn schedule(
         &mut self,
         at: Instant,
@@ -175,7 +177,8 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
         state(&mut self.links, from, to)
     }
 
-    /// Sends a message. Returns its number on the link if the sender must be told that the receiver is unreachable.
+    /// Sends a message. Returns its number on the link if the sender must be told that the receiver
+    /// is unreachable.
     pub(crate) fn send(&mut self, sending: Sending<M>) -> Option<u64> {
         let Sending {
             from,
@@ -438,7 +441,8 @@ fn state(links: &mut Vec<Vec<LinkState>>, from: usize, to: usize) -> &mut LinkSt
 }
 
 impl LinkState {
-    /// The time until the link has transmitted the message. `None` if the message does not fit into the queue.
+    /// The time until the link has transmitted the message. `None` if the message does not fit into
+    /// the queue.
     fn queue(&mut self, rate: Rate, bytes: u64, now: Instant) -> Option<Duration> {
         let per_second = rate.bytes_per_second.max(1);
         let busy = self.busy_until.as_nanos().saturating_sub(now.as_nanos());

@@ -34,10 +34,12 @@ const OFFSET: Knob = Knob::named("clock offset");
 const DRIFT: Knob = Knob::named("clock drift");
 const CORRUPT: Knob = Knob::named("corrupt bytes");
 
-/// A simulated network of nodes, each with its own disk and clock. Everything that happens follows from a seed.
+/// A simulated network of nodes, each with its own disk and clock. Everything that happens follows
+/// from a seed.
 ///
-/// Time is simulated, so an idle hour takes no time. A world is `Clone` if its process is, so you can keep a state and
-/// [continue it in several ways](Self::branch). The [crate docs](crate) have an example.
+/// Time is simulated, so an idle hour takes no time. A world is `Clone` if its process is, so you
+/// can keep a state and [continue it in several ways](Self::branch). The [crate docs](crate) have
+/// an example.
 #[derive(Clone)]
 pub struct World<P: Process> {
     pub(crate) process: P,
@@ -88,8 +90,8 @@ impl<P: Process> World<P> {
     ///
     /// # Errors
     ///
-    /// The first failed check. Also fails if a machine violates its contract: its polls never end, or it asks again for
-    /// a timeout that it has handled.
+    /// The first failed check. Also fails if a machine violates its contract: its polls never end,
+    /// or it asks again for a timeout that it has handled.
     pub fn run_until(
         &mut self,
         until: Instant,
@@ -270,7 +272,8 @@ impl<P: Process> World<P> {
         });
     }
 
-    /// Calls the machine of a node, with the time of the node's clock. `None` if the node is down or paused.
+    /// Calls the machine of a node, with the time of the node's clock. `None` if the node is down
+    /// or paused.
     pub fn call<R>(
         &mut self,
         id: NodeId,
@@ -281,7 +284,8 @@ impl<P: Process> World<P> {
         self.run_call(at, id, command)
     }
 
-    /// Like [`call`](Self::call), for the reads of a check. The trace and the [ladder](Self::ladder) leave them out.
+    /// Like [`call`](Self::call), for the reads of a check. The trace and the
+    /// [ladder](Self::ladder) leave them out.
     ///
     /// ```
     /// # use core::convert::Infallible;

@@ -30,8 +30,8 @@ const MAX_NODES: usize = 1_000;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Nemesis {
-    /// The current epochs of turns that begin a fault, and of turns that end one. Turns of an earlier epoch are
-    /// ignored.
+    /// The current epochs of turns that begin a fault, and of turns that end one. Turns of an
+    /// earlier epoch are ignored.
     begins: u64,
     ends: u64,
     /// The number of past turns of each kind.
@@ -162,8 +162,8 @@ impl<P: Process> World<P> {
         (count, self.victim(kind, count))
     }
 
-    /// The node with the highest random number. So adding or removing a node does not change the choice among the
-    /// others.
+    /// The node with the highest random number. So adding or removing a node does not change the
+    /// choice among the others.
     fn victim(&self, kind: u64, count: u64) -> Option<usize> {
         let draw = |at: &usize| {
             let id = self.nodes[*at].id.0;

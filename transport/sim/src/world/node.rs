@@ -10,8 +10,8 @@ use super::agenda::Action;
 use crate::process::{MessageOf, WriteOf};
 use crate::{Clock, Process};
 
-/// The largest number of messages that wait for a paused node. Further messages are lost, as if a socket's buffer were
-/// full.
+/// The largest number of messages that wait for a paused node. Further messages are lost, as if a
+/// socket's buffer were full.
 const MAX_STALLED: usize = 10_000;
 
 #[derive(Clone)]
@@ -96,8 +96,8 @@ impl<P: Process> Node<P> {
         self.write_through(process, count)
     }
 
-    /// Crashes the node. The first `kept` of the unsynced writes survive. Returns how many were lost, and the first of
-    /// them, which may be torn.
+    /// Crashes the node. The first `kept` of the unsynced writes survive. Returns how many were
+    /// lost, and the first of them, which may be torn.
     pub(crate) fn crash(&mut self, process: &mut P, kept: usize) -> (usize, Option<WriteOf<P>>) {
         let honest = self.honest.take();
         let has_lied = honest.is_some();

@@ -18,7 +18,8 @@ impl<P: Process> World<P> {
     pub(crate) fn shape(&mut self, count: u64) -> Links {
         let draws = self.fabric.draws;
         let one_way = draws.chance(ONE_WAY, 0, 0, count, self.fabric.faults.one_way_ppm);
-        // Sort by random numbers, the highest first. So adding or removing a node does not change the order of the others.
+        // Sort by random numbers, the highest first. So adding or removing a node does not change
+        // the order of the others.
         let drawn = |at: usize| (!draws.bits(SHAPE, 1, self.nodes[at].id.0, count), at);
         let mut order: Vec<_> = self.places().map(drawn).collect();
         order.sort_unstable();
@@ -88,8 +89,8 @@ fn bridge(order: &[usize], one_way: bool) -> Links {
     between(others, |at| half.contains(&at), one_way)
 }
 
-/// Each node only reaches its neighbours on a ring. With them it forms a majority, and no two nodes have the same
-/// majority.
+/// Each node only reaches its neighbours on a ring. With them it forms a majority, and no two nodes
+/// have the same majority.
 fn ring(order: &[usize]) -> Links {
     let len = order.len();
     let reach = (len / 2).div_ceil(2).max(1);

@@ -1,4 +1,5 @@
-//! A turn of a node: one call of its machine, and all writes, messages and events that follow from it.
+//! A turn of a node: one call of its machine, and all writes, messages and events that follow from
+//! it.
 
 use alloc::format;
 
@@ -41,15 +42,16 @@ const POLLS: [[Poll; 3]; ORDERS as usize] = [
 ];
 
 impl<P: Process> World<P> {
-    /// The order in which a node is polled. It depends on the cause of the turn and on a counter of that cause, so
-    /// other turns do not change it.
+    /// The order in which a node is polled. It depends on the cause of the turn and on a counter of
+    /// that cause, so other turns do not change it.
     pub(crate) fn order(&self, at: usize, knob: Knob, from: NodeId, count: u64) -> u64 {
         let to = self.nodes[at].id;
         let draws = self.fabric.draws;
         draws.below(knob, from.0, to.0, count, ORDERS)
     }
 
-    /// Calls the machine of a node, and handles everything that follows. `None` if the node is down.
+    /// Calls the machine of a node, and handles everything that follows. `None` if the node is
+    /// down.
     pub(crate) fn turn<R>(
         &mut self,
         at: usize,
@@ -87,7 +89,8 @@ impl<P: Process> World<P> {
         let id = self.nodes[at].id;
         let order = POLLS[order as usize];
         let mut polls = 0;
-        // Stop when all three polls in a row return nothing, because each can cause results of the others.
+        // Stop when all three polls in a row return nothing, because each can cause results of the
+        // others.
         let mut empty = 0;
         let mut next = 0;
         while empty < order.len() {
@@ -206,8 +209,8 @@ impl<P: Process> World<P> {
         }
     }
 
-    /// Schedules a timer for the machine's deadline. An earlier timer is kept: it calls this again when it fires, which
-    /// saves most events.
+    /// Schedules a timer for the machine's deadline. An earlier timer is kept: it calls this again
+    /// when it fires, which saves most events.
     pub(crate) fn set_timer(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let Some(deadline) = node.machine.as_ref().and_then(Machine::poll_timeout) else {

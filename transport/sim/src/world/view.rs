@@ -34,8 +34,8 @@ impl<P: Process> World<P> {
         self.fabric.story = Some(Box::new(Story::new(most, before)));
     }
 
-    /// Adds a note to the last event in the [ladder](Self::ladder), such as a request of a client. `words` is only
-    /// called if a ladder is recorded.
+    /// Adds a note to the last event in the [ladder](Self::ladder), such as a request of a client.
+    /// `words` is only called if a ladder is recorded.
     pub fn note(&mut self, words: impl FnOnce() -> String) {
         self.fabric.tell(|| Moment::Noted(words()));
     }
@@ -73,7 +73,8 @@ impl<P: Process> World<P> {
         self.fabric.draws
     }
 
-    /// The current faults. After [`calm`](Self::calm), only the differences between clocks and between versions remain.
+    /// The current faults. After [`calm`](Self::calm), only the differences between clocks and
+    /// between versions remain.
     pub fn faults(&self) -> &Faults {
         &self.fabric.faults
     }

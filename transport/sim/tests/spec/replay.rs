@@ -147,8 +147,8 @@ fn a_run_that_is_not_reproducible_is_reported() {
     );
 }
 
-/// These hashes are equal on all machines. They change if any random decision changes, and then all recorded seeds
-/// become useless. `UPDATE_EXPECT=1` updates them.
+/// These hashes are equal on all machines. They change if any random decision changes, and then all
+/// recorded seeds become useless. `UPDATE_EXPECT=1` updates them.
 #[test]
 fn the_runs_of_some_seeds_are_known() {
     let hash = |seed| {

@@ -1,8 +1,8 @@
-//! The time synchroniser of `quorate-clocks` in the simulated world: two nodes with bad clocks ask three references,
-//! and one of these lies.
+//! The time synchroniser of `quorate-clocks` in the simulated world: two nodes with bad clocks ask
+//! three references, and one of these lies.
 //!
-//! The true time must be in the interval that the synchroniser returns, whatever the network does. Only the simulated
-//! world knows the true time.
+//! The true time must be in the interval that the synchroniser returns, whatever the network does.
+//! Only the simulated world knows the true time.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;

@@ -296,7 +296,8 @@ fn a_paused_node_handles_everything_when_it_resumes() {
     assert!(!world.is_paused(A));
 }
 
-/// The node pauses again at the instant at which it resumes, before it is told that its write is durable.
+/// The node pauses again at the instant at which it resumes, before it is told that its write is
+/// durable.
 #[test]
 fn a_second_pause_does_not_lose_the_completion_of_a_write() {
     let mut world = calm_world(Faults {
@@ -433,8 +434,8 @@ fn deliveries(faults: Faults, seed: u64) -> BTreeSet<String> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(20))]
 
-    /// Switching one fault off does not change the others: every message that arrived still arrives at the same
-    /// nanosecond.
+    /// Switching one fault off does not change the others: every message that arrived still arrives
+    /// at the same nanosecond.
     #[test]
     fn without_loss_every_other_draw_is_the_same(seed in any::<u64>()) {
         let faults = Faults {

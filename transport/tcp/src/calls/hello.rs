@@ -5,8 +5,8 @@
 //!  | magic | layout | min | max | group = 2 | cluster | client | verdict | zeros | crc32 |
 //! ```
 //!
-//! The first 28 bytes and the checksum are those of a [`Hello`]. So a node without calls refuses the unknown group, and logs
-//! that it needs an upgrade.
+//! The first 28 bytes and the checksum are those of a [`Hello`]. So a node without calls refuses
+//! the unknown group, and logs that it needs an upgrade.
 
 use bytes::{Buf, BufMut};
 use quorate_transport::{HELLO_BYTES, Hello, HelloError};

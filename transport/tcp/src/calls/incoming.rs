@@ -48,7 +48,8 @@ struct Guest {
 }
 
 impl Reception {
-    /// Passes the connection on, or tells the caller why not. Fails if the caller is set up wrongly.
+    /// Passes the connection on, or tells the caller why not. Fails if the caller is set up
+    /// wrongly.
     pub(crate) async fn admit(
         &self,
         setup: &Setup,

@@ -8,8 +8,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// The largest request or answer.
 pub(super) const MESSAGE_BYTES: usize = 16 << 20;
 
-/// An open call counts as at least this many bytes. So the limits on bytes also limit the number of calls, and a small answer
-/// always has room.
+/// An open call counts as at least this many bytes. So the limits on bytes also limit the number of
+/// calls, and a small answer always has room.
 pub(super) const CALL_BYTES: usize = 32 << 10;
 
 /// Each limit applies separately to outgoing calls, to calls from nodes, and to calls from clients.
@@ -18,8 +18,8 @@ pub(crate) struct Limits {
     pub(crate) connections: usize,
     pub(crate) connection_bytes: usize,
     pub(crate) total_bytes: usize,
-    /// A node keeps a connection without calls for at least this time. The caller closes it after half of the time, so that no
-    /// request meets the node's close.
+    /// A node keeps a connection without calls for at least this time. The caller closes it after
+    /// half of the time, so that no request meets the node's close.
     pub(crate) idle: Duration,
     pub(crate) handshake_timeout: Duration,
     pub(crate) write_timeout: Duration,

@@ -5,8 +5,9 @@
 //!  | length | call | kind | crc32 | body ...
 //! ```
 //!
-//! All numbers are little-endian. `length` counts only the body. The checksum covers all bytes but its own. Unlike a
-//! `FrameDecoder`, the reader returns the header first: a node decides by it whether the body gets memory.
+//! All numbers are little-endian. `length` counts only the body. The checksum covers all bytes but
+//! its own. Unlike a `FrameDecoder`, the reader returns the header first: a node decides by it
+//! whether the body gets memory.
 
 use std::io;
 use std::time::Duration;
@@ -22,7 +23,8 @@ use crate::stream::Stream;
 /// The header without its checksum.
 const FIELDS_BYTES: usize = 13;
 
-/// This many bytes must move within the write timeout. So a peer cannot keep memory by moving a byte now and then.
+/// This many bytes must move within the write timeout. So a peer cannot keep memory by moving a
+/// byte now and then.
 const STEP_BYTES: usize = 64 << 10;
 
 const READ_BUFFER_BYTES: usize = 16 << 10;
@@ -104,7 +106,8 @@ impl Reader {
         }
     }
 
-    /// Call it after [`arrival`](Self::arrival), and call [`body`](Self::body) or [`skip`](Self::skip) next.
+    /// Call it after [`arrival`](Self::arrival), and call [`body`](Self::body) or
+    /// [`skip`](Self::skip) next.
     pub(super) async fn header(&mut self) -> Result<Header, End> {
         let mut bytes = [0; FIELDS_BYTES + 4];
         within(self.limit, self.stream.read_exact(&mut bytes)).await?;
@@ -138,7 +141,8 @@ impl Reader {
         Ok(body.into())
     }
 
-    /// Drops the body. It still checks the checksum, because a damaged header may name another call.
+    /// Drops the body. It still checks the checksum, because a damaged header may name another
+    /// call.
     pub(super) async fn skip(&mut self, header: &Header) -> Result<(), End> {
         let mut hasher = crc32fast::Hasher::new();
         hasher.update(&header.fields);

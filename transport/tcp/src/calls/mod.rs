@@ -20,10 +20,11 @@ pub(crate) use incoming::Reception;
 pub(crate) use limits::Limits;
 use outgoing::{Dialer, Pool};
 
-/// Sends requests to nodes, and answers those that arrive on the port of a transport. Cheap to clone.
+/// Sends requests to nodes, and answers those that arrive on the port of a transport. Cheap to
+/// clone.
 ///
-/// A node gets it from [`TcpTransport::calls`](crate::TcpTransport::calls). The [crate's front page](crate#calls) lists the
-/// limits.
+/// A node gets it from [`TcpTransport::calls`](crate::TcpTransport::calls). The [crate's front
+/// page](crate#calls) lists the limits.
 ///
 /// ```
 /// use quorate_tcp::{TcpCalls, TcpOptions, TcpTransport};
@@ -48,14 +49,17 @@ pub struct TcpCalls {
 }
 
 impl TcpCalls {
-    /// For a process that is no node, and calls the nodes of `cluster` without TLS. Works outside of a runtime.
+    /// For a process that is no node, and calls the nodes of `cluster` without TLS. Works outside
+    /// of a runtime.
     pub fn new(cluster: u128) -> Self {
         Self::client(cluster, Security::default(), Limits::DEFAULT)
     }
 
-    /// Like [`new`](Self::new), with TLS. The certificate is for the name `client.<domain>`, or it is a node's.
+    /// Like [`new`](Self::new), with TLS. The certificate is for the name `client.<domain>`, or it
+    /// is a node's.
     ///
-    /// The files are read again for each connection, so renewed certificates apply without a restart.
+    /// The files are read again for each connection, so renewed certificates apply without a
+    /// restart.
     ///
     /// # Errors
     ///
@@ -90,11 +94,14 @@ impl TcpCalls {
         }
     }
 
-    /// Sends `request` at most once to the node at `address`, which is `host:port`, and returns the answer.
+    /// Sends `request` at most once to the node at `address`, which is `host:port`, and returns the
+    /// answer.
     ///
-    /// All calls to one address share a connection. It runs on the tokio runtime of the call that opened it.
+    /// All calls to one address share a connection. It runs on the tokio runtime of the call that
+    /// opened it.
     ///
-    /// Only the handshake has a time limit, so set your own. If you drop the future, the node may still handle the request.
+    /// Only the handshake has a time limit, so set your own. If you drop the future, the node may
+    /// still handle the request.
     ///
     /// # Errors
     ///
@@ -103,13 +110,15 @@ impl TcpCalls {
         self.pool.call(address, request).await
     }
 
-    /// Answers the calls that arrive on the transport's port. The transport refuses calls until you call this.
+    /// Answers the calls that arrive on the transport's port. The transport refuses calls until you
+    /// call this.
     ///
-    /// The connections run on the runtime that polls the future, and each call is a task there. So a flood of calls does not
-    /// delay a transport on another runtime. The task of a call is aborted when its connection ends.
+    /// The connections run on the runtime that polls the future, and each call is a task there. So
+    /// a flood of calls does not delay a transport on another runtime. The task of a call is
+    /// aborted when its connection ends.
     ///
-    /// The future ends when the transport closes, or when `serve` is called again. Without a transport, it ends at once.
-    /// Dropping it ends the connections.
+    /// The future ends when the transport closes, or when `serve` is called again. Without a
+    /// transport, it ends at once. Dropping it ends the connections.
     pub fn serve<F, A>(&self, answer: A) -> impl Future<Output = ()> + Send + 'static + use<F, A>
     where
         F: Future<Output = Bytes> + Send + 'static,
@@ -146,12 +155,12 @@ pub enum Origin {
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// The node did not handle the request, and never will. A retry may help: the node is unreachable or busy, or does not
-    /// serve calls.
+    /// The node did not handle the request, and never will. A retry may help: the node is
+    /// unreachable or busy, or does not serve calls.
     #[error("{0}")]
     NotSent(String),
-    /// The node did not handle the request, and never will. A retry does not help: the request is too large, or the
-    /// certificate or the cluster is wrong.
+    /// The node did not handle the request, and never will. A retry does not help: the request is
+    /// too large, or the certificate or the cluster is wrong.
     #[error("{0}")]
     Refused(String),
     /// The node may have handled the request.

@@ -37,7 +37,8 @@ struct Line {
     attempts: u32,
 }
 
-/// A call without an answer. It keeps its charge when the caller gives up, because the node still works on it.
+/// A call without an answer. It keeps its charge when the caller gives up, because the node still
+/// works on it.
 struct Waiter {
     answer: oneshot::Sender<Result<Bytes, CallError>>,
     charge: Charge,
@@ -134,13 +135,15 @@ type Queue = mpsc::UnboundedReceiver<(Bytes, Waiter)>;
 type Sent = Mutex<BTreeMap<u64, Waiter>>;
 
 impl Dialer {
-    /// Runs one connection. A call is either in `queue` or in `sent`, and that decides its error at the end.
+    /// Runs one connection. A call is either in `queue` or in `sent`, and that decides its error at
+    /// the end.
     async fn run(self: Arc<Self>, address: String, attempts: u32, mut queue: Queue) {
         let error = match self.connect(&address, attempts).await {
             Ok(stream) => {
                 let (reader, writer) = message::split(stream, self.limits.write_timeout);
                 let sent = Sent::default();
-                // The reader comes first: no request is written to a connection whose end has arrived.
+                // The reader comes first: no request is written to a connection whose end has
+                // arrived.
                 let Err(end) = tokio::select! {
                     biased;
                     end = read_answers(reader, &sent, &address) => end,

@@ -9,14 +9,15 @@ use tracing::subscriber::{DefaultGuard, NoSubscriber};
 
 /// Call this before a node logs anything.
 ///
-/// With at most one subscriber, tracing asks only the thread that logs a line first whether anybody reads it. A test without a
-/// subscriber would then disable the line for all tests.
+/// With at most one subscriber, tracing asks only the thread that logs a line first whether anybody
+/// reads it. A test without a subscriber would then disable the line for all tests.
 pub(crate) fn prepare() {
     static OTHERS: OnceLock<[Dispatch; 2]> = OnceLock::new();
     OTHERS.get_or_init(|| [(); 2].map(|()| Dispatch::new(NoSubscriber::new())));
 }
 
-/// Everything that is logged on this thread. In a single-threaded test, this is the log of all nodes.
+/// Everything that is logged on this thread. In a single-threaded test, this is the log of all
+/// nodes.
 pub(crate) struct Log {
     lines: Lines,
     _guard: DefaultGuard,

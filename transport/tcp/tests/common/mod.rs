@@ -106,7 +106,8 @@ impl Ports {
         self.listeners.remove(&id).unwrap()
     }
 
-    /// The timeouts are disabled, because a busy machine can reach any of them. A test of a timeout sets it.
+    /// The timeouts are disabled, because a busy machine can reach any of them. A test of a timeout
+    /// sets it.
     pub(crate) fn options(&mut self, id: u64) -> TcpOptions {
         let mut options =
             TcpOptions::new(NodeId(id), CLUSTER, self.address(id), self.table.clone());
@@ -155,7 +156,8 @@ pub(crate) fn fully_connected(node: &Node) -> usize {
         .count()
 }
 
-/// Waits until exactly these peers are connected. Name a state that lasts: one that passes may be over before the first look.
+/// Waits until exactly these peers are connected. Name a state that lasts: one that passes may be
+/// over before the first look.
 pub(crate) async fn connected(node: &Node, peers: &[u64]) {
     let peers: Vec<_> = peers.iter().map(|peer| NodeId(*peer)).collect();
     until(&format!("connections to exactly {peers:?}"), || {
@@ -253,7 +255,8 @@ pub(crate) fn hello(from: u64, to: u64, life: u64) -> Hello {
     }
 }
 
-/// Connects, sends a hello, and returns the answer. `None` if the connection was closed without one.
+/// Connects, sends a hello, and returns the answer. `None` if the connection was closed without
+/// one.
 pub(crate) async fn knock(address: SocketAddr, hello: &Hello) -> (TcpStream, Option<Hello>) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(&hello.encode()).await.unwrap();

@@ -77,7 +77,8 @@ async fn a_peer_comes_and_goes_with_its_certificate() {
     until("another refusal", || refused() > before).await;
 }
 
-/// Replaces the authority while the nodes run: trust both, renew the certificates, then remove the old one.
+/// Replaces the authority while the nodes run: trust both, renew the certificates, then remove the
+/// old one.
 #[tokio::test]
 async fn an_authority_is_replaced_without_a_restart() {
     let (mut ports, files) = (Ports::new(3), Files::new());
@@ -130,7 +131,8 @@ async fn an_authority_is_replaced_without_a_restart() {
     assert!(plain.certificates().is_none());
 }
 
-/// A certificate that every peer would refuse is reported at the start, with its file and the reason.
+/// A certificate that every peer would refuse is reported at the start, with its file and the
+/// reason.
 #[tokio::test]
 async fn invalid_certificates_are_reported_at_the_start() {
     let mut ports = Ports::new(1);

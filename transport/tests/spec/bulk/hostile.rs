@@ -173,7 +173,8 @@ fn acknowledgements_that_lie_are_counted_and_change_nothing() {
         bulk.handle_message(RECEIVER, progress(1, received, 0, 4), NOW);
     }
     assert_eq!(bulk.counts().bad_progress, 5);
-    // Answers to an offer that was never sent, from a node without an offer, and for an unknown transfer.
+    // Answers to an offer that was never sent, from a node without an offer, and for an unknown
+    // transfer.
     bulk.handle_message(RECEIVER, progress(2, 900, 0, 4), NOW);
     bulk.handle_message(NodeId(3), progress(1, 950, 0, 4), NOW);
     let (id, attempt) = (TransferId(8), 1);
@@ -185,7 +186,8 @@ fn acknowledgements_that_lie_are_counted_and_change_nothing() {
     assert_eq!(wanted.len(), 3, "{wanted:?}");
 }
 
-/// The receiver reports progress, loses it, and reports it again. Without a limit this would go on forever.
+/// The receiver reports progress, loses it, and reports it again. Without a limit this would go on
+/// forever.
 #[test]
 fn a_receiver_that_keeps_losing_data_is_given_up() {
     let mut bulk = sender();

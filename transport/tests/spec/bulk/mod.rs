@@ -1,4 +1,5 @@
-//! Transfers arrive complete despite faults of networks, disks and processes, and invalid messages do no harm.
+//! Transfers arrive complete despite faults of networks, disks and processes, and invalid messages
+//! do no harm.
 
 mod bytes;
 mod hostile;

@@ -33,7 +33,8 @@ fn every_length_arrives_and_no_chunk_is_sent_twice() {
     }
 }
 
-/// One write becomes durable in each turn. The sender slows down, sends nothing twice, and both sides hold at most a window.
+/// One write becomes durable in each turn. The sender slows down, sends nothing twice, and both
+/// sides hold at most a window.
 #[test]
 fn a_slow_disk_slows_the_sender_down() {
     let mut pair = Pair::new(small(), Faults::NONE, 1);

@@ -52,7 +52,8 @@ async fn lists_all_cells_also_with_an_expired_cursor() {
         .await
         .unwrap();
 
-    // The server's cache serves a cursor for a while after a compaction. So this one is dated back before the cache began.
+    // The server's cache serves a cursor for a while after a compaction. So this one is dated back
+    // before the cache began.
     let first = cells.list(b"", None).await.unwrap();
     let cursor = first.next.unwrap();
     let mut token: Value =

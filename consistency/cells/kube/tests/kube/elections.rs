@@ -17,7 +17,8 @@ async fn acquire(leases: &Leases) -> Lease {
     eventually("the lease", async || leases.acquire("billing").await.ok()).await
 }
 
-/// The columns NAME and HOLDER of the only object, in the table that `kubectl get lease` asks for and prints.
+/// The columns NAME and HOLDER of the only object, in the table that `kubectl get lease` asks for
+/// and prints.
 async fn shown(space: &Space) -> [Value; 2] {
     let list = Request::new(space.objects.resource_url()).list(&ListParams::default());
     let mut list = list.unwrap();

@@ -62,7 +62,8 @@ impl Database {
         let select = "select count(*) from information_schema.innodb_trx join information_schema.processlist \
             on id = trx_mysql_thread_id where db = database() and trx_state = 'LOCK WAIT'";
         let look = async || {
-            // The server only refreshes this table if nobody has read it for 100 ms. So the tests take turns.
+            // The server only refreshes this table if nobody has read it for 100 ms. So the tests
+            // take turns.
             static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
             let _turn = TURN.lock().await;
             tokio::time::sleep(std::time::Duration::from_millis(110)).await;

@@ -1,5 +1,6 @@
-//! Pays interest every night. Start it on as many replicas as you like: one of them works, and another one goes on when that
-//! one is gone. Each night is paid once, also if a replica is killed, or is frozen and wakes up later.
+//! Pays interest every night. Start it on as many replicas as you like: one of them works, and
+//! another one goes on when that one is gone. Each night is paid once, also if a replica is killed,
+//! or is frozen and wakes up later.
 //!
 //! ```console
 //! $ psql postgres://localhost/bank -c "create table account (cents bigint, nightly_interest bigint)" \
@@ -9,7 +10,8 @@
 //!
 //! - The lease chooses the replica that works.
 //! - The fence refuses a replica that has lost the lease and does not know it.
-//! - The payment and the note that the night is paid are in one transaction, so neither is there without the other.
+//! - The payment and the note that the night is paid are in one transaction, so neither is there
+//!   without the other.
 #![allow(clippy::disallowed_methods, reason = "this is a job")]
 
 use std::error::Error;
@@ -23,7 +25,8 @@ use tracing::{error, warn};
 
 /// How often to look for a night that is not paid.
 const PAUSE: Duration = Duration::from_secs(1);
-/// If a replica is frozen in a transaction, the server ends it after this time. Until then, its successor has to wait.
+/// If a replica is frozen in a transaction, the server ends it after this time. Until then, its
+/// successor has to wait.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pays the interest of the next night, and returns its date. `None` if all nights are paid.
@@ -60,7 +63,8 @@ async fn run() -> Result<(), Box<dyn Error>> {
     let leases = Leases::connect(async move { PgPool::connect(&database).await.map(PgCells::new) });
     let leases = leases.await?.with_ttl(Duration::from_secs(3));
 
-    // When the work returns, `lead` releases the lease. So a replica that the fence refuses makes room for another one.
+    // When the work returns, `lead` releases the lease. So a replica that the fence refuses makes
+    // room for another one.
     let work = leases.lead("interest", async |term| -> Result<(), Box<dyn Error>> {
         let fence = raise_fence(&cells, &term).await?;
         let fence = fence.with_stall_timeout(STALL_TIMEOUT);

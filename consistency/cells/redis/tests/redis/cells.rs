@@ -111,7 +111,8 @@ async fn a_write_whose_answer_was_lost_is_done_once() {
     }
 }
 
-/// Acts like a `ClusterConnection` that loses an answer, sends the command again, and returns the error of that copy.
+/// Acts like a `ClusterConnection` that loses an answer, sends the command again, and returns the
+/// error of that copy.
 #[derive(Clone)]
 struct Resending {
     connection: ConnectionManager,

@@ -27,7 +27,8 @@ const LONG: Duration = Duration::from_secs(600);
 struct Resource(Mutex<(AtomicFence, String)>);
 
 impl Resource {
-    /// Writes without asking whether the lease is held, like a process that was paused after asking.
+    /// Writes without asking whether the lease is held, like a process that was paused after
+    /// asking.
     fn write(&self, holder: char, lease: &Lease) {
         let (fence, writers) = &mut *self.0.lock().expect("no panic");
         if fence.check_and_raise(lease.token()).is_ok() {
@@ -112,7 +113,8 @@ impl Group {
         replica_has_caught_up(&to_old).await;
         let sentinel = Sentinel::start("main", &old)?;
         let to_sentinel = connect(sentinel.port()).await;
-        // Sentinel demotes the old primary after four publish periods, and rests for 30 s after a pause of its process.
+        // Sentinel demotes the old primary after four publish periods, and rests for 30 s after a
+        // pause of its process.
         let times = "SENTINEL DEBUG PUBLISH-PERIOD 600000 TILT-TRIGGER 600000 INFO-PERIOD 500";
         command(&to_sentinel, times).await.expect("needs Redis 7");
         Some(Self {

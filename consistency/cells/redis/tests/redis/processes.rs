@@ -41,7 +41,8 @@ fn start_replica(server: &Redis) -> Process {
     Process::start(command.stdout(Stdio::piped()))
 }
 
-/// The next write that passes the fence and has a larger token than `after`. The writes of the `frozen` replica wait meanwhile.
+/// The next write that passes the fence and has a larger token than `after`. The writes of the
+/// `frozen` replica wait meanwhile.
 fn next_term(
     replicas: &[Process],
     frozen: Option<usize>,

@@ -14,8 +14,8 @@ const MAX_VALUE_BYTES: usize = 4 << 20;
 pub struct Cells(PgPool);
 
 impl Cells {
-    /// Opens a pool for the cells alone. In sqlx 0.8, a cancelled `begin` can leave its transaction open in the pool. A write on
-    /// that connection would look done, and never commit.
+    /// Opens a pool for the cells alone. In sqlx 0.8, a cancelled `begin` can leave its transaction
+    /// open in the pool. A write on that connection would look done, and never commit.
     pub async fn connect(url: &str) -> sqlx::Result<Self> {
         PgPool::connect(url).await.map(Self)
     }
@@ -32,7 +32,8 @@ impl Cells {
         self.ask(&raise, |rows| Ok(!rows.is_empty())).await
     }
 
-    /// Runs statements outside of a transaction. An error closes the connection, so that the pool follows a failover.
+    /// Runs statements outside of a transaction. An error closes the connection, so that the pool
+    /// follows a failover.
     async fn ask<T>(
         &self,
         statements: &str,
@@ -59,7 +60,8 @@ impl Cells {
     }
 }
 
-/// Call this first in a transaction. Roll back if it returns `false`: a later lease holder has raised the fence.
+/// Call this first in a transaction. Roll back if it returns `false`: a later lease holder has
+/// raised the fence.
 pub async fn check_fence(
     transaction: &mut PgConnection,
     name: &str,

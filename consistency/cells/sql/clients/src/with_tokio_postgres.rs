@@ -30,7 +30,8 @@ impl Cells {
         self.ask(&raise, |rows| Ok(!rows.is_empty())).await
     }
 
-    /// Runs statements outside of a transaction. An error closes the connection, so that the pool follows a failover.
+    /// Runs statements outside of a transaction. An error closes the connection, so that the pool
+    /// follows a failover.
     async fn ask<T>(
         &self,
         statements: &str,
@@ -57,7 +58,8 @@ impl Cells {
     }
 }
 
-/// Call this first in a transaction. Roll back if it returns `false`: a later lease holder has raised the fence.
+/// Call this first in a transaction. Roll back if it returns `false`: a later lease holder has
+/// raised the fence.
 pub async fn check_fence(
     transaction: &Transaction<'_>,
     name: &str,

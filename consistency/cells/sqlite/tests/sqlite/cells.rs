@@ -42,7 +42,8 @@ async fn of_two_pools_on_one_file_one_wins_each_race() {
     }
 }
 
-/// Without a write-ahead log, a reader lets the statement return its row, and makes the commit fail.
+/// Without a write-ahead log, a reader lets the statement return its row, and makes the commit
+/// fail.
 #[tokio::test]
 async fn a_write_whose_commit_fails_is_not_done() {
     let db = Database::with(SqliteJournalMode::Delete).await;

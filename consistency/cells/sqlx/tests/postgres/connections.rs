@@ -38,7 +38,8 @@ impl Client {
         let pool = PgPoolOptions::new()
             .max_connections(1)
             .acquire_timeout(PATIENCE)
-            // So a call reaches the server first, as when the server fails right after the test of the pool.
+            // So a call reaches the server first, as when the server fails right after the test of
+            // the pool.
             .test_before_acquire(false);
         let pool = pool.connect(url).await.expect("the server is up");
         let cells = PgCells::new(pool.clone());

@@ -33,7 +33,8 @@ async fn listings_keep_the_contract() {
     checked.unwrap_or_else(|violation| panic!("{violation}"));
 }
 
-/// With prepared statements, most of these reads return the cell of another client, without an error.
+/// With prepared statements, most of these reads return the cell of another client, without an
+/// error.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_client_of_a_pooler_gets_its_own_answer() {
     let Some(server) = SERVER.as_ref() else {

@@ -62,7 +62,8 @@ async fn rows(connection: &mut PgConnection, statements: impl Into<String>) -> V
     rows.iter().map(|row| row.get(0)).collect()
 }
 
-/// Tables of each release, and those of the earlier one after a start of today's, and after the migration.
+/// Tables of each release, and those of the earlier one after a start of today's, and after the
+/// migration.
 async fn all_tables(prefix: &str) -> Option<Vec<(PgCells, PgPool)>> {
     let (old, new) = (earlier::CREATE_TABLES, sql::CREATE_TABLES);
     let mut all = Vec::new();

@@ -57,7 +57,8 @@ impl Holder {
     }
 }
 
-/// Leaves a cell for the lease and a fence that survive. The first token of a cell comes from the clock anyway.
+/// Leaves a cell for the lease and a fence that survive. The first token of a cell comes from the
+/// clock anyway.
 async fn first_holder(url: &str) -> Outcome<PgPool> {
     cells_at(url).await;
     let pool = pool(url, &[]).await;
@@ -171,7 +172,8 @@ async fn a_crash_without_synchronous_commit_leaves_one_writer() -> Outcome {
     panic!("ten crashes have lost no grant");
 }
 
-/// Kills the server process of a new connection. The server then ends all its processes, and recovers from its log.
+/// Kills the server process of a new connection. The server then ends all its processes, and
+/// recovers from its log.
 async fn crash(url: &str) -> Outcome {
     let mut witness = PgConnection::connect(url).await?;
     let mut victim = PgConnection::connect(url).await?;

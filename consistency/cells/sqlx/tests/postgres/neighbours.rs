@@ -207,7 +207,8 @@ async fn unrelated_keys_do_not_conflict_at_serializable() -> Result<(), Box<dyn 
     Ok(())
 }
 
-/// A predicate lock outlives its transaction while another serializable one is open, and can make that one fail.
+/// A predicate lock outlives its transaction while another serializable one is open, and can make
+/// that one fail.
 #[tokio::test]
 async fn a_serializable_pool_replaces_cells_without_predicate_locks() -> Result<(), Box<dyn Error>>
 {

@@ -1,4 +1,5 @@
-//! The module `sql` is another crate. `.ci/compatible` cannot look into it, so this names what the last release has there.
+//! The module `sql` is another crate. `.ci/compatible` cannot look into it, so this names what the
+//! last release has there.
 
 use quorate_cells::{Seen, Swap, Swapped};
 use quorate_cells_sqlx::sql::{self, ParseError};

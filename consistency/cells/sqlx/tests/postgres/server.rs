@@ -81,7 +81,8 @@ pub(crate) async fn until_number(pool: &PgPool, query: &'static str, expected: i
     eventually(&format!("{expected} from `{query}`"), look).await;
 }
 
-/// Waits until the number of connections that wait for a lock is `connections`, in a pool from [`empty_schema`].
+/// Waits until the number of connections that wait for a lock is `connections`, in a pool from
+/// [`empty_schema`].
 pub(crate) async fn until_waiting(pool: &PgPool, connections: i64) {
     let waiting = "select count(*) from pg_stat_activity \
         where wait_event_type = 'Lock' and application_name = current_setting('application_name')";

@@ -45,8 +45,8 @@ async fn cells_pool(server: &Postgres) -> sqlx::PgPool {
     pool(&server.url(), &[]).await
 }
 
-/// Text formats, string syntax and time zones do not matter. Under a stricter isolation level a lost race is an error that
-/// [`settle`] resolves.
+/// Text formats, string syntax and time zones do not matter. Under a stricter isolation level a
+/// lost race is an error that [`settle`] resolves.
 #[tokio::test(flavor = "multi_thread")]
 async fn settings_of_the_connection_change_no_answer() {
     let Some(_) = cells().await else { return };
@@ -97,8 +97,8 @@ async fn a_standby_refuses_reads_and_writes() {
     assert!(matches!(write, Err(CellError::NotDone(_))), "{write:?}");
 }
 
-/// The row is committed on the primary, but the server does not answer until a standby has it. `statement_timeout` does not
-/// end this wait.
+/// The row is committed on the primary, but the server does not answer until a standby has it.
+/// `statement_timeout` does not end this wait.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_that_waits_for_a_standby_is_unknown_and_then_done() {
     let Some(server) = Postgres::start() else {

@@ -32,7 +32,8 @@ async fn a_cell_and_other_tables_change_together_or_not_at_all() -> sqlx::Result
         assert_eq!(payments, i64::from(commits));
     }
 
-    // The answer to the commit was lost, so the client repeats the transaction. It must not pay again.
+    // The answer to the commit was lost, so the client repeats the transaction. It must not pay
+    // again.
     let mut tx = pool.begin().await?;
     let repeated = cells.swap_in(&mut *tx, &record).await;
     assert!(matches!(repeated, Ok(Swapped::Conflict(_))), "{repeated:?}");
@@ -59,7 +60,8 @@ async fn a_lost_race_under_repeatable_read_is_an_error_that_did_nothing() -> sql
     Ok(())
 }
 
-/// A claim must commit by itself, because it waits for every open transaction that writes the same key.
+/// A claim must commit by itself, because it waits for every open transaction that writes the same
+/// key.
 #[tokio::test]
 async fn a_write_waits_for_an_open_transaction_until_the_lock_timeout() -> sqlx::Result<()> {
     let Some(cells) = cells().await else {
@@ -172,7 +174,8 @@ async fn the_expiry_changes_only_if_it_is_too_early_or_much_too_late() -> sqlx::
     Ok(())
 }
 
-/// The future of a write is dropped at different moments. The write may be done or not, and the connection stays usable.
+/// The future of a write is dropped at different moments. The write may be done or not, and the
+/// connection stays usable.
 #[tokio::test]
 async fn a_cancelled_write_can_be_settled() {
     let Some(cells) = cells().await else { return };

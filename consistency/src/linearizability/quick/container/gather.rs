@@ -31,8 +31,8 @@ enum Kind {
 }
 
 impl Gathered {
-    /// Reads the operations. Returns `None` if there are too many, or if one returned before its call. `sort` gets the
-    /// values and may return new numbers for them.
+    /// Reads the operations. Returns `None` if there are too many, or if one returned before its
+    /// call. `sort` gets the values and may return new numbers for them.
     pub(super) fn read<V: Eq + Hash>(
         operations: impl IntoIterator<Item = Timed<ContainerAction<V>>>,
         sort: impl FnOnce(&[V]) -> Option<Vec<u32>>,
@@ -235,7 +235,8 @@ impl Gathered {
     }
 }
 
-/// Numbers the times from 0. Equal times have equal numbers. Also returns the number of the end of time.
+/// Numbers the times from 0. Equal times have equal numbers. Also returns the number of the end of
+/// time.
 fn numbered(spans: &[(u64, Option<u64>)]) -> (Vec<(u32, u32)>, u32) {
     let mut events = Vec::with_capacity(2 * spans.len());
     for (at, &(call, ret)) in spans.iter().enumerate() {

@@ -50,7 +50,8 @@ pub(super) fn sum_up(numbers: &mut [u32]) {
     }
 }
 
-/// For each time up to `end`, returns how many of these times are not later. Equal times count once.
+/// For each time up to `end`, returns how many of these times are not later. Equal times count
+/// once.
 pub(super) fn count_until(times: impl IntoIterator<Item = u32>, end: u32) -> Vec<u32> {
     let mut counts = vec![0; end as usize + 1];
     for time in times {
@@ -62,7 +63,8 @@ pub(super) fn count_until(times: impl IntoIterator<Item = u32>, end: u32) -> Vec
     counts
 }
 
-/// For each time, returns how many elements have an earlier one: where its elements begin in the order of time.
+/// For each time, returns how many elements have an earlier one: where its elements begin in the
+/// order of time.
 pub(super) fn begins(elements: &[Element], end: u32, time: impl Fn(&Element) -> u32) -> Vec<u32> {
     let mut begins = vec![0; end as usize + 2];
     for element in elements {
@@ -104,8 +106,8 @@ fn empty_from(elements: &[Element], end: u32) -> Vec<u32> {
     next
 }
 
-/// Returns as few elements as possible, of which at least one is certainly inside at each time from `from` to `to`,
-/// inclusive. All `elements` together must fulfil this.
+/// Returns as few elements as possible, of which at least one is certainly inside at each time from
+/// `from` to `to`, inclusive. All `elements` together must fulfil this.
 pub(super) fn cover(elements: impl Iterator<Item = Element>, from: u32, to: u32) -> Vec<Element> {
     let mut elements: Vec<_> = elements
         .filter(|element| element.put_ret < to && from < element.take_call)

@@ -1,12 +1,13 @@
 //! Decides queues, stacks and priority queues.
 //!
-//! Each value is put in once, and taken at most once. Its put and its take are an **element**. The three containers differ
-//! only in which elements may be taken before which. If an order is valid, it stays valid without the operations on some
-//! values. So a few elements that contradict each other contradict every history that contains them.
+//! Each value is put in once, and taken at most once. Its put and its take are an **element**. The
+//! three containers differ only in which elements may be taken before which. If an order is valid,
+//! it stays valid without the operations on some values. So a few elements that contradict each
+//! other contradict every history that contains them.
 //!
-//! The times of an element can be **tightened**: its put takes effect before its take returns, and its take takes effect
-//! after its put was called. With these times, an element is certainly inside strictly between the return of its put and the
-//! call of its take.
+//! The times of an element can be **tightened**: its put takes effect before its take returns, and
+//! its take takes effect after its put was called. With these times, an element is certainly inside
+//! strictly between the return of its put and the call of its take.
 
 mod gather;
 mod inside;
@@ -44,7 +45,8 @@ const NONE: u32 = u32::MAX;
 struct Element {
     /// The number of the put.
     put: u32,
-    /// The number of the take. `NONE` if the value was never taken; its times are then the end of time.
+    /// The number of the take. `NONE` if the value was never taken; its times are then the end of
+    /// time.
     take: u32,
     put_call: u32,
     put_ret: u32,
@@ -91,12 +93,14 @@ enum Found {
     },
 }
 
-/// The maximum number of takes of unknown outcome that are assigned to blocking elements one by one.
+/// The maximum number of takes of unknown outcome that are assigned to blocking elements one by
+/// one.
 const TRIES: usize = 32;
 /// The maximum number of irrelevant takes of unknown outcome in the evidence.
 const MOST_SPARE: usize = 8;
 
-/// Decides a container with an algorithm, and finds out what takes of unknown outcome could change about the answer.
+/// Decides a container with an algorithm, and finds out what takes of unknown outcome could change
+/// about the answer.
 ///
 /// `sort` returns new numbers for the values, if their order matters.
 fn decide<V: Eq + Hash>(
@@ -119,7 +123,8 @@ fn decide<V: Eq + Hash>(
             Found::Order(order) => return Quick::Holds(gathered.positions(order).collect()),
             Found::Broken { elements, empty } => (elements, empty),
         };
-        // Takes of unknown outcome cannot help if all of these values were taken by others, or if they were called too late.
+        // Takes of unknown outcome cannot help if all of these values were taken by others, or if
+        // they were called too late.
         let last = elements.iter().map(|element| gathered.last_return(element));
         let last = last.chain(empty.map(|empty| empty.ret)).max().unwrap_or(0);
         let mut in_time = unknown

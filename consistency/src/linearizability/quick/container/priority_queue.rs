@@ -1,15 +1,17 @@
 //! Decides a priority queue.
 //!
-//! A value can be taken at any moment when nothing smaller is inside. Greater values do not matter. So the algorithm goes
-//! through the elements from the smallest to the greatest, and puts each in as late and takes it as early as the smaller
-//! ones allow. The element is then inside only at times at which it is inside in any order. These are the times at which it
-//! is **certainly** inside: if it is taken later than its own times allow, then because something smaller is inside until
-//! then, and covers that time already.
+//! A value can be taken at any moment when nothing smaller is inside. Greater values do not matter.
+//! So the algorithm goes through the elements from the smallest to the greatest, and puts each in
+//! as late and takes it as early as the smaller ones allow. The element is then inside only at
+//! times at which it is inside in any order. These are the times at which it is **certainly**
+//! inside: if it is taken later than its own times allow, then because something smaller is inside
+//! until then, and covers that time already.
 //!
-//! So an element contradicts the smaller ones if some of these are certainly inside during its whole take. As few of them as
-//! possible are the evidence. A union-find structure over time finds the moments when nothing smaller is inside, and each
-//! moment is covered once. Lee and Mathur ("Efficient Decrease-and-Conquer Linearizability Monitoring", 2025) reach `n log
-//! n` in another way.
+//! So an element contradicts the smaller ones if some of these are certainly inside during its
+//! whole take. As few of them as possible are the evidence. A union-find structure over time finds
+//! the moments when nothing smaller is inside, and each moment is covered once. Lee and Mathur
+//! ("Efficient Decrease-and-Conquer Linearizability Monitoring", 2025) reach `n log n` in another
+//! way.
 
 use alloc::vec::Vec;
 use core::hash::Hash;
@@ -20,10 +22,12 @@ use super::inside::cover;
 use super::spare::Law;
 use super::{ContainerAction, Element, Elements, Found, NONE, decide};
 
-/// Decides whether the operations on a priority queue that starts empty are linearizable, in `n log n` time.
+/// Decides whether the operations on a priority queue that starts empty are linearizable, in
+/// `n log n` time.
 ///
-/// The **smallest** value comes out first. For the greatest first, wrap the values in [`Reverse`](core::cmp::Reverse).
-/// Returns [`Quick::Unsuited`] if a value was put in twice and taken.
+/// The **smallest** value comes out first. For the greatest first, wrap the values in
+/// [`Reverse`](core::cmp::Reverse). Returns [`Quick::Unsuited`] if a value was put in twice and
+/// taken.
 ///
 /// ```
 /// use quorate_consistency::Quick;
@@ -99,7 +103,8 @@ fn order(all: &Elements<'_>) -> Found {
         }
         moments.push(Moment::new(found, Turn::Short, empty.operation));
     }
-    // The sort is stable: at one moment, smaller elements leave first, and the put of a short stay precedes its take.
+    // The sort is stable: at one moment, smaller elements leave first, and the put of a short stay
+    // precedes its take.
     moments.sort_by_key(|moment| (moment.time, moment.turn));
     Found::Order(moments.into_iter().map(|moment| moment.operation).collect())
 }

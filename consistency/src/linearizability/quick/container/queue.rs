@@ -1,14 +1,16 @@
 //! Decides a queue.
 //!
-//! Two elements contradict each other if one must be put in first and the other must be taken first. Henzinger, Sezgin and
-//! Vafeiadis ("Aspect-Oriented Linearizability Proofs", 2013) show that every contradiction contains such a pair. A take
-//! that found nothing needs a moment at which no element is certainly inside. The queue can be empty at this moment without
-//! harm to other elements.
+//! Two elements contradict each other if one must be put in first and the other must be taken
+//! first. Henzinger, Sezgin and Vafeiadis ("Aspect-Oriented Linearizability Proofs", 2013) show
+//! that every contradiction contains such a pair. A take that found nothing needs a moment at which
+//! no element is certainly inside. The queue can be empty at this moment without harm to other
+//! elements.
 //!
-//! The algorithm first chooses such a moment for every take that found nothing. These moments cut time into sections, and
-//! each element belongs to one of them. Then it takes the elements one by one: always one whose put no other put precedes,
-//! and whose take no other take precedes. If there is none, the put that returns first and the take that returns first
-//! belong to two elements that contradict each other.
+//! The algorithm first chooses such a moment for every take that found nothing. These moments cut
+//! time into sections, and each element belongs to one of them. Then it takes the elements one by
+//! one: always one whose put no other put precedes, and whose take no other take precedes. If there
+//! is none, the put that returns first and the take that returns first belong to two elements that
+//! contradict each other.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -20,7 +22,8 @@ use super::inside::{begins, count_until};
 use super::spare::Law;
 use super::{ContainerAction, Element, Elements, Empty, Found, NONE, decide};
 
-/// Decides whether the operations on a first-in, first-out queue that starts empty are linearizable, in `n log n` time.
+/// Decides whether the operations on a first-in, first-out queue that starts empty are
+/// linearizable, in `n log n` time.
 ///
 /// Returns [`Quick::Unsuited`] if a value was put in twice and taken.
 ///
@@ -56,8 +59,8 @@ fn order(all: &Elements<'_>) -> Found {
     }
 }
 
-/// Numbers the times so that sections do not overlap: the moment of a cut has one number before the cut, and the next one
-/// after it.
+/// Numbers the times so that sections do not overlap: the moment of a cut has one number before the
+/// cut, and the next one after it.
 struct Sections {
     /// The number of cuts at or before each time; empty if there are none.
     before: Vec<u32>,
@@ -196,7 +199,8 @@ impl<'a> Sweep<'a> {
         Ok(chosen)
     }
 
-    /// Marks the puts and takes that can come next. `put` and `take` are the elements with the first returns.
+    /// Marks the puts and takes that can come next. `put` and `take` are the elements with the
+    /// first returns.
     fn free_up(&mut self, put: u32, take: u32) {
         let elements = self.elements;
         let get = |at: u32| elements.get(at as usize);
@@ -230,8 +234,8 @@ fn free_one(free: &mut [u8], ready: &mut Vec<u32>, at: u32) {
     }
 }
 
-/// Merges puts and takes in the order of the elements, each as early as possible, with the takes that found nothing between
-/// the sections.
+/// Merges puts and takes in the order of the elements, each as early as possible, with the takes
+/// that found nothing between the sections.
 fn merge(cut: &[Element], chosen: &[u32], cuts: &[(u32, Empty)]) -> Vec<u32> {
     let mut order = Vec::with_capacity(2 * chosen.len() + cuts.len());
     let mut takes = Vec::with_capacity(chosen.len());

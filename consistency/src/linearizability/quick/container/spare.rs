@@ -1,9 +1,10 @@
 //! Guesses what takes of unknown outcome have taken.
 //!
-//! If no answered take has an element, but it must have left before another one was taken, then a take of unknown outcome
-//! has taken it. Such elements have deadlines. The takes differ only in their calls, so the element with the first deadline
-//! gets the take that was called first. This is a guess, because deadlines can depend on more than two elements. If it leads
-//! to a valid order, the order is valid. If not, there may still be one.
+//! If no answered take has an element, but it must have left before another one was taken, then a
+//! take of unknown outcome has taken it. Such elements have deadlines. The takes differ only in
+//! their calls, so the element with the first deadline gets the take that was called first. This is
+//! a guess, because deadlines can depend on more than two elements. If it leads to a valid order,
+//! the order is valid. If not, there may still be one.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -22,8 +23,8 @@ pub(super) enum Law {
 }
 
 impl Law {
-    /// Returns two numbers. The element must leave before another if its first number is less than the second one of the
-    /// other.
+    /// Returns two numbers. The element must leave before another if its first number is less than
+    /// the second one of the other.
     const fn numbers(self, element: &Element) -> (u32, u32) {
         match self {
             Self::Oldest => (element.put_ret, element.put_call),
@@ -33,7 +34,8 @@ impl Law {
     }
 }
 
-/// Returns the elements without an answered take that must have left by some time, each as that time and its put, sorted.
+/// Returns the elements without an answered take that must have left by some time, each as that
+/// time and its put, sorted.
 pub(super) fn deadlines(law: Law, all: &Elements<'_>) -> Vec<(u32, u32)> {
     let mut taken = Vec::new();
     let mut open = Vec::new();
@@ -66,7 +68,8 @@ pub(super) fn deadlines(law: Law, all: &Elements<'_>) -> Vec<(u32, u32)> {
     found
 }
 
-/// The first return of all takes that were called after a time: a Fenwick tree of minima over the calls, in reverse order.
+/// The first return of all takes that were called after a time: a Fenwick tree of minima over the
+/// calls, in reverse order.
 struct Returns {
     first: Vec<u32>,
 }

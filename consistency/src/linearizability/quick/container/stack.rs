@@ -1,18 +1,21 @@
 //! Decides a stack.
 //!
-//! In a valid order, the times of two elements inside the stack are nested or disjoint. At a moment when no element is
-//! certainly inside, the stack can be empty: every element that is inside at this moment can be taken earlier or put in
-//! later, whichever its times allow. These moments cut time into sections, and each is decided on its own.
+//! In a valid order, the times of two elements inside the stack are nested or disjoint. At a moment
+//! when no element is certainly inside, the stack can be empty: every element that is inside at
+//! this moment can be taken earlier or put in later, whichever its times allow. These moments cut
+//! time into sections, and each is decided on its own.
 //!
-//! Within a section, the stack is never empty, so one element lies at the bottom all the time. It can be put in when the
-//! section begins, and taken when it ends. If there is no such element, the elements of the section contradict each other,
-//! and a subset that covers the section is enough evidence. If there are several, any will do, because its operations fit
-//! around any order of the others. After the element is removed, there are new moments when nothing is certainly inside.
+//! Within a section, the stack is never empty, so one element lies at the bottom all the time. It
+//! can be put in when the section begins, and taken when it ends. If there is no such element, the
+//! elements of the section contradict each other, and a subset that covers the section is enough
+//! evidence. If there are several, any will do, because its operations fit around any order of the
+//! others. After the element is removed, there are new moments when nothing is certainly inside.
 //!
-//! Removing elements that do not affect the rest is an idea of Lee and Mathur ("Efficient Decrease-and-Conquer
-//! Linearizability Monitoring", 2025). Abdulla, Grahn, Jonsson, Krishna and Mishra ("Efficient Linearizability Monitoring",
-//! 2025) cut time in the same way, in `n^2` time. Here a section is a range of the elements, sorted by the return of their
-//! puts. Trees over this range find the next bottom element, and a tree over time finds the next moment to cut at. Each
+//! Removing elements that do not affect the rest is an idea of Lee and Mathur ("Efficient
+//! Decrease-and-Conquer Linearizability Monitoring", 2025). Abdulla, Grahn, Jonsson, Krishna and
+//! Mishra ("Efficient Linearizability Monitoring", 2025) cut time in the same way, in `n^2` time.
+//! Here a section is a range of the elements, sorted by the return of their puts. Trees over this
+//! range find the next bottom element, and a tree over time finds the next moment to cut at. Each
 //! element and each moment is found once, which takes `n log n` time in total.
 
 use alloc::vec::Vec;
@@ -25,7 +28,8 @@ use super::spare::Law;
 use super::trees::{Counts, GONE, Least};
 use super::{ContainerAction, Element, Elements, Found, NONE, decide};
 
-/// Decides whether the operations on a last-in, first-out stack that starts empty are linearizable, in `n log n` time.
+/// Decides whether the operations on a last-in, first-out stack that starts empty are linearizable,
+/// in `n log n` time.
 ///
 /// Returns [`Quick::Unsuited`] if a value was put in twice and taken.
 ///
@@ -64,7 +68,8 @@ fn order(all: &Elements<'_>) -> Found {
     }
 }
 
-/// Numbers the times that matter from 1: returns of puts, calls of takes, and calls of takes that found nothing.
+/// Numbers the times that matter from 1: returns of puts, calls of takes, and calls of takes that
+/// found nothing.
 struct Points {
     /// For each time, how many times that matter are not later.
     numbers: Vec<u32>,
@@ -79,7 +84,8 @@ impl Points {
         Self { numbers }
     }
 
-    /// Returns the number of a time. A time that does not matter has the number of the previous one.
+    /// Returns the number of a time. A time that does not matter has the number of the previous
+    /// one.
     fn at(&self, time: u32) -> u32 {
         self.numbers.get(time as usize).copied().unwrap_or(0)
     }

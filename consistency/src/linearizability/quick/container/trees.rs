@@ -11,7 +11,8 @@ pub(super) const GONE: u32 = u32::MAX;
 /// A row of numbers that finds the first small enough number in a range.
 pub(super) struct Least {
     size: usize,
-    /// The smallest number below each node. The root is 1, and the children of `n` are `2n` and `2n + 1`.
+    /// The smallest number below each node. The root is 1, and the children of `n` are `2n` and
+    /// `2n + 1`.
     least: Vec<u32>,
 }
 

@@ -7,7 +7,8 @@ use super::super::Quick;
 use super::super::steps::step;
 use super::{Cell, INITIAL, Kind, NONE, Step};
 
-/// Operations with nothing in between: a write and its reads, then a compare-and-set and its reads, and so on.
+/// Operations with nothing in between: a write and its reads, then a compare-and-set and its reads,
+/// and so on.
 pub(super) struct Block {
     /// The operations in order, as a range of `Cell::placed`.
     range: (usize, usize),
@@ -45,7 +46,8 @@ impl Cell {
                 blocks.push(block);
             }
         }
-        // A compare-and-set outside of all blocks is part of a cycle in which each needs the one before.
+        // A compare-and-set outside of all blocks is part of a cycle in which each needs the one
+        // before.
         let swaps = self.values.iter().filter(|value| value.swap != NONE);
         if swaps.count() > blocks.iter().map(|block| block.swaps).sum() {
             return Err(self.circle());
@@ -100,8 +102,8 @@ impl Cell {
         Ok(block)
     }
 
-    /// Adds an operation to a block. Fails if it returned before `before`, the last call of the operations before it.
-    /// Returns the last call including this operation.
+    /// Adds an operation to a block. Fails if it returned before `before`, the last call of the
+    /// operations before it. Returns the last call including this operation.
     fn place(
         &mut self,
         block: &mut Block,
@@ -182,7 +184,8 @@ impl Cell {
             let mut kept = self.evidence(a, &[a.first_at, a.last_at]);
             kept.extend(match a.first {
                 Some(_) => self.evidence(b, &[b.first_at, b.last_at]),
-                // The block of the initial state comes first, so it is enough that it has not ended.
+                // The block of the initial state comes first, so it is enough that it has not
+                // ended.
                 None => self.evidence(b, &[b.first_at]),
             });
             self.violated(kept)
@@ -195,8 +198,8 @@ impl Cell {
                 return Err(conflict(a, b));
             }
         }
-        // Two short blocks never conflict. A short block conflicts only with a long one around it, and the long ones do not
-        // overlap.
+        // Two short blocks never conflict. A short block conflicts only with a long one around it,
+        // and the long ones do not overlap.
         for short in blocks.iter().filter(|block| !block.is_long()) {
             step();
             let begun = long.partition_point(|block| block.first < short.last);
@@ -209,8 +212,8 @@ impl Cell {
         Ok(())
     }
 
-    /// Sorts the blocks. If one must stand before another, neither its first return nor its last call is later, and one of
-    /// them is earlier. So sorting by their sum is correct.
+    /// Sorts the blocks. If one must stand before another, neither its first return nor its last
+    /// call is later, and one of them is earlier. So sorting by their sum is correct.
     pub(super) fn in_order(&self, mut blocks: Vec<Block>) -> Vec<u32> {
         blocks.sort_by_key(|block| {
             let last = u128::from(block.last.unwrap_or(0));

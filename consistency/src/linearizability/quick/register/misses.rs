@@ -20,7 +20,8 @@ impl Cell {
         misses.sort_unstable_by_key(|&(step, at)| (step.call, at));
         let gaps = Gaps::new(self, &order);
         let mut placed: Vec<(usize, u32)> = Vec::new();
-        // Sorted by return, to find the misses that precede the current one. These have their places already.
+        // Sorted by return, to find the misses that precede the current one. These have their
+        // places already.
         let mut returned: Vec<usize> = (0..misses.len()).collect();
         returned.sort_unstable_by_key(|&at| misses.get(at).map(|(step, _)| step.ret));
         let mut returned = returned.into_iter().peekable();

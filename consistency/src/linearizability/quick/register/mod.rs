@@ -1,13 +1,15 @@
 //! Decides a register with reads, writes and compare-and-set.
 //!
-//! Gibbons and Korach ("Testing Shared Memories", 1997, section 4.1) decide a register in `n log n` time if it is known
-//! which write each read saw. In any order, a write and its reads stand together as a **block**. Block `u` must stand before
-//! block `v` if an operation of `u` precedes one of `v`, that is, if the first return in `u` is before the last call in `v`.
-//! There is a cycle only if two blocks each must stand before the other, so two blocks are enough evidence.
+//! Gibbons and Korach ("Testing Shared Memories", 1997, section 4.1) decide a register in `n log n`
+//! time if it is known which write each read saw. In any order, a write and its reads stand
+//! together as a **block**. Block `u` must stand before block `v` if an operation of `u` precedes
+//! one of `v`, that is, if the first return in `u` is before the last call in `v`. There is a cycle
+//! only if two blocks each must stand before the other, so two blocks are enough evidence.
 //!
-//! A successful compare-and-set reads one value and writes another, with nothing in between. It joins two blocks into one
-//! with a fixed order. A failed one is placed at the end, at the first place where the register has another value than
-//! expected. If the order that was found has no such place, another order may have one, and the answer is `Unsuited`.
+//! A successful compare-and-set reads one value and writes another, with nothing in between. It
+//! joins two blocks into one with a fixed order. A failed one is placed at the end, at the first
+//! place where the register has another value than expected. If the order that was found has no
+//! such place, another order may have one, and the answer is `Unsuited`.
 
 mod blocks;
 mod misses;
@@ -38,7 +40,8 @@ pub enum RegisterAction<V> {
     },
 }
 
-/// Decides whether the operations on a register that starts empty are linearizable, in `n log n` time.
+/// Decides whether the operations on a register that starts empty are linearizable, in `n log n`
+/// time.
 ///
 /// Returns [`Quick::Unsuited`] if a value was written twice and read.
 pub fn register<V: Eq + Hash>(
@@ -184,8 +187,8 @@ impl Cell {
         self.values.get(number as usize)
     }
 
-    /// Reports operations that contradict each other. Adds the operations that prove that those of unknown outcome took
-    /// effect.
+    /// Reports operations that contradict each other. Adds the operations that prove that those of
+    /// unknown outcome took effect.
     fn violated(&self, kept: impl IntoIterator<Item = u32>) -> Quick {
         let mut kept: Vec<_> = kept
             .into_iter()
@@ -224,7 +227,8 @@ impl Cell {
             }
         }
         self.causes = vec![NONE; self.steps.len()];
-        // The operations that certainly took effect: the answered ones, and the writes that they saw.
+        // The operations that certainly took effect: the answered ones, and the writes that they
+        // saw.
         let mut sure: Vec<_> = (0..self.steps.len() as u32)
             .filter(|&at| self.step(at).is_some_and(|step| step.answered))
             .collect();
@@ -295,7 +299,8 @@ impl Cell {
         Ok(())
     }
 
-    /// Leaves out the values that were written twice and seen. The rest may still contradict itself.
+    /// Leaves out the values that were written twice and seen. The rest may still contradict
+    /// itself.
     fn set_aside(&mut self, sure: &mut Vec<u32>) -> Result<(), Quick> {
         let values = &self.values;
         let twice = |number: u32| {
@@ -320,8 +325,8 @@ impl Cell {
         Ok(())
     }
 
-    /// Returns an operation that certainly took effect, with the operations that prove it: one that saw its value, and so
-    /// on, up to an answered one.
+    /// Returns an operation that certainly took effect, with the operations that prove it: one that
+    /// saw its value, and so on, up to an answered one.
     fn seen_by(&self, at: u32) -> Vec<u32> {
         let mut kept = vec![at];
         let mut last = at;

@@ -13,7 +13,8 @@ use crate::Quick;
 pub(super) trait Plain: Clone + Default {
     type Action: Clone + Debug;
 
-    /// Applies an operation. Returns `false` if the answer is wrong. Any answer is right if `answered` is `false`.
+    /// Applies an operation. Returns `false` if the answer is wrong. Any answer is right if
+    /// `answered` is `false`.
     fn act(&mut self, action: &Self::Action, answered: bool) -> bool;
 }
 

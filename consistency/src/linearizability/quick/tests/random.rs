@@ -10,8 +10,8 @@ use super::oracle::{Kind, Plain, judge, linearizable};
 use super::subjects::{CasRegisters, PriorityQueues, Queues, Registers, Sets, Stacks, Subject};
 use crate::Quick;
 
-/// Multiplies the number of histories. To check many millions, run `QUORATE_SCALE=100 cargo test --release -p
-/// quorate-consistency`. Default: 1.
+/// Multiplies the number of histories. To check many millions, run
+/// `QUORATE_SCALE=100 cargo test --release -p quorate-consistency`. Default: 1.
 #[allow(clippy::disallowed_methods)] // a test may be told how long to run
 pub(super) fn scale() -> usize {
     let scale = std::env::var("QUORATE_SCALE").ok();
@@ -57,7 +57,8 @@ fn one<S: Subject>(history: &[Timed<Action<S>>], tally: &mut Tally) {
     }
 }
 
-/// Checks all histories of `operations` operations with times below `times`, including unknown outcomes.
+/// Checks all histories of `operations` operations with times below `times`, including unknown
+/// outcomes.
 fn every<S: Subject>(operations: usize, times: u64, values: u32) -> Tally {
     let mut choices = Vec::new();
     for action in S::actions(values) {
@@ -96,8 +97,8 @@ fn every<S: Subject>(operations: usize, times: u64, values: u32) -> Tally {
     }
 }
 
-/// Checks all histories of a container in which each value is put in and taken, and some takes find nothing, with times
-/// below `times`. Some contradictions need this many operations.
+/// Checks all histories of a container in which each value is put in and taken, and some takes find
+/// nothing, with times below `times`. Some contradictions need this many operations.
 fn every_match<S>(values: u32, empties: u32, times: u64) -> Tally
 where
     S: Subject<Plain: Plain<Action = ContainerAction<u32>>>,
@@ -148,7 +149,8 @@ pub(super) fn random<S: Subject>(rng: &mut SplitMix64, most: u64) -> Vec<Timed<A
         let ret = (rng.below(20) >= unknown).then(|| effect + rng.below(4));
         let mut action = actions[rng.index(actions.len())].clone();
         if honest && at != slip {
-            // Choose an operation that the object answers like this now, preferably with a new value.
+            // Choose an operation that the object answers like this now, preferably with a new
+            // value.
             for _ in 0..20 {
                 let mut next = object.clone();
                 let fresh = !history.iter().any(|timed: &Timed<Action<S>>| {

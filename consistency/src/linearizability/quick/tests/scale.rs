@@ -11,8 +11,8 @@ use super::random::{Action, scale};
 use super::subjects::{CasRegisters, PriorityQueues, Queues, Registers, Sets, Stacks, Subject};
 use crate::Quick;
 
-/// Creates a history in which about `width` operations overlap. If an operation may fail, one in a thousand has an unknown
-/// outcome.
+/// Creates a history in which about `width` operations overlap. If an operation may fail, one in a
+/// thousand has an unknown outcome.
 fn long<S: Subject>(
     operations: u64,
     width: u64,
@@ -33,8 +33,8 @@ fn long<S: Subject>(
     history
 }
 
-/// Checks that the answer is a valid order and takes at most `most` steps per operation, with few and with very many
-/// concurrent operations.
+/// Checks that the answer is a valid order and takes at most `most` steps per operation, with few
+/// and with very many concurrent operations.
 fn takes<S: Subject>(
     most: u64,
     next: impl FnMut(&mut SplitMix64, u64) -> (Action<S>, bool) + Clone,
@@ -113,8 +113,8 @@ fn a_long_history_of_a_set() {
     });
 }
 
-/// Puts values in and takes them at random. In the first half, `lean` percent more are put in than taken, and in the second
-/// half fewer.
+/// Puts values in and takes them at random. In the first half, `lean` percent more are put in than
+/// taken, and in the second half fewer.
 fn container<N: Next>(lean: u64) -> impl FnMut(&mut SplitMix64, u64) -> Put + Clone {
     let mut inside = PlainContainer::<N>::default();
     move |rng, at| {

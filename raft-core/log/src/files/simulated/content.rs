@@ -68,7 +68,8 @@ impl Content {
         }
     }
 
-    /// Marks the unsynced bytes as written, as Linux does after a failed sync. The size can still become durable.
+    /// Marks the unsynced bytes as written, as Linux does after a failed sync. The size can still
+    /// become durable.
     pub(super) fn forget(&mut self) {
         self.unsynced
             .retain(|edit| !matches!(edit, Edit::Write(..)));
@@ -81,7 +82,8 @@ impl Content {
         self.unsynced.clear();
     }
 
-    /// Each sector keeps one of the versions that it had since the last sync. The size is chosen independently of the sectors.
+    /// Each sector keeps one of the versions that it had since the last sync. The size is chosen
+    /// independently of the sectors.
     pub(super) fn lose_power(&mut self, survival: Survival, random: &mut SplitMix64) {
         let mut size = self.durable.len();
         // The cache goes through its versions once more.

@@ -1,4 +1,5 @@
-//! A disk in memory, whose operations can fail, and which can lose power. The seed decides what is lost.
+//! A disk in memory, whose operations can fail, and which can lose power. The seed decides what is
+//! lost.
 
 mod content;
 mod names;
@@ -23,8 +24,10 @@ use process::Process;
 /// A simulated disk with the root directory `/`. All paths are absolute. Clones are the same disk.
 ///
 /// * A write becomes durable when its file is synced.
-/// * A creation or a removal becomes durable when its directory is synced, and a rename when the directory of its target is.
-/// * The changes of one name reach the disk in their order. All other changes reach it in any order.
+/// * A creation or a removal becomes durable when its directory is synced, and a rename when the
+///   directory of its target is.
+/// * The changes of one name reach the disk in their order. All other changes reach it in any
+///   order.
 #[derive(Clone)]
 pub struct Simulated(Arc<Disk>);
 
@@ -50,17 +53,21 @@ pub enum Operation {
 /// How an operation ends.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Fate {
-    /// The operation runs. It still fails if its file is missing, for example, or if the disk is full.
+    /// The operation runs. It still fails if its file is missing, for example, or if the disk is
+    /// full.
     Succeeds,
-    /// The operation returns an I/O error. A failed write can change some of the bytes. A failed sync can mark the unsynced bytes as
-    /// written, as Linux does: they can be read until the power fails, but no later sync makes them durable.
+    /// The operation returns an I/O error. A failed write can change some of the bytes. A failed
+    /// sync can mark the unsynced bytes as written, as Linux does: they can be read until the power
+    /// fails, but no later sync makes them durable.
     Fails,
-    /// The process is killed in this operation, which returns an error. The operation has no effect, a part of it, or all of it.
+    /// The process is killed in this operation, which returns an error. The operation has no
+    /// effect, a part of it, or all of it.
     Dies,
 }
 
 struct Disk {
-    /// The number of the process that is alive, or `NOBODY`. It changes only while `state` is locked.
+    /// The number of the process that is alive, or `NOBODY`. It changes only while `state` is
+    /// locked.
     living: AtomicU64,
     state: Mutex<State>,
 }
@@ -129,8 +136,9 @@ impl Simulated {
 
     /// Kills the current process, and returns the files as a new process sees them.
     ///
-    /// While the process lives, `judge` decides the fate of each of its operations. The path is the target of a rename, and for an open
-    /// file the path under which it was opened. The judge may call the methods of `Simulated`, but not those of the process.
+    /// While the process lives, `judge` decides the fate of each of its operations. The path is the
+    /// target of a rename, and for an open file the path under which it was opened. The judge may
+    /// call the methods of `Simulated`, but not those of the process.
     pub fn start(
         &self,
         judge: impl FnMut(Operation, &Path) -> Fate + Send + 'static,
@@ -142,8 +150,8 @@ impl Simulated {
         Arc::new(Process::new(self.clone(), number, Box::new(judge)))
     }
 
-    /// Kills the current process, and releases its locks. Its later operations fail without an effect. Its unsynced changes stay in the
-    /// cache.
+    /// Kills the current process, and releases its locks. Its later operations fail without an
+    /// effect. Its unsynced changes stay in the cache.
     pub fn kill(&self) {
         drop(self.killed());
     }
@@ -153,7 +161,8 @@ impl Simulated {
         self.living() == NOBODY
     }
 
-    /// Kills the current process, and keeps a random part of the unsynced sectors, sizes and changes of names.
+    /// Kills the current process, and keeps a random part of the unsynced sectors, sizes and
+    /// changes of names.
     pub fn lose_power(&self) {
         let state = &mut *self.killed();
         let survival = Survival(state.random.below(5));
@@ -169,7 +178,8 @@ impl Simulated {
         }
     }
 
-    /// An independent disk without a process, with the same synced and unsynced changes. `seed` decides the effects of its faults.
+    /// An independent disk without a process, with the same synced and unsynced changes. `seed`
+    /// decides the effects of its faults.
     pub fn fork(&self, seed: u64) -> Self {
         let original = self.state();
         let mut state = original.clone();
@@ -182,7 +192,8 @@ impl Simulated {
         Self::with(state)
     }
 
-    /// Limits [`used_bytes`](Self::used_bytes). A write beyond the limit writes what fits, and fails with [`ErrorKind::StorageFull`].
+    /// Limits [`used_bytes`](Self::used_bytes). A write beyond the limit writes what fits, and
+    /// fails with [`ErrorKind::StorageFull`].
     pub fn set_capacity(&self, bytes: u64) {
         self.state().capacity = bytes;
     }
@@ -219,7 +230,8 @@ impl Simulated {
         locked(&file).content.bytes().to_vec()
     }
 
-    /// Changes a file in the cache and on the disk, which makes all its bytes durable. Panics if there is no such file.
+    /// Changes a file in the cache and on the disk, which makes all its bytes durable. Panics if
+    /// there is no such file.
     pub fn damage(&self, path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
         let mut state = self.state();
         let file = state.existing(path);

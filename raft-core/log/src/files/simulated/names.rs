@@ -13,7 +13,8 @@ const ROOT: Directory = 0;
 /// A name in a directory.
 pub(super) type Place = (Directory, OsString);
 
-/// What a name refers to. `F` is a shared handle of a file, so the file is freed with its last name and its last open handle.
+/// What a name refers to. `F` is a shared handle of a file, so the file is freed with its last name
+/// and its last open handle.
 #[derive(Clone, Debug)]
 pub(super) enum Node<F> {
     File(F),
@@ -58,8 +59,9 @@ impl<F: Clone> Change<F> {
         self.places().next().map(|place| place.0)
     }
 
-    /// Whether this change can reach the disk only after `earlier`. The changes of one name keep their order. So a node never has two
-    /// names, and a renamed node is not lost when its old name is used again.
+    /// Whether this change can reach the disk only after `earlier`. The changes of one name keep
+    /// their order. So a node never has two names, and a renamed node is not lost when its old name
+    /// is used again.
     fn needs(&self, earlier: &Self) -> bool {
         let is_shared = |place| earlier.places().any(|other| other == place);
         self.places().any(is_shared) || self.ends == earlier.directory()
@@ -146,7 +148,8 @@ impl<F: Clone> Names<F> {
         Node::Directory(self.newest)
     }
 
-    /// Creates, renames or removes a node. Returns the node that has lost its name, which is a file or an empty directory.
+    /// Creates, renames or removes a node. Returns the node that has lost its name, which is a file
+    /// or an empty directory.
     pub(super) fn change(
         &mut self,
         node: Node<F>,

@@ -5,7 +5,8 @@ use quorate_raft::{App, Error, Member, Note, Rest, Settings, StoreError, Stored}
 use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
 
-/// With these settings, a crash can lose the newest transactions. Then the member applies their commands again.
+/// With these settings, a crash can lose the newest transactions. Then the member applies their
+/// commands again.
 const OPEN: &str = "
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = NORMAL;
@@ -13,7 +14,8 @@ const OPEN: &str = "
     CREATE TABLE IF NOT EXISTS notes (number INTEGER PRIMARY KEY, bytes BLOB NOT NULL);
 ";
 
-/// A sync of this transaction makes all earlier ones durable. The level cannot change inside a transaction.
+/// A sync of this transaction makes all earlier ones durable. The level cannot change inside a
+/// transaction.
 const SYNC: &str = "
     PRAGMA synchronous = FULL;
     PRAGMA user_version = 1;

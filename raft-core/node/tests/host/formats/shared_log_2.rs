@@ -1,7 +1,9 @@
-//! A host with version 2 of the shared log keeps opening. Its directory is in `format-2`, and never changes.
+//! A host with version 2 of the shared log keeps opening. Its directory is in `format-2`, and never
+//! changes.
 //!
-//! The host has founded each group with the first of its [`commands`] as the state, and has then applied the others. The log was compacted
-//! after the groups 1 to 3 were founded, so only its snapshot has their metadata. The later metadata is in its entries.
+//! The host has founded each group with the first of its [`commands`] as the state, and has then
+//! applied the others. The log was compacted after the groups 1 to 3 were founded, so only its
+//! snapshot has their metadata. The later metadata is in its entries.
 
 use super::*;
 

@@ -1,7 +1,9 @@
-//! One computer sometimes starts its node on a wiped or restored directory. That node must not vote.
+//! One computer sometimes starts its node on a wiped or restored directory. That node must not
+//! vote.
 //!
-//! An accident happens only if the docs promise that it is noticed. Afterwards the computer returns to its real directory, as if
-//! the right volume were mounted again. So the rest of the run also checks that the accident has harmed nobody.
+//! An accident happens only if the docs promise that it is noticed. Afterwards the computer returns
+//! to its real directory, as if the right volume were mounted again. So the rest of the run also
+//! checks that the accident has harmed nobody.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -81,7 +83,8 @@ pub(super) fn watch(member: &Member, message: &Message, is_accident: bool) {
     }
 }
 
-/// Among five founders, the victim's first introductions reach only one peer. So its disk is known, but not to a majority.
+/// Among five founders, the victim's first introductions reach only one peer. So its disk is known,
+/// but not to a majority.
 pub(super) fn loses(member: &Member, transmit: &Transmit<Message>) -> bool {
     let (computer, id) = (&member.computer, member.computer.id());
     let shared = lock(&member.shared);
@@ -107,7 +110,8 @@ pub(super) fn is_due(member: &Member) -> bool {
     is_victim && computer.may_act() && computer.below(6) == 0
 }
 
-/// Call this while the real directory is free. May take a backup, or prepare a directory for an accident.
+/// Call this while the real directory is free. May take a backup, or prepare a directory for an
+/// accident.
 pub(super) fn prepare(member: &Member) -> Option<PathBuf> {
     let computer = &member.computer;
     let mut shared = lock(&member.shared);

@@ -105,7 +105,8 @@ impl Client {
         }
     }
 
-    /// Two writes of a cell get the same version: one that only its own node accepts before it stops, and one that is chosen.
+    /// Two writes of a cell get the same version: one that only its own node accepts before it
+    /// stops, and one that is chosen.
     async fn contest(self, loser: NodeId, winner: NodeId) {
         let computer = &self.member.computer;
         // Between two beats, no other operation raises the round.
@@ -152,7 +153,8 @@ impl Client {
         Ok(found)
     }
 
-    /// A write that expects what a client has seen last. Some values are large enough to let the file grow.
+    /// A write that expects what a client has seen last. Some values are large enough to let the
+    /// file grow.
     pub(super) fn draw_write(&self, key: Bytes) -> Write {
         let padding = if self.member.computer.below(30) == 0 {
             12_000

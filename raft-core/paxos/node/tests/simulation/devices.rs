@@ -51,8 +51,8 @@ impl StorageBackend for File {
     }
 }
 
-/// In runs with loss, loses all `Prepare`s or all `Accept`s to some peers for a while. So nodes hold writes that were never chosen,
-/// which random loss seldom causes.
+/// In runs with loss, loses all `Prepare`s or all `Accept`s to some peers for a while. So nodes
+/// hold writes that were never chosen, which random loss seldom causes.
 pub(super) struct Picky {
     pub(super) socket: Socket<Message>,
     pub(super) member: Arc<Member>,

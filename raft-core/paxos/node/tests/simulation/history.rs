@@ -158,7 +158,8 @@ impl History {
             .any(|expiry| expiry.write.value.as_ref() == Some(value))
     }
 
-    /// Returns whether the checker has decided. A cell must stay for `share` of its `keep`, because clocks can be fast.
+    /// Returns whether the checker has decided. A cell must stay for `share` of its `keep`, because
+    /// clocks can be fast.
     pub(super) fn check(&self, share: f64) -> Result<bool, String> {
         self.check_with(share).map_err(|why| {
             let is_early = self.check_with(0.0).is_ok();
@@ -167,7 +168,8 @@ impl History {
         })
     }
 
-    /// Checks each expiry as a deletion with an unknown outcome. The deletion begins when the value expires.
+    /// Checks each expiry as a deletion with an unknown outcome. The deletion begins when the value
+    /// expires.
     fn check_with(&self, share: f64) -> Result<bool, String> {
         let mut operations = self.operations.clone();
         for Expiry {

@@ -40,7 +40,8 @@ pub(super) struct Shared {
     pub(super) accidents: Accidents,
     /// The nodes whose directory must exist, because a start has succeeded.
     pub(super) opened: BTreeSet<NodeId>,
-    /// The beat of the clients in which a write is stranded, its node, and the node that writes next.
+    /// The beat of the clients in which a write is stranded, its node, and the node that writes
+    /// next.
     pub(super) contest: (u64, NodeId, NodeId),
     pub(super) last_message: Instant,
 }

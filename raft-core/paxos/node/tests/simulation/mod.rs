@@ -1,6 +1,7 @@
 //! The shipped node on simulated computers, with redb on their disks.
 //!
-//! `QUORATE_SEEDS=100..200` chooses other seeds. A failure prints the smallest plan that fails alike, and its last events.
+//! `QUORATE_SEEDS=100..200` chooses other seeds. A failure prints the smallest plan that fails
+//! alike, and its last events.
 
 mod accidents;
 mod clients;

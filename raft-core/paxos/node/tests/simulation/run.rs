@@ -131,7 +131,8 @@ fn finish_change(lab: &mut Lab<Cluster>) -> Result<Vec<NodeId>, Failure> {
     )
 }
 
-/// Node 3 is down while node 4 replaces node 2. Then it finds none of the members that it knows. Returns the voters.
+/// Node 3 is down while node 4 replaces node 2. Then it finds none of the members that it knows.
+/// Returns the voters.
 fn miss_a_change(lab: &mut Lab<Cluster>) -> Result<Vec<NodeId>, Failure> {
     let [one, two, three, four] = [1, 2, 3, 4].map(NodeId);
     // A complete change with all nodes ends every earlier one, which could need node 3.

@@ -93,7 +93,8 @@ fn end(computer: &Computer, error: &Error) {
     exit(computer, error);
 }
 
-/// Shows the member's responses, and its state if that is in memory. The other members must have the same.
+/// Shows the member's responses, and its state if that is in memory. The other members must have
+/// the same.
 async fn follow<A: Stored, R: Stored<Response = A::Response> + Borrow<A>>(
     computer: Computer,
     member: Member<R>,

@@ -1,4 +1,5 @@
-//! Trials of an [`App`](quorate_raft::App). Alone, it is examined like any state machine. In a cluster, it runs in members.
+//! Trials of an [`App`](quorate_raft::App). Alone, it is examined like any state machine. In a
+//! cluster, it runs in members.
 
 mod member;
 mod on_files;
@@ -46,16 +47,21 @@ impl<M> Trial<Proxy, M>
 where
     M: Model<Key: Debug, Input: Debug + 'static, Output: Debug + PartialEq + 'static>,
 {
-    /// A trial of an [`App`](quorate_raft::App), in memory or [`Stored`]. The [crate docs](crate#test-your-app) have an example.
+    /// A trial of an [`App`](quorate_raft::App), in memory or [`Stored`]. The [crate
+    /// docs](crate#test-your-app) have an example.
     ///
-    /// Each computer runs the [`Member`](quorate_raft::Member) that runs in production. Callers read on any member. They write on any
-    /// member, or through a [`Client`](quorate_raft::Client) whose requests and answers get lost or late. Clients restart, and some callers
-    /// drop their futures. A caller repeats a command only after an error that says that the command never runs.
+    /// Each computer runs the [`Member`](quorate_raft::Member) that runs in production. Callers
+    /// read on any member. They write on any member, or through a [`Client`](quorate_raft::Client)
+    /// whose requests and answers get lost or late. Clients restart, and some callers drop their
+    /// futures. A caller repeats a command only after an error that says that the command never
+    /// runs.
     ///
-    /// The faults and the [names of mistakes](Trial#what-it-finds) are those of any trial. Members must also give the same response to each
-    /// command. A `Stored` state has real files, and is killed in other processes, as in [`durable`](Trial::durable).
+    /// The faults and the [names of mistakes](Trial#what-it-finds) are those of any trial. Members
+    /// must also give the same response to each command. A `Stored` state has real files, and is
+    /// killed in other processes, as in [`durable`](Trial::durable).
     ///
-    /// The model sees each input as a new command. So if you use [`App::number`](quorate_raft::App::number), draw a new writer for each.
+    /// The model sees each input as a new command. So if you use
+    /// [`App::number`](quorate_raft::App::number), draw a new writer for each.
     pub fn app<A: Stored>(model: M) -> AppTrial<A, M> {
         let (mut trial, serve): (_, fn(_, _, _, _) -> _) = if A::IN_MEMORY.is_some() {
             let create = || -> Result<Machine, _> { Ok(Box::new(InMemory(Alone::<A>::first()))) };
@@ -97,8 +103,8 @@ where
         self
     }
 
-    /// Sets how a read looks at the state, as in [`Member::read`](quorate_raft::Member::read). To test
-    /// [`App::query`](quorate_raft::App::query), call it here.
+    /// Sets how a read looks at the state, as in [`Member::read`](quorate_raft::Member::read). To
+    /// test [`App::query`](quorate_raft::App::query), call it here.
     #[must_use]
     pub fn read(mut self, read: impl Fn(&A, &M::Input) -> M::Output + 'static) -> Self {
         let read = Rc::new(read);
@@ -107,7 +113,8 @@ where
         self.with_look()
     }
 
-    /// Sets how the response to a command becomes an output of the model. By default it is the output.
+    /// Sets how the response to a command becomes an output of the model. By default it is the
+    /// output.
     #[must_use]
     pub fn output(
         mut self,
@@ -152,7 +159,8 @@ impl<A: Stored, M: Model> Debug for AppTrial<A, M> {
     }
 }
 
-/// The message of a mistake names the methods of a state machine. Returns what they are in an application.
+/// The message of a mistake names the methods of a state machine. Returns what they are in an
+/// application.
 pub(super) fn advice(what: &str) -> &'static str {
     match what.split_once(':').map_or("", |(name, _)| name) {
         "position" => {

@@ -1,4 +1,5 @@
-//! Runs a [`Stored`] state in a real temporary directory, which stands in for its directory on the simulated disk.
+//! Runs a [`Stored`] state in a real temporary directory, which stands in for its directory on the
+//! simulated disk.
 
 use core::borrow::Borrow;
 use std::path::{Path, PathBuf};
@@ -79,7 +80,8 @@ impl<A: Stored> Stored for OnFiles<A> {
 }
 
 impl Place {
-    /// A known directory gets the files that a crash has left. A new one is empty, or has a copy from another member.
+    /// A known directory gets the files that a crash has left. A new one is empty, or has a copy
+    /// from another member.
     fn open(simulated: &Path) -> Result<Self, StoreError> {
         let is_meant = |computer: &&Computer| simulated.starts_with(directory(computer.id()));
         let computer = with(|board| board.computers.values().find(is_meant).cloned());

@@ -1,4 +1,5 @@
-//! A ledger that counts its commands and reports each to the record: in memory, and on the simulated disk.
+//! A ledger that counts its commands and reports each to the record: in memory, and on the
+//! simulated disk.
 
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
@@ -123,7 +124,8 @@ impl<R> Default for InMemory<R> {
     }
 }
 
-/// One file has the count and the notes. A commit replaces the file if it must, and sometimes if it need not.
+/// One file has the count and the notes. A commit replaces the file if it must, and sometimes if it
+/// need not.
 pub(super) struct OnDisk<R> {
     count: u64,
     notes: Vec<Vec<u8>>,

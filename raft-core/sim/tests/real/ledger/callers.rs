@@ -119,7 +119,8 @@ pub(super) async fn on_member<A: Ledger>(computer: Computer, member: Member<A>, 
     }
 }
 
-/// Starts a writer that keeps the handle of a leader's task after its term. Only the token stops its writes.
+/// Starts a writer that keeps the handle of a leader's task after its term. Only the token stops
+/// its writes.
 pub(super) fn lead<A: Ledger>(computer: &Computer, member: Member<A>, token: u64) {
     if computer.is_dead() {
         return;
@@ -200,7 +201,8 @@ pub(super) async fn client<A: Ledger>(computer: Computer, setup: Arc<Setup>) {
     }
 }
 
-/// A process that numbers its commands. It restarts at any time, and repeats its last command until it has saved the response.
+/// A process that numbers its commands. It restarts at any time, and repeats its last command until
+/// it has saved the response.
 pub(super) async fn writer<A: Ledger>(computer: Computer, setup: Arc<Setup>, writer: u64) {
     with(|record| *record.waiting.entry(computer.id()).or_default() += 1);
     for number in (1..).take_while(|_| !computer.is_calm()) {

@@ -1,4 +1,5 @@
-//! The shipped `Member` and `Client` of `quorate-raft` around a ledger. Each command runs at most once, and as its caller was told.
+//! The shipped `Member` and `Client` of `quorate-raft` around a ledger. Each command runs at most
+//! once, and as its caller was told.
 
 mod app;
 mod callers;
@@ -116,7 +117,8 @@ async fn replace(outside: Computer, founders: u64) {
     }
 }
 
-/// Waits until all calls have ended, and each member has written, and has shown all commands to its subscriber.
+/// Waits until all calls have ended, and each member has written, and has shown all commands to its
+/// subscriber.
 fn settle<P: Program>(lab: &mut Lab<P>) -> Result<(), Failure> {
     lab.wait_for(|lab| with(|record| has_settled(record, &lab.ids())))
 }

@@ -1,6 +1,8 @@
-//! What has happened in a run, on all computers. Each promise is checked where its event is recorded.
+//! What has happened in a run, on all computers. Each promise is checked where its event is
+//! recorded.
 //!
-//! `Stored::open` and `Default` take no context, so the record belongs to the thread. A run stays on its thread.
+//! `Stored::open` and `Default` take no context, so the record belongs to the thread. A run stays
+//! on its thread.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +36,8 @@ pub(super) struct Record {
     pub(super) replaced: Option<NodeId>,
     /// The members that start with the second version.
     pub(super) upgraded: BTreeSet<NodeId>,
-    /// The members that have had an own write acknowledged after the faults, in their current process.
+    /// The members that have had an own write acknowledged after the faults, in their current
+    /// process.
     pub(super) have_written: BTreeSet<NodeId>,
     /// The last place that the subscriber of each member has seen, in its current process.
     pub(super) followed: BTreeMap<NodeId, u64>,
@@ -102,7 +105,8 @@ impl Record {
         if let Some(first) = self.places.insert(id, place) {
             return Err(format!("twice: command {id} runs at {first} and {place}"));
         }
-        // The leader of a token has applied all entries before its marker. No member had applied this one, so it follows the marker.
+        // The leader of a token has applied all entries before its marker. No member had applied
+        // this one, so it follows the marker.
         if let Some((token, newest)) = token.zip(self.tokens.last())
             && token < *newest
         {
@@ -113,7 +117,8 @@ impl Record {
         self.check_refusal(id)
     }
 
-    /// A caller got this place as the response. It had seen the place `seen` before its first attempt.
+    /// A caller got this place as the response. It had seen the place `seen` before its first
+    /// attempt.
     pub(super) fn acknowledge(&mut self, id: u64, place: u64, seen: u64) -> Result<(), String> {
         self.seen = self.seen.max(place);
         match self.places.get(&id) {
@@ -143,7 +148,8 @@ impl Record {
         }
     }
 
-    /// A linearizable read has found `count` commands. A caller had seen the place `seen` before it began.
+    /// A linearizable read has found `count` commands. A caller had seen the place `seen` before it
+    /// began.
     pub(super) fn read(&mut self, count: u64, seen: u64) -> Result<(), String> {
         self.seen = self.seen.max(count);
         if count < seen {

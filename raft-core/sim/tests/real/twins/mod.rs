@@ -1,6 +1,8 @@
-//! Clusters that must stay apart: two with the same founders, one in the middle of an upgrade, and one that is recovered by force.
+//! Clusters that must stay apart: two with the same founders, one in the middle of an upgrade, and
+//! one that is recovered by force.
 //!
-//! The computer `10 * side + id` runs the member `id` of a side. Its address is its number, and an address can lead elsewhere.
+//! The computer `10 * side + id` runs the member `id` of a side. Its address is its number, and an
+//! address can lead elsewhere.
 
 mod program;
 mod recovery;
@@ -237,8 +239,8 @@ impl Operator<'_> {
         Ok(self.finish(&read)?.and_then(Result::ok))
     }
 
-    /// Waits until all these members have applied a new command, and checks that they have the same history and the same id. Returns the
-    /// history.
+    /// Waits until all these members have applied a new command, and checks that they have the same
+    /// history and the same id. Returns the history.
     fn settle(&mut self, members: &[u64]) -> Result<Vec<u64>, Failure> {
         let (town, start) = (self.town, self.lab.outside().true_now());
         self.lab.wait_for(|_| {
@@ -276,7 +278,8 @@ impl Operator<'_> {
         Ok(longest)
     }
 
-    /// Checks that a cluster has kept every acknowledged command, and that no member has changed its id.
+    /// Checks that a cluster has kept every acknowledged command, and that no member has changed
+    /// its id.
     fn check_whole(&mut self, members: &[u64]) -> Result<(), Failure> {
         let acknowledged = self.town().acknowledged.clone();
         let history = self.settle(members)?;

@@ -63,7 +63,8 @@ impl Operator<'_> {
         self.bring_back(&lost, &survivors, have_id)
     }
 
-    /// One survivor has entries of the first term that the third has committed. The other has entries of the second in their place.
+    /// One survivor has entries of the first term that the third has committed. The other has
+    /// entries of the second in their place.
     pub(super) fn fork_logs(&mut self) -> Result<(), Failure> {
         let mut lost = vec![1, 2, 3, 4, 5];
         for &computer in &lost {
@@ -105,7 +106,8 @@ impl Operator<'_> {
         })
     }
 
-    /// Two members are down, one of them the leader. The others need no recovery, even if their election takes long.
+    /// Two members are down, one of them the leader. The others need no recovery, even if their
+    /// election takes long.
     fn recover_too_early(&mut self, lost: &[u64], survivors: &[u64]) -> Result<(), Failure> {
         let all = [lost, survivors].concat();
         self.settle(&all)?;
@@ -144,7 +146,8 @@ impl Operator<'_> {
         self.settle(&all).map(drop)
     }
 
-    /// Tries on one or both survivors, until one of them leads both. The faults end after some attempts.
+    /// Tries on one or both survivors, until one of them leads both. The faults end after some
+    /// attempts.
     fn recover(&mut self, lost: &[u64], survivors: &[u64]) -> Result<(), Failure> {
         let lost: Vec<NodeId> = lost.iter().copied().map(member).collect();
         for attempt in 0..30 {
@@ -193,7 +196,8 @@ impl Operator<'_> {
         Err(self.lab.failure("no progress: no recovery succeeds"))
     }
 
-    /// The lost members were not lost. If all have the old id, they commit nothing until the survivors stop.
+    /// The lost members were not lost. If all have the old id, they commit nothing until the
+    /// survivors stop.
     fn bring_back(
         &mut self,
         lost: &[u64],
@@ -228,7 +232,8 @@ impl Operator<'_> {
     }
 }
 
-/// Whether a survivor has a command on its disk, and no survivor has a later term, whose entries could replace it.
+/// Whether a survivor has a command on its disk, and no survivor has a later term, whose entries
+/// could replace it.
 fn is_safe(done: &Acknowledged, survivors: &[Status]) -> bool {
     let holds = |status: &Status| {
         status.last.term == done.position.term && status.durable >= done.position.index

@@ -15,7 +15,8 @@ enum Founding {
     Three,
     /// The third founder never starts on these many sides, so they get no id.
     Incomplete(usize),
-    /// The first member founds each cluster alone. The second one begins with a backup of the first.
+    /// The first member founds each cluster alone. The second one begins with a backup of the
+    /// first.
     Restored,
 }
 
@@ -72,7 +73,8 @@ impl Operator<'_> {
         self.remove_running(&sides[0])
     }
 
-    /// A founder has never answered, so it may be too old to read an address. Without one, nobody would reach a new member.
+    /// A founder has never answered, so it may be too old to read an address. Without one, nobody
+    /// would reach a new member.
     fn add_with_address(&mut self, members: &[u64]) -> Result<(), Failure> {
         let new = NodeId(5);
         self.change(members, |change| change.learner(new).at(new, "5"))?;
@@ -156,7 +158,8 @@ impl Operator<'_> {
         self.pass_up_to(2_000)
     }
 
-    /// Removes the learner while it is down, and adds it again before it starts. A leader that has missed that must not end it.
+    /// Removes the learner while it is down, and adds it again before it starts. A leader that has
+    /// missed that must not end it.
     fn add_again(&mut self, members: &mut Vec<u64>) -> Result<(), Failure> {
         self.switch(4, false);
         self.change(members, |change| change.remove(NodeId(4)))?;

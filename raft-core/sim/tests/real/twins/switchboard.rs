@@ -1,4 +1,5 @@
-//! A transport with addresses. Like TCP, it checks the id of the node that answers, but not its cluster.
+//! A transport with addresses. Like TCP, it checks the id of the node that answers, but not its
+//! cluster.
 
 use std::collections::BTreeMap;
 use std::task::{Context, Poll};

@@ -25,11 +25,11 @@ const RENEW_AFTER: u64 = 2;
 /// The demo has closed the standard output of this process.
 struct Disconnected;
 
-/// Acquires a lease and writes with its token. Ends when it is told to release the lease, when a write is refused, or
-/// when its standard input ends. Reports each step on its standard output.
+/// Acquires a lease and writes with its token. Ends when it is told to release the lease, when a
+/// write is refused, or when its standard input ends. Reports each step on its standard output.
 ///
-/// It never checks the clock to see whether it still has the lease. A careful holder does, but may be paused between the
-/// check and the write. This holder always tests that case.
+/// It never checks the clock to see whether it still has the lease. A careful holder does, but may
+/// be paused between the check and the write. This holder always tests that case.
 pub async fn hold(args: HolderArgs) -> ExitCode {
     die_with_parent();
     let (told, order) = watch::channel(false);
@@ -59,8 +59,9 @@ pub async fn hold(args: HolderArgs) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Asks the kernel to kill this process when the demo ends, because a stopped process does not see the end of its standard
-/// input. On other systems than Linux, a stopped holder may outlive a demo that is killed.
+/// Asks the kernel to kill this process when the demo ends, because a stopped process does not see
+/// the end of its standard input. On other systems than Linux, a stopped holder may outlive a demo
+/// that is killed.
 fn die_with_parent() {
     #[cfg(target_os = "linux")]
     if let Err(error) =
@@ -133,7 +134,8 @@ impl Holding {
         }
     }
 
-    /// Asks once for more time. Continues without an answer or after a refusal, because the service must refuse late writes.
+    /// Asks once for more time. Continues without an answer or after a refusal, because the service
+    /// must refuse late writes.
     async fn renew(&mut self, token: u64) -> Result<(), Disconnected> {
         let lease = self.args.lease.clone();
         let ttl_ms = self.args.ttl_ms;

@@ -21,8 +21,8 @@ pub(super) enum Line {
     },
     /// Renewed the lease, which counts from `call_ns` again.
     Renewed { call_ns: u64 },
-    /// Is about to write. Reported before the request is sent, so that the demo knows of the write even if the holder is
-    /// killed.
+    /// Is about to write. Reported before the request is sent, so that the demo knows of the write
+    /// even if the holder is killed.
     Writing { call_ns: u64, value: u64 },
     /// The write succeeded.
     Written { return_ns: u64, revision: u64 },
@@ -56,7 +56,8 @@ pub(super) struct Origin {
 }
 
 impl Origin {
-    /// Measures when the clock of the run started, on the machine's clock. The exact time lies between two readings.
+    /// Measures when the clock of the run started, on the machine's clock. The exact time lies
+    /// between two readings.
     pub(super) fn of(clock: SystemClock) -> Self {
         let before = machine_nanos();
         let now = clock.now().as_nanos();
@@ -88,7 +89,8 @@ mod tests {
         let origin = Origin::of(clock);
         let (began, call) = (clock.now().as_nanos(), machine_nanos());
         let (ret, ended) = (machine_nanos(), clock.now().as_nanos());
-        // Each reading lies between two readings of the run's clock, within the precision of the origin.
+        // Each reading lies between two readings of the run's clock, within the precision of the
+        // origin.
         let unsure = origin.latest - origin.earliest;
         assert!((began.saturating_sub(unsure)..=ended).contains(&origin.call(call)));
         assert!((began..=ended + unsure).contains(&origin.ret(ret)));

@@ -39,7 +39,8 @@ pub(in crate::demo) struct Progress {
     pub(in crate::demo) token: Option<u64>,
     /// When the holder got the answer with the lease.
     pub(in crate::demo) granted: u64,
-    /// When the holder first sent the request that acquired or last renewed the lease. The TTL starts at this time.
+    /// When the holder first sent the request that acquired or last renewed the lease. The TTL
+    /// starts at this time.
     pub(in crate::demo) lease_from: u64,
     /// Number of successful writes.
     pub(in crate::demo) written: u64,
@@ -109,7 +110,8 @@ impl Holder {
         self.progress.borrow().clone()
     }
 
-    /// Waits until `has_done` returns true. Returns `None` if the holder ends first, or if `unwanted` returns true.
+    /// Waits until `has_done` returns true. Returns `None` if the holder ends first, or if
+    /// `unwanted` returns true.
     pub(in crate::demo) async fn until(
         &mut self,
         has_done: impl Fn(&Progress) -> bool,
@@ -199,7 +201,8 @@ impl Listener {
                 let stopped = self.stopped.load(Ordering::Acquire);
                 if !(span.call..=span.ret).contains(&stopped) {
                     let phase = self.recorder.phase_at(span.call);
-                    // The client looks for the leader, so the request does not count for the node under attack.
+                    // The client looks for the leader, so the request does not count for the node
+                    // under attack.
                     self.recorder
                         .attempt(phase, Row::Write, span, answered, false);
                 }

@@ -124,7 +124,8 @@ impl<'a> Run<'a> {
         (nanos as f64 / self.nanos).min(1.0) * PLOT_WIDTH
     }
 
-    /// A line through the values of all steps, which are between 0 and 1. It has gaps where there is no value.
+    /// A line through the values of all steps, which are between 0 and 1. It has gaps where there
+    /// is no value.
     fn curve(&self, x: f64, base: f64, value: impl Fn(&[Request]) -> Option<f64>) -> String {
         line(x, base, self.steps.iter().map(|step| value(step)))
     }
@@ -159,7 +160,8 @@ fn line(x: f64, base: f64, values: impl Iterator<Item = Option<f64>>) -> String 
     path
 }
 
-/// A quantile of the latencies at the nodes that were not under attack, on a logarithmic scale from 0 to 1.
+/// A quantile of the latencies at the nodes that were not under attack, on a logarithmic scale from
+/// 0 to 1.
 fn latency(step: &[Request], row: Row, quantile: f64) -> Option<f64> {
     let mut latencies: Vec<u64> = step
         .iter()

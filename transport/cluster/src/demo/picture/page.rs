@@ -105,7 +105,8 @@ fn table(out: &mut String, table: &Table) {
     out.push_str("</table></div>\n");
 }
 
-/// The PACELC table: availability or consistency during the partition, latency or consistency otherwise.
+/// The PACELC table: availability or consistency during the partition, latency or consistency
+/// otherwise.
 fn choices(partition: &Partition, report: &Report) -> Table {
     let healthy = |level: &str| {
         let mut lines = report.table.iter();

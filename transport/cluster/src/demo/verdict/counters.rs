@@ -69,7 +69,8 @@ pub(super) fn judge(additions: &[Addition], last: &BTreeMap<Arc<str>, i64>) -> V
         .example(example)
 }
 
-/// Checks that the last value is the sum of all acknowledged increments, plus any of those without an answer.
+/// Checks that the last value is the sum of all acknowledged increments, plus any of those without
+/// an answer.
 fn sum(counter: &str, additions: &[&Addition], last: Option<i64>) -> Option<String> {
     let last = last?;
     let mut audit = CounterAudit::new();
@@ -91,7 +92,8 @@ fn sum(counter: &str, additions: &[&Addition], last: Option<i64>) -> Option<Stri
     }
 }
 
-/// Checks that each increment adds its amount to the sum before it. Increments without an answer may lie between.
+/// Checks that each increment adds its amount to the sum before it. Increments without an answer
+/// may lie between.
 fn steps(
     counter: &str,
     additions: &[&Addition],

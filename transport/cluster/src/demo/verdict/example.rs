@@ -12,8 +12,8 @@ pub(in crate::demo) struct Witness {
     pub(in crate::demo) is_wrong: bool,
 }
 
-/// A read of revision `seen`, after the write of revision `missed` that it had to show. Begins with the write that it
-/// shows instead.
+/// A read of revision `seen`, after the write of revision `missed` that it had to show. Begins with
+/// the write that it shows instead.
 pub(super) fn stale_read(ops: &[Op], read: &Op, seen: u64, missed: u64) -> Vec<Witness> {
     let Action::Read {
         level, value, node, ..

@@ -67,7 +67,8 @@ pub(super) fn judge(ops: &[Op], records: &[Record], writes: &Writes) -> Verdict 
 /// A read, the revision that it saw, and the first write that it missed.
 type StaleRead<'a> = (&'a Op, u64, Acknowledged);
 
-/// Finds reads that missed a write which was acknowledged before the read was sent, by their revisions.
+/// Finds reads that missed a write which was acknowledged before the read was sent, by their
+/// revisions.
 fn stale_reads<'a>(ops: &'a [Op], writes: &'a Writes) -> impl Iterator<Item = StaleRead<'a>> {
     ops.iter().filter_map(|op| {
         let Action::Read {

@@ -117,7 +117,8 @@ pub(super) fn judge(
     ]
 }
 
-/// Checks the history of simulated clients. `last` has the values of the counters at the end. The result begins with the promise.
+/// Checks the history of simulated clients. `last` has the values of the counters at the end. The
+/// result begins with the promise.
 pub(crate) fn first_violation(
     ops: &[Op],
     additions: &[Addition],

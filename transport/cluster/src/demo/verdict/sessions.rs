@@ -1,8 +1,9 @@
-//! Session guarantees: a read at level `session` shows everything that its session wrote and read before.
+//! Session guarantees: a read at level `session` shows everything that its session wrote and read
+//! before.
 //!
-//! Read your writes and monotonic reads of D. Terry et al., "Session Guarantees for Weakly Consistent
-//! Replicated Data", PDIS 1994. The whole service has one log, so they hold across keys too: a
-//! session that has seen revision 17 of one key must not miss revision 16 of another.
+//! Read your writes and monotonic reads of D. Terry et al., "Session Guarantees for Weakly
+//! Consistent Replicated Data", PDIS 1994. The whole service has one log, so they hold across keys
+//! too: a session that has seen revision 17 of one key must not miss revision 16 of another.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -107,8 +108,8 @@ pub(super) fn judge(all: &[Op], records: &[Record], writes: &Writes, trials: usi
         .example(example)
 }
 
-/// The revision that the session has certainly seen after this operation. `None` for an absent key, because the answer does
-/// not say which deletion the session saw.
+/// The revision that the session has certainly seen after this operation. `None` for an absent key,
+/// because the answer does not say which deletion the session saw.
 fn shown_revision(action: &Action) -> Option<u64> {
     let revision = match *action {
         Action::Read { revision, .. } => revision,

@@ -17,7 +17,8 @@ pub(super) struct Writes {
 struct KeyWrites {
     /// In the order of their revisions.
     acknowledged: Vec<Acknowledged>,
-    /// For each write: the index of the write that was acknowledged first, among this write and all later ones.
+    /// For each write: the index of the write that was acknowledged first, among this write and all
+    /// later ones.
     first_from: Vec<usize>,
     /// For each deletion: its revision, and when it was sent.
     deletions: Vec<(u64, u64)>,
@@ -79,8 +80,8 @@ impl Writes {
         Self { keys }
     }
 
-    /// The revision of its key that a read saw. For an absent key, this is the newest deletion that the read can have
-    /// seen, so that doubt never counts as a violation.
+    /// The revision of its key that a read saw. For an absent key, this is the newest deletion that
+    /// the read can have seen, so that doubt never counts as a violation.
     pub(super) fn seen_at(&self, key: &str, revision: u64, read_ret: u64) -> SeenAt {
         if revision > 0 {
             return SeenAt::Revision(revision);
@@ -98,8 +99,8 @@ impl Writes {
         SeenAt::Revision(seen.max().unwrap_or(0))
     }
 
-    /// The write that was acknowledged first among all writes newer than a revision. Since that moment, a read of the old
-    /// revision is stale.
+    /// The write that was acknowledged first among all writes newer than a revision. Since that
+    /// moment, a read of the old revision is stale.
     pub(super) fn first_missed(&self, key: &str, revision: u64) -> Option<Acknowledged> {
         let key = self.keys.get(key)?;
         let newer = key

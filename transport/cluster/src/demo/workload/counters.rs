@@ -8,7 +8,8 @@ use super::{COUNTERS, counter_name};
 use crate::client::Outcome;
 use crate::demo::record::Addition;
 
-/// In one of this many increments, the client abandons the first attempt, as if the answer were lost.
+/// In one of this many increments, the client abandons the first attempt, as if the answer were
+/// lost.
 const IMPATIENT_ONE_IN: u64 = 6;
 /// It abandons the attempt after at most this time, in microseconds.
 const IMPATIENCE_MICROS: u64 = 8_000;

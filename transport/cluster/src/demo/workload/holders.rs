@@ -1,8 +1,10 @@
-//! Lease holders that are paused until their lease ends, and then continue as if no time had passed.
+//! Lease holders that are paused until their lease ends, and then continue as if no time had
+//! passed.
 //!
-//! In each turn, a process acquires a lease, writes a key under it, and is stopped with SIGSTOP. Another process gets a
-//! lease for the same key and writes. Then the first process continues and sends its next write. Fencing tokens exist to
-//! refuse this write. There are two reasons to refuse it, and each [`Lane`] tests one.
+//! In each turn, a process acquires a lease, writes a key under it, and is stopped with SIGSTOP.
+//! Another process gets a lease for the same key and writes. Then the first process continues and
+//! sends its next write. Fencing tokens exist to refuse this write. There are two reasons to refuse
+//! it, and each [`Lane`] tests one.
 
 use std::io;
 use std::sync::Arc;
@@ -25,7 +27,8 @@ const DRIFT: Drift = Drift::SLEWED;
 const MARGIN: Duration = Duration::from_millis(20);
 /// A holder is paused after this many writes.
 const WRITES: u64 = 3;
-/// After these writes, the pause starts with a random delay of at most this many microseconds, perhaps during a write.
+/// After these writes, the pause starts with a random delay of at most this many microseconds,
+/// perhaps during a write.
 const EXTRA_MICROS: u64 = 20_000;
 /// Time to wait after a turn that failed.
 const AFTER_FAILURE: Duration = Duration::from_millis(200);
@@ -33,11 +36,12 @@ const AFTER_FAILURE: Duration = Duration::from_millis(200);
 /// How the second holder gets the right to write.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Lane {
-    /// It acquires the lease of the first holder. In every second turn, it releases this lease before the first holder
-    /// continues.
+    /// It acquires the lease of the first holder. In every second turn, it releases this lease
+    /// before the first holder continues.
     SameLease,
-    /// It acquires a lease with another name for the same key, as after an upgrade that renamed the lock. Nobody else gets
-    /// the first lease, so only the newest token seen by the key shows that the first holder is late.
+    /// It acquires a lease with another name for the same key, as after an upgrade that renamed the
+    /// lock. Nobody else gets the first lease, so only the newest token seen by the key shows that
+    /// the first holder is late.
     OtherLease,
 }
 
@@ -137,8 +141,8 @@ impl Turns {
         sleep(Duration::from_micros(self.random.below(EXTRA_MICROS))).await;
         logged(sleeper.stop())?;
         if succession == Succession::OtherLease {
-            // Nobody else asks for this lease, so wait until it has ended. The time need not be exact, because the key
-            // refuses the older token in any case.
+            // Nobody else asks for this lease, so wait until it has ended. The time need not be
+            // exact, because the key refuses the older token in any case.
             sleep(TTL).await;
         }
 
@@ -153,7 +157,8 @@ impl Turns {
         // What the first holder knows when it continues.
         let old = sleeper.progress();
         logged(sleeper.resume())?;
-        // A write from before the pause may succeed. Only a write after the first one of the second holder is a violation.
+        // A write from before the pause may succeed. Only a write after the first one of the second
+        // holder is a violation.
         let late = |revision: u64| revision > new.first_revision;
         let woken = sleeper
             .until(|it| it.refused || late(it.last_revision), over)

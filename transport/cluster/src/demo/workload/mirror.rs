@@ -1,7 +1,7 @@
 //! A client that writes, and at once reads the value from every node.
 //!
-//! It catches a node that answers a linearizable read from its own state: the write takes about a millisecond to reach
-//! that node.
+//! It catches a node that answers a linearizable read from its own state: the write takes about a
+//! millisecond to reach that node.
 
 use std::sync::Arc;
 

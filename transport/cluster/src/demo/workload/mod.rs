@@ -1,4 +1,5 @@
-//! The clients. Each one is a session that sends one request at a time over HTTP. Lease holders are separate processes.
+//! The clients. Each one is a session that sends one request at a time over HTTP. Lease holders are
+//! separate processes.
 
 mod counters;
 mod holders;
@@ -81,8 +82,8 @@ impl End {
     }
 }
 
-/// The mean pause between two requests of a client. It keeps the number of operations in `seconds` below
-/// [`MAX_OPERATIONS`].
+/// The mean pause between two requests of a client. It keeps the number of operations in `seconds`
+/// below [`MAX_OPERATIONS`].
 pub(super) fn pause(seconds: u64, nodes: u64) -> Duration {
     let clients = REGISTER_CLIENTS + COUNTER_CLIENTS + OTHER_CLIENTS + nodes;
     let operations = (MAX_OPERATIONS / 2) as u64;
@@ -90,8 +91,8 @@ pub(super) fn pause(seconds: u64, nodes: u64) -> Duration {
     pace.max(SHORTEST_PAUSE)
 }
 
-/// The name of shared key `key` in a phase. Each phase has its own keys, because the history of a key is checked as a
-/// whole, and must stay short.
+/// The name of shared key `key` in a phase. Each phase has its own keys, because the history of a
+/// key is checked as a whole, and must stay short.
 pub(super) fn shared_key(phase: Phase, key: u64) -> Arc<str> {
     format!("shared-{}-{key}", phase as usize).into()
 }

@@ -1,7 +1,8 @@
 //! A client that writes, and then reads from random nodes, like a browser behind a load balancer.
 //!
-//! It soon asks a node that is cut off for a value that it has just written elsewhere. The node has missed this write, so
-//! it must not answer at level `session`, nor at level `bounded` after the bound has passed.
+//! It soon asks a node that is cut off for a value that it has just written elsewhere. The node has
+//! missed this write, so it must not answer at level `session`, nor at level `bounded` after the
+//! bound has passed.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! One client per node that reads only from this node, like a client on the wrong side of a partition, or one that is
-//! connected to a frozen leader.
+//! One client per node that reads only from this node, like a client on the wrong side of a
+//! partition, or one that is connected to a frozen leader.
 
 use quorate_consistency::Level;
 
@@ -8,8 +8,9 @@ use super::session::Session;
 use super::{KEYS, shared_key};
 use crate::client::Route;
 
-/// After a bounded read without an answer, the next read is bounded too, except for one of this many. So the first answer
-/// of a node after a cut is often to a bounded read, which it must not answer too early.
+/// After a bounded read without an answer, the next read is bounded too, except for one of this
+/// many. So the first answer of a node after a cut is often to a bounded read, which it must not
+/// answer too early.
 const OTHER_LEVEL_ONE_IN: u64 = 4;
 
 pub(super) async fn run(mut session: Session, node: usize) {
@@ -28,7 +29,8 @@ pub(super) async fn run(mut session: Session, node: usize) {
         };
         let answered = session.read(&key, level, route).await.is_some();
         unanswered = (!answered).then_some(level);
-        // A single client per node cannot overload the service, so it needs no longer pause after a failure.
+        // A single client per node cannot overload the service, so it needs no longer pause after a
+        // failure.
         session.think().await;
     }
 }

@@ -60,7 +60,8 @@ async fn put(session: &mut Session, key: &Arc<str>) -> bool {
     if session.random.one_in(2) {
         return session.put(key).await;
     }
-    // Half of the writes have no idempotency key. The client cannot retry them, so their result may stay unknown.
+    // Half of the writes have no idempotency key. The client cannot retry them, so their result may
+    // stay unknown.
     let value = session.fresh_value();
     let options = WriteOptions::default();
     let put = Put {

@@ -16,7 +16,8 @@ use crate::demo::plan::Phase;
 use crate::demo::record::{Action, Change, GARBAGE, Op, Recorder, Span};
 use crate::demo::tally::Row;
 
-/// The pause after a request without an answer, so that clients do not overload the service after an outage.
+/// The pause after a request without an answer, so that clients do not overload the service after
+/// an outage.
 const AFTER_FAILURE: Duration = Duration::from_millis(20);
 /// Each client writes its own range of this many values.
 pub(in crate::demo) const VALUES_PER_SESSION: u64 = 1 << 32;
@@ -137,8 +138,8 @@ impl Session {
             .await
     }
 
-    /// Sends a change of a key until its result is known, and records it. Returns false if it failed, or if the result
-    /// stays unknown at the end of the run.
+    /// Sends a change of a key until its result is known, and records it. Returns false if it
+    /// failed, or if the result stays unknown at the end of the run.
     pub(super) async fn change<R: Request<Answer: Changed>>(
         &mut self,
         key: &Arc<str>,
@@ -179,8 +180,8 @@ impl Session {
         outcome
     }
 
-    /// Retries a write until its result is known or the run ends. The write must have an idempotency key. Also returns the
-    /// number of attempts.
+    /// Retries a write until its result is known or the run ends. The write must have an
+    /// idempotency key. Also returns the number of attempts.
     pub(super) async fn until_settled<R: Request>(
         &mut self,
         request: &R,
@@ -225,7 +226,8 @@ impl Session {
     }
 }
 
-/// Whether the result of a write is known. It is not while an earlier attempt with the same key still runs.
+/// Whether the result of a write is known. It is not while an earlier attempt with the same key
+/// still runs.
 pub(in crate::demo) fn is_settled<T>(outcome: &Outcome<T>) -> bool {
     outcome.is_definite() && outcome.refusal() != Some(ProblemKind::KeyInFlight)
 }

@@ -1,6 +1,8 @@
-//! Moves the values of older changes from memory to files, and reads them for watchers that are behind.
+//! Moves the values of older changes from memory to files, and reads them for watchers that are
+//! behind.
 //!
-//! The files are never synced, and the next start removes them. While they cannot be written, the values stay in memory.
+//! The files are never synced, and the next start removes them. While they cannot be written, the
+//! values stay in memory.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -21,7 +23,8 @@ const DIRECTORY: &str = "watch-history";
 const EXTENSION: &str = "values";
 /// A change stays in memory for at least this long, so watchers that keep up read no file.
 const ROUND: Duration = Duration::from_millis(100);
-/// Nothing is written while new changes would replace all others within this many rounds. The files would only slow down the node.
+/// Nothing is written while new changes would replace all others within this many rounds. The files
+/// would only slow down the node.
 const BURST_ROUNDS: usize = 32;
 /// The time until the next attempt after a failed write.
 const RETRY: Duration = Duration::from_secs(10);
@@ -66,7 +69,8 @@ impl Archive {
         lock(&self.changes).news.subscribe()
     }
 
-    /// The next changes after `position`, of keys that start with `prefix`. Waits at most `max_wait` for the disk.
+    /// The next changes after `position`, of keys that start with `prefix`. Waits at most
+    /// `max_wait` for the disk.
     pub(in crate::serve) async fn after(
         &self,
         position: u64,

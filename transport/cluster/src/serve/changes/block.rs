@@ -1,7 +1,7 @@
 //! Consecutive changes whose values are in a file.
 //!
-//! The names stay in memory, so a watcher of other keys reads no file. The file has each value, followed by one byte. That byte tells
-//! an empty value from a deletion, which takes no bytes.
+//! The names stay in memory, so a watcher of other keys reads no file. The file has each value,
+//! followed by one byte. That byte tells an empty value from a deletion, which takes no bytes.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;

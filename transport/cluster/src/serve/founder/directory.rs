@@ -1,7 +1,8 @@
 //! Reserves a data directory while a restore writes it.
 //!
-//! The directory may be a link or a mount point, and its parent may be read-only. So the log is written in its final place. Meanwhile,
-//! the identity file has only a mark. No node starts on a directory with the mark, and the next restore may remove its log.
+//! The directory may be a link or a mount point, and its parent may be read-only. So the log is
+//! written in its final place. Meanwhile, the identity file has only a mark. No node starts on a
+//! directory with the mark, and the next restore may remove its log.
 
 use std::fmt::Debug;
 use std::fs::{self, File};
@@ -19,7 +20,8 @@ pub(super) struct Directory {
     path: PathBuf,
     /// The directories that the reservation has created, the innermost first.
     created: Vec<PathBuf>,
-    /// The file of the mark. Somebody may clear the directory and use it again while a restore waits for its input.
+    /// The file of the mark. Somebody may clear the directory and use it again while a restore
+    /// waits for its input.
     mark: same_file::Handle,
     is_kept: bool,
     /// Keeps other restores out.
@@ -144,7 +146,8 @@ fn check_unused(path: &Path) -> io::Result<()> {
     )))
 }
 
-/// The paths in a directory, except for the one that belongs to its file system. A missing directory has none.
+/// The paths in a directory, except for the one that belongs to its file system. A missing
+/// directory has none.
 fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let names = match FILES.list(directory) {
         Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
@@ -154,7 +157,8 @@ fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(names.map(|name| directory.join(name)).collect())
 }
 
-/// If root restores for another user, gives `path` and all below it to the owner of `directory`. Follows no link at `path` or below.
+/// If root restores for another user, gives `path` and all below it to the owner of `directory`.
+/// Follows no link at `path` or below.
 #[cfg(unix)]
 fn give_to_owner_of(directory: &Path, path: &Path) -> io::Result<()> {
     use std::os::unix::fs::{MetadataExt, lchown};
@@ -169,7 +173,8 @@ fn give_to_owner_of(directory: &Path, path: &Path) -> io::Result<()> {
         }
     }
     match lchown(path, Some(owner.uid()), Some(owner.gid())) {
-        // Root lacks this right on many network file systems and in containers. A node of the same user can still use the files.
+        // Root lacks this right on many network file systems and in containers. A node of the same
+        // user can still use the files.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
             tracing::warn!(file = %path.display(), %error, "cannot give the file to the owner of its directory");
             Ok(())

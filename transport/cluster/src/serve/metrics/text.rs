@@ -36,7 +36,8 @@ impl Text {
         self.sample(name, "", value);
     }
 
-    /// The samples of a histogram. `counts` belong to [`BOUNDS_MICROS`]; the last one has no upper bound.
+    /// The samples of a histogram. `counts` belong to [`BOUNDS_MICROS`]; the last one has no upper
+    /// bound.
     pub(super) fn histogram(
         &mut self,
         name: &str,
@@ -57,7 +58,8 @@ impl Text {
         self.sample(&format!("{name}_count"), labels, total);
     }
 
-    /// Durations of the Raft node. Its buckets are narrower, so a duration is counted at most an eighth too long.
+    /// Durations of the Raft node. Its buckets are narrower, so a duration is counted at most an
+    /// eighth too long.
     pub(super) fn durations(&mut self, name: &str, help: &str, durations: &Histogram) {
         let mut counts = [0; BOUNDS_MICROS.len() + 1];
         for (longest, count) in durations.buckets() {

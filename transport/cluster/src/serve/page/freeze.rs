@@ -18,7 +18,8 @@ const MAX_SECONDS: u64 = 60;
 /// The time in which the answer reaches the client.
 const ANSWER: Duration = Duration::from_millis(100);
 
-/// A stopped process cannot continue itself, so a shell does it. It begins when its standard input ends.
+/// A stopped process cannot continue itself, so a shell does it. It begins when its standard input
+/// ends.
 const SCRIPT: &str = "read -r _; kill -STOP \"$0\"; sleep \"$1\"; kill -CONT \"$0\"";
 
 #[derive(Deserialize, Serialize)]
@@ -44,7 +45,8 @@ pub(in crate::serve) async fn freeze(State(app): State<Arc<App>>, body: Body) ->
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
-        // Control-C in the terminal of the node must not end the shell before it continues the node.
+        // Control-C in the terminal of the node must not end the shell before it continues the
+        // node.
         .process_group(0)
         .spawn();
     let mut shell = shell.map_err(|error| {

@@ -17,7 +17,8 @@ use crate::serve::metrics::Durations;
 use crate::serve::read::{lease_state, log_time_now};
 use crate::serve::{Failure, FaultSwitch, admin, members};
 
-/// All pages that are open share an answer for this time, so that they cost a node no more than one page.
+/// All pages that are open share an answer for this time, so that they cost a node no more than one
+/// page.
 const MAX_AGE: Duration = Duration::from_millis(500);
 /// Maximum number of leases shown, in the order of their names.
 const SHOWN_LEASES: usize = 50;

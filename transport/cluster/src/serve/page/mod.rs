@@ -1,7 +1,7 @@
 //! The page at `/`, which shows a running node in a browser.
 //!
-//! The page loads only from its own node, and polls `/v1/live` once a second. Its files are open to everybody, because a browser
-//! cannot send a token for them. They contain no data.
+//! The page loads only from its own node, and polls `/v1/live` once a second. Its files are open to
+//! everybody, because a browser cannot send a token for them. They contain no data.
 
 mod freeze;
 mod live;
@@ -14,7 +14,8 @@ pub(super) use self::live::{Cache, live};
 use super::answer::typed;
 use super::router::listing;
 
-/// Only files of this node, and no frames on other sites, whose visitors could be led to click on a button.
+/// Only files of this node, and no frames on other sites, whose visitors could be led to click on a
+/// button.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 

@@ -1,4 +1,5 @@
-//! The bytes of commands, outcomes and snapshots. They must not change, because they are in logs on disks.
+//! The bytes of commands, outcomes and snapshots. They must not change, because they are in logs on
+//! disks.
 
 use quorate_clocks::Instant;
 

@@ -191,7 +191,8 @@ fn replay(service: &mut Service, first: u64, commands: &[Command]) -> Vec<Answer
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
-    /// A replica that was restored from a snapshot gives the same answers, and has the same bytes, as one that was not.
+    /// A replica that was restored from a snapshot gives the same answers, and has the same bytes,
+    /// as one that was not.
     #[test]
     fn replicas_agree_whether_they_replay_or_restore(
         commands in prop::collection::vec(command(), 0..60),
@@ -248,8 +249,8 @@ proptest! {
         prop_assert_eq!(sum, distinct.len() as i64);
     }
 
-    /// A key never accepts an older token than before, even after it was deleted and its fence was forgotten, or on a
-    /// restored replica.
+    /// A key never accepts an older token than before, even after it was deleted and its fence was
+    /// forgotten, or on a restored replica.
     #[test]
     fn a_key_never_goes_back_to_an_older_token(
         steps in prop::collection::vec(fenced(), 0..120),

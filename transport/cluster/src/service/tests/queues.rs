@@ -11,7 +11,8 @@ impl Harness {
         harness
     }
 
-    /// Asks for the lease `l`, with the owner as the idempotency key. Returns the token, or the holder.
+    /// Asks for the lease `l`, with the owner as the idempotency key. Returns the token, or the
+    /// holder.
     fn ask(&mut self, owner: &str, waits: bool) -> Result<u64, String> {
         let (key, name, owner, ttl_ms) = (Some(owner), "l".into(), owner.into(), 60_000);
         let operation = if waits {

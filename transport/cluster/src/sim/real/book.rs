@@ -1,4 +1,5 @@
-//! The records of a run, and the checks of watches, lists and leases. The demo's checks judge the rest of the history.
+//! The records of a run, and the checks of watches, lists and leases. The demo's checks judge the
+//! rest of the history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,7 +46,8 @@ pub(super) struct Book {
     pub(super) has_queues: bool,
     pub(super) watches: Vec<Watch>,
     pub(super) listings: Vec<Listing>,
-    /// Every change that a client knows of, by revision: the key, and the value or `None` for a deletion.
+    /// Every change that a client knows of, by revision: the key, and the value or `None` for a
+    /// deletion.
     changes: BTreeMap<u64, (String, Option<u64>)>,
     /// The revision of the newest change that was acknowledged.
     pub(super) newest: u64,
@@ -66,7 +68,8 @@ pub(super) struct Hold {
     pub(super) writes: Vec<u64>,
 }
 
-/// A client that was granted a lease after it had a place in the queue. The times are true nanoseconds.
+/// A client that was granted a lease after it had a place in the queue. The times are true
+/// nanoseconds.
 pub(super) struct Wait {
     pub(super) name: &'static str,
     pub(super) token: u64,
@@ -265,7 +268,8 @@ impl Book {
     fn check_holds(&self, has_steady_clocks: bool) -> Result<(), String> {
         for old in &self.holds {
             for new in self.holds.iter().filter(|new| new.revision > old.revision) {
-                // A waiter's token is drawn when its turn comes, which may be before the revision of its answer.
+                // A waiter's token is drawn when its turn comes, which may be before the revision
+                // of its answer.
                 let is_ordered = new.name == old.name || new.asked > old.from;
                 let broken = if is_ordered && new.token <= old.token {
                     "the later token is not larger".to_owned()

@@ -1,4 +1,5 @@
-//! What the nodes and the clients of a run share: the settings, the way from a client to a node, and the records.
+//! What the nodes and the clients of a run share: the settings, the way from a client to a node,
+//! and the records.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -74,7 +75,8 @@ pub(super) struct Answer {
     pub(super) body: Bytes,
     /// `None` after a success.
     pub(super) problem: Option<Problem>,
-    /// The body of a stream, in pieces. The node sends the next one only after the client has taken the one before.
+    /// The body of a stream, in pieces. The node sends the next one only after the client has taken
+    /// the one before.
     pub(super) stream: Option<mpsc::Receiver<Bytes>>,
 }
 
@@ -97,7 +99,8 @@ impl Cluster {
         }
     }
 
-    /// The settings of `quorate serve`, with limits so small that a short run reaches them. All nodes draw the same.
+    /// The settings of `quorate serve`, with limits so small that a short run reaches them. All
+    /// nodes draw the same.
     pub(super) fn settings(&self, id: NodeId) -> Result<Settings, ServeError> {
         let random = &mut SplitMix64::new(!self.seed);
         let mut options = MemberOptions::from(ServeOptions {
@@ -157,7 +160,8 @@ impl Drop for Listening<'_> {
 }
 
 impl Door {
-    /// Runs a request as a task of the node. Like a closed connection, dropping the result or the stream drops the request.
+    /// Runs a request as a task of the node. Like a closed connection, dropping the result or the
+    /// stream drops the request.
     pub(super) fn send(self, request: Request) -> oneshot::Receiver<Answer> {
         let (mut reply, answer) = oneshot::channel();
         let answering = TowerToHyperService::new(self.router).call(request);

@@ -1,4 +1,5 @@
-//! A client that waits for a lease, renews it, writes under it, and sometimes stalls for longer than it lasts.
+//! A client that waits for a lease, renews it, writes under it, and sometimes stalls for longer
+//! than it lasts.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! `quorate sim --real`: the whole service on simulated computers. `about.md` says what runs, and what is checked.
+//! `quorate sim --real`: the whole service on simulated computers. `about.md` says what runs, and
+//! what is checked.
 
 mod book;
 mod client;

@@ -1,4 +1,5 @@
-//! The process of a node: what `quorate serve` does around a [`Member`], and the checks of its state and its end.
+//! The process of a node: what `quorate serve` does around a [`Member`], and the checks of its
+//! state and its end.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -112,7 +113,8 @@ async fn join(mut client: Client, request: &AddMember) {
     }
 }
 
-/// Examines the node regularly, and follows the orders of the operator. Ends when the node must stop.
+/// Examines the node regularly, and follows the orders of the operator. Ends when the node must
+/// stop.
 async fn attend(
     cluster: &Cluster,
     computer: &Computer,

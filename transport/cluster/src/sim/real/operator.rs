@@ -1,4 +1,5 @@
-//! An operator who restarts nodes, transfers the leadership, and adds, replaces and removes members.
+//! An operator who restarts nodes, transfers the leadership, and adds, replaces and removes
+//! members.
 
 use std::time::Duration;
 
@@ -96,7 +97,8 @@ async fn remove(client: &mut Client, old: NodeId) {
     }
 }
 
-/// Returns whether the change was acknowledged. Then the operator may take the computer of `old` away.
+/// Returns whether the change was acknowledged. Then the operator may take the computer of `old`
+/// away.
 async fn change(client: &mut Client, call: &Call, old: Option<NodeId>) -> bool {
     let Ended::Answered(answer) = client.call(call).await else {
         return false;

@@ -1,4 +1,5 @@
-//! The course of a run: faults, recovery, a power failure everywhere, the last reads, and work with a bare majority.
+//! The course of a run: faults, recovery, a power failure everywhere, the last reads, and work with
+//! a bare majority.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +22,8 @@ use super::user::{COUNTERS, KEYS};
 use super::{holder, operator, user, watcher};
 use crate::api::CounterValue;
 
-/// Far longer than a change takes without faults, and shorter than the pause between the heartbeats of a watch.
+/// Far longer than a change takes without faults, and shorter than the pause between the heartbeats
+/// of a watch.
 const WATCH_DELAY: Duration = Duration::from_secs(5);
 
 pub(super) fn run(
@@ -102,7 +104,8 @@ fn finish(
     })
 }
 
-/// Commits `count` writes, and waits until all members vote and have the same state. Returns the status of the leader.
+/// Commits `count` writes, and waits until all members vote and have the same state. Returns the
+/// status of the leader.
 fn settle(lab: &mut Lab<Nodes>, client: Client, count: u64) -> Result<Status, Failure> {
     let cluster = client.cluster.clone();
     let ended = begin(lab, Box::pin(write(client, count)));
@@ -205,7 +208,8 @@ async fn read_all(mut client: Client) {
     }
 }
 
-/// During the faults, watchers reconnect when they hear nothing. That would hide a stream that is stuck.
+/// During the faults, watchers reconnect when they hear nothing. That would hide a stream that is
+/// stuck.
 async fn watch_all(mut client: Client, members: Vec<NodeId>) {
     let mut streams = Vec::new();
     for id in members {

@@ -98,8 +98,8 @@ impl Client {
         Some(revision)
     }
 
-    /// Writes a new value, and returns its revision. `expected` is a revision, or 0 for a key that does not exist. `guard` is a
-    /// `Fencing-Token`.
+    /// Writes a new value, and returns its revision. `expected` is a revision, or 0 for a key that
+    /// does not exist. `guard` is a `Fencing-Token`.
     pub(super) async fn put(
         &mut self,
         key: &str,

@@ -139,7 +139,8 @@ impl Client {
     }
 }
 
-/// A node may have forgotten a revision. But the clients know only revisions of this cluster, so it must not deny one.
+/// A node may have forgotten a revision. But the clients know only revisions of this cluster, so it
+/// must not deny one.
 fn has_forgotten(answer: &Answer) -> bool {
     let denies = |problem: &Problem| problem.detail.contains("has no revision");
     answer.kind() == Some(ProblemKind::RevisionGone) && !answer.problem.as_ref().is_some_and(denies)

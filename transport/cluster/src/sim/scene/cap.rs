@@ -1,4 +1,5 @@
-//! CAP: a partition cuts a cluster in half, and each consistency level chooses between an answer and a guarantee.
+//! CAP: a partition cuts a cluster in half, and each consistency level chooses between an answer
+//! and a guarantee.
 
 use std::time::Duration;
 

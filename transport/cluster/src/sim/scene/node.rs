@@ -1,4 +1,5 @@
-//! Nodes that send messages, receive messages and set timers. The scene defines what they do with them.
+//! Nodes that send messages, receive messages and set timers. The scene defines what they do with
+//! them.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;

@@ -54,7 +54,8 @@ struct Replica {
     applied: Position,
     /// All entries applied since the node started. A write is done when its entry is here.
     done: Vec<Position>,
-    /// Finished reads: the index that must be applied before the answer, or `None` if the read failed.
+    /// Finished reads: the index that must be applied before the answer, or `None` if the read
+    /// failed.
     reads: BTreeMap<ReadTicket, Option<Index>>,
 }
 
@@ -69,8 +70,8 @@ pub(super) struct Replicas {
     pub(super) pre_votes: u64,
 }
 
-/// A cluster in which n1 stands for election first. Heartbeats are rare, to keep them out of the picture. `settings`
-/// may change the configuration of each member.
+/// A cluster in which n1 stands for election first. Heartbeats are rare, to keep them out of the
+/// picture. `settings` may change the configuration of each member.
 pub(super) fn cluster(members: u64, settings: &dyn Fn(&mut Config)) -> World<Replicas> {
     let ids: Vec<NodeId> = (1..=members).map(NodeId).collect();
     let config = |id: NodeId| {

@@ -1,4 +1,5 @@
-//! `quorate lease run` ties the lease to the life of its job. The tests signal only processes that they have started.
+//! `quorate lease run` ties the lease to the life of its job. The tests signal only processes that
+//! they have started.
 
 use std::io::{PipeWriter, Write};
 use std::os::unix::process::CommandExt;
@@ -286,7 +287,8 @@ fn another_program_runs_a_job_without_a_watchdog_process() {
     );
 }
 
-/// Tests in the background of a shell ignore SIGINT and SIGQUIT, and so would their children. A handler is not inherited.
+/// Tests in the background of a shell ignore SIGINT and SIGQUIT, and so would their children. A
+/// handler is not inherited.
 fn unignore_signals() {
     use tokio::signal::unix::{SignalKind, signal};
     let status = Command::new("sh").args(["-c", "kill -INT $$"]).status();

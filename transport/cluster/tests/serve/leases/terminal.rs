@@ -40,7 +40,8 @@ impl Shell {
             .unwrap();
     }
 
-    /// Waits for a line with `name=` and a value without variables. The terminal also shows what was typed.
+    /// Waits for a line with `name=` and a value without variables. The terminal also shows what
+    /// was typed.
     fn shows(&self, name: &str) -> String {
         loop {
             let line = self.0.line().expect("the shell runs");

@@ -17,7 +17,8 @@ use tokio::task::JoinSet;
 use super::nodes::Program::{self, New, Old};
 use crate::serve::support::{Http, directory, fresh_key};
 
-/// The pause of each client between two commands. The clients must not fill the table of idempotency keys by themselves.
+/// The pause of each client between two commands. The clients must not fill the table of
+/// idempotency keys by themselves.
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// Notes its lease in a file when it begins and when it ends. It ends with its input.
@@ -99,8 +100,8 @@ impl Load {
 
     /// Writes a watched key, and waits until the watchers have seen it.
     ///
-    /// An old node that stops does not tell its watchers how far they are. After many writes of other keys, a restarted node would
-    /// refuse their last revision.
+    /// An old node that stops does not tell its watchers how far they are. After many writes of
+    /// other keys, a restarted node would refuse their last revision.
     pub(super) async fn advance_watchers(&mut self, leader: &Http) {
         let path = format!("/v1/kv/{}", fresh_key());
         let revision = leader.put(&path, "value").await.ok().revision();
@@ -220,7 +221,8 @@ fn end_job(holder: &mut Process) {
     assert!(holder.wait().success());
 }
 
-/// Each job must note its end before the next one begins, and the next one must have a larger token.
+/// Each job must note its end before the next one begins, and the next one must have a larger
+/// token.
 fn assert_one_holder_at_a_time(notes: &Path) {
     let notes = fs::read_to_string(notes).unwrap();
     let token = |line: &str| line.split_once(':').unwrap().1.parse().unwrap();

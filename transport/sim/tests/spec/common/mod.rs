@@ -1,5 +1,5 @@
-//! A small machine for the tests: each node keeps the largest number that any node was given, and sends it to the
-//! others.
+//! A small machine for the tests: each node keeps the largest number that any node was given, and
+//! sends it to the others.
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;

@@ -1,7 +1,9 @@
-//! The simulator must catch each bug that is planted in the Raft core, as `raft-core/sim/MUTANTS.md` says.
+//! The simulator must catch each bug that is planted in the Raft core, as
+//! `raft-core/sim/MUTANTS.md` says.
 //!
-//! The seed that catches a bug may change whenever the core does, so the table has a bound for it. `UPDATE_EXPECT=1` updates
-//! the table. `QUORATE_MUTANTS=LeaseUntilQuorumCheck,VotesTwice` runs only these bugs and prints how they fail.
+//! The seed that catches a bug may change whenever the core does, so the table has a bound for it.
+//! `UPDATE_EXPECT=1` updates the table. `QUORATE_MUTANTS=LeaseUntilQuorumCheck,VotesTwice` runs
+//! only these bugs and prints how they fail.
 // It starts threads and reads the environment.
 #![allow(clippy::disallowed_methods)]
 
@@ -15,8 +17,8 @@ use quorate_clocks::planted::{self, Bug};
 use quorate_raft_sim::{Plan, run};
 use quorate_sim::Failure;
 
-/// How many seeds a bug may take: the first number if one of the first 100 seeds caught it. Both are many times what it took,
-/// so that another order of events does not let a bug escape.
+/// How many seeds a bug may take: the first number if one of the first 100 seeds caught it. Both
+/// are many times what it took, so that another order of events does not let a bug escape.
 const BOUNDS: [u64; 2] = [1_000, 10_000];
 
 const HEAD: &str = "\

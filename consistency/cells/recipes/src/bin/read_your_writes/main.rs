@@ -1,7 +1,7 @@
 //! Users read from a standby of PostgreSQL, and still see their own changes.
 //!
-//! Each answer has a token of a few bytes, which says what the user has seen. The next request sends it back. If the standby
-//! does not have all of that, the primary answers.
+//! Each answer has a token of a few bytes, which says what the user has seen. The next request
+//! sends it back. If the standby does not have all of that, the primary answers.
 //!
 //! ```console
 //! $ psql postgres://db1/shop -f log_position.sql -c "create table person (name text)" \
@@ -11,9 +11,11 @@
 //! $ curl -i -H "Session-Token: $TOKEN_OF_THAT_ANSWER" localhost:3000/name
 //! ```
 //!
-//! A failover can lose changes that the new primary had not received. Who has seen one gets the status 409, once.
+//! A failover can lose changes that the new primary had not received. Who has seen one gets the
+//! status 409, once.
 //!
-//! With `synchronous_commit = off`, users can miss their last change: PostgreSQL then answers before the log has it.
+//! With `synchronous_commit = off`, users can miss their last change: PostgreSQL then answers
+//! before the log has it.
 #![allow(clippy::disallowed_methods, reason = "this is a server")]
 
 use std::error::Error;

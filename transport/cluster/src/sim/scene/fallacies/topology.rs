@@ -21,7 +21,8 @@ const NEW: NodeId = NodeId(4);
 
 struct Seen {
     ladder: Ladder,
-    /// The answers of the node in the client's settings, of another member, and of the node that this member named.
+    /// The answers of the node in the client's settings, of another member, and of the node that
+    /// this member named.
     answers: [Answer; 3],
 }
 

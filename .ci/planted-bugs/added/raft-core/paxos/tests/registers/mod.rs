@@ -1,4 +1,5 @@
-/// The first seeds must fail with each of these bugs. The test of the same name in `src/exhaustive` finds the others.
+/// The first seeds must fail with each of these bugs. The test of the same name in `src/exhaustive`
+/// finds the others.
 #[test]
 fn planted_bugs_are_found_soon() {
     use quorate_clocks::planted;

@@ -1,4 +1,5 @@
-/// Searches a failing seed for each bug that `QUORATE_MUTANTS` names, as `Bug:nodes` or with the name of another run, with commas between them.
+/// Searches a failing seed for each bug that `QUORATE_MUTANTS` names, as `Bug:nodes` or with the
+/// name of another run, with commas between them.
 #[test]
 #[allow(clippy::disallowed_methods, reason = "reads a variable")]
 fn planted_bugs_are_caught() {
