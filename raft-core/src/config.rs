@@ -7,7 +7,7 @@ use quorate_clocks::NodeId;
 
 use crate::progress::Unanswered;
 use crate::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, ENTRY_HEADER_BYTES, membership_len};
-use crate::{Membership, StartError, message};
+use crate::{Membership, StartError, membership};
 
 /// The settings of one member. Use the same on every member, except for `id` and `election_delay`.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -168,7 +168,7 @@ impl Config {
     /// assert_eq!(config.founders.members().len(), 3);
     /// ```
     pub fn new(id: NodeId, voters: impl IntoIterator<Item = NodeId>) -> Self {
-        let voters = message::sorted(voters.into_iter().collect());
+        let voters = membership::sorted(voters.into_iter().collect());
         // Too many voters become none, which `Raft::new` refuses.
         let founders = Membership::of_voters(voters).unwrap_or_default();
         Self::founding(id, founders)

@@ -132,6 +132,7 @@ mod replication;
 mod saved;
 mod snapshot;
 mod transfer;
+mod uncompared;
 
 #[doc(inline)]
 pub use {

@@ -13,8 +13,7 @@ use quorate_clocks::NodeId;
 
 use self::quorum::MAX_MEMBERS;
 use crate::MembershipError;
-use crate::message::sorted;
-use crate::status::Uncompared;
+use crate::uncompared::Uncompared;
 
 pub use change::{MembershipChange, Transition};
 pub use cluster::ClusterId;
@@ -386,6 +385,13 @@ impl fmt::Display for Membership {
     }
 }
 
+/// Sorts node ids and removes duplicates.
+pub(crate) fn sorted(mut ids: Vec<NodeId>) -> Vec<NodeId> {
+    ids.sort_unstable();
+    ids.dedup();
+    ids
+}
+
 #[cfg(test)]
 mod tests {
     use alloc::format;
@@ -413,7 +419,6 @@ mod tests {
         assert!(format!("{joint:?}").contains("leaves_alone: true"));
     }
 
-    /// B-66.
     #[test]
     fn a_joint_membership_needs_a_quorum_of_both() {
         let joint = voters(&[1]).joint_with(&voters(&[1, 2, 3]), true);

@@ -2,7 +2,6 @@
 
 use alloc::boxed::Box;
 use alloc::string::String;
-use alloc::vec::Vec;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
@@ -406,13 +405,6 @@ pub struct ProposeReply {
     /// The position of the command in the log. `None` if the command was refused and will never
     /// run.
     pub position: Option<Position>,
-}
-
-/// Sorts node ids and removes duplicates.
-pub(crate) fn sorted(mut ids: Vec<NodeId>) -> Vec<NodeId> {
-    ids.sort_unstable();
-    ids.dedup();
-    ids
 }
 
 #[cfg(all(test, target_pointer_width = "64"))]

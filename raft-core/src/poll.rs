@@ -15,7 +15,7 @@ impl Raft {
     /// Proposals and reads since the last call share one message for each peer.
     #[inline]
     pub fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
-        if self.acquaintance.is_some() {
+        if self.admission.is_some() {
             let may_send = self.next_peer.0 != ALL_SENT || self.gate.has_transmit();
             return if may_send { self.poll_trusted() } else { None };
         }
@@ -300,8 +300,8 @@ impl Raft {
             _ => (self.election_at, self.forwarded.due()),
         };
         let due = other.map_or(due, |other| due.min(other));
-        let is_settled = || self.acquaintance.is_surely_settled() && self.leader.is_some();
-        if !self.acquaintance.is_some() || is_settled() {
+        let is_settled = || self.admission.is_surely_settled() && self.leader.is_some();
+        if !self.admission.is_some() || is_settled() {
             debug_assert_eq!(self.ask_due(), None);
             return Some(due);
         }

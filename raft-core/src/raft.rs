@@ -32,8 +32,8 @@ use crate::progress::{Mode, Progress};
 use crate::propose::Proposals;
 use crate::reads::Reads;
 use crate::snapshot::Incoming;
-use crate::status::Uncompared;
 use crate::transfer::Transfer;
+use crate::uncompared::Uncompared;
 use crate::{
     Cause, Config, Counters, Event, HardState, Index, Message, Persist, Position, Recovered, Role,
     Snapshot, StartError, Term,
@@ -134,7 +134,7 @@ pub struct Raft {
     pub(crate) cause: Cause,
     /// The clusters and disks of the members. Empty without an [`Identity`](crate::Identity): then
     /// every node is trusted.
-    pub(crate) acquaintance: Summarized,
+    pub(crate) admission: Summarized,
     pub(crate) counters: Uncompared<Counters>,
     /// Only used by `poll_write_ref` and `poll_event_ref`.
     pub(crate) lent: Uncompared<Lent>,
@@ -144,7 +144,7 @@ pub struct Raft {
 }
 
 crate::saved::saved!(struct Raft {
-    config, others, random, now, hard_state, hard_state_gate, log, gate, commit, applied, role, leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at, quorum_check_at, reads, permits_until, transfer, forwarded, proposals, marks, incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, standing_changed, cause, acquaintance, counters, lent, next_peer
+    config, others, random, now, hard_state, hard_state_gate, log, gate, commit, applied, role, leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at, quorum_check_at, reads, permits_until, transfer, forwarded, proposals, marks, incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, standing_changed, cause, admission, counters, lent, next_peer
 });
 
 impl Raft {
@@ -242,7 +242,7 @@ impl Raft {
             reported: (Role::Follower, hard_state.term, None),
             standing_changed: false,
             cause: Cause::Started,
-            acquaintance: Summarized::default(),
+            admission: Summarized::default(),
             counters: Uncompared::default(),
             lent: Uncompared::default(),
             next_peer: Uncompared::default(),
@@ -260,8 +260,8 @@ impl Raft {
             self.counters.0.dropped_messages += 1;
             return;
         }
-        if self.acquaintance.is_some()
-            && !self.acquaintance.surely_reaches(from)
+        if self.admission.is_some()
+            && !self.admission.surely_reaches(from)
             && !message.needs_no_trust()
             && !self.check_trust(from)
         {
@@ -304,12 +304,12 @@ impl Raft {
         self.close_proposals();
         self.expire_forwarded();
         // First, because a member that is admitted here may be due to stand for election.
-        if self.acquaintance.may_be_due(self.now) {
+        if self.admission.may_be_due(self.now) {
             // A change of the members may leave somebody to ask.
             self.record_news();
             self.ask_peers();
             self.continue_recovery();
-            self.acquaintance.summarize(&self.others);
+            self.admission.summarize(&self.others);
         }
         if self.role == Role::Leader {
             if self.now >= self.quorum_check_at {
@@ -353,7 +353,7 @@ impl Raft {
     /// Otherwise the call is optional.
     pub fn handle_unreachable(&mut self, to: NodeId, now: Instant) {
         self.advance(now);
-        if self.acquaintance.is_some() {
+        if self.admission.is_some() {
             self.notice_unreachable(to);
         }
         self.suspend(to);

@@ -178,7 +178,7 @@ impl Raft {
         if self.commit < self.term_start {
             return;
         }
-        if self.acquaintance.is_some() && !self.acquaintance.is_surely_settled() {
+        if self.admission.is_some() && !self.admission.is_surely_settled() {
             self.send_verdicts(confirmed);
         }
         let index = self.commit;

@@ -19,7 +19,7 @@ use quorate_transport::{Lane, Receipt, Transmit, Wire, WireError, Write};
 
 use crate::entries::Batch;
 use crate::queue::Queue;
-use crate::status::Uncompared;
+use crate::uncompared::Uncompared;
 use crate::wire::{
     decode_entries, encode_entries, encode_membership, invalid, put_varint, take_membership,
     take_varint,

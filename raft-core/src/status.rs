@@ -1,7 +1,6 @@
 //! The state of a member, for monitoring.
 
 use alloc::vec::Vec;
-use core::hash::{Hash, Hasher};
 
 use quorate_clocks::NodeId;
 
@@ -236,21 +235,4 @@ impl Raft {
     pub(crate) fn is_active(&self, peer: &Progress) -> bool {
         self.now.since(peer.answered) < self.config.election_timeout
     }
-}
-
-/// Data that does not affect what a machine does next. Machines that differ only here are equal and
-/// hash alike, so the exhaustive exploration visits them once.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Uncompared<T>(pub(crate) T);
-
-impl<T> PartialEq for Uncompared<T> {
-    fn eq(&self, _: &Self) -> bool {
-        true
-    }
-}
-
-impl<T> Eq for Uncompared<T> {}
-
-impl<T> Hash for Uncompared<T> {
-    fn hash<H: Hasher>(&self, _: &mut H) {}
 }

@@ -47,12 +47,12 @@ fn files(directory: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     files
 }
 
-/// B-48: a write that replaces entries is atomic. After a crash, the log has all old entries and
+/// A write that replaces entries is atomic. After a crash, the log has all old entries and
 /// the old term, or all new ones and the new term.
 ///
 /// Source: openraft 9540c904; hashicorp/raft `raft.go`.
 #[test]
-fn b_48_replacing_entries_is_atomic_in_a_crash() {
+fn replacing_entries_is_atomic_in_a_crash() {
     let directory = tempfile::tempdir().unwrap();
     let (mut log, _) = open(directory.path());
     log.write(&entries(1, 1..=5)).unwrap();

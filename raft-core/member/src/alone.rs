@@ -11,9 +11,9 @@ use quorate_raft_node::{
 };
 
 use crate::app::Unknown;
-use crate::book::Book;
+use crate::control::ControlState;
 use crate::entry::Command;
-use crate::notes::Notes;
+use crate::notes::NoteLog;
 use crate::{Stored, codec};
 
 /// A state machine whose commands are those of `A`. Commands, responses, snapshots and notes are
@@ -21,7 +21,7 @@ use crate::{Stored, codec};
 pub struct Alone<A> {
     /// The state.
     pub app: A,
-    notes: Notes,
+    notes: NoteLog,
 }
 
 impl<A: Stored> Alone<A> {
@@ -29,14 +29,14 @@ impl<A: Stored> Alone<A> {
     pub fn first() -> Self {
         Self {
             app: (A::IN_MEMORY.expect("the state is in memory").create)(),
-            notes: Notes::default(),
+            notes: NoteLog::default(),
         }
     }
 
     /// Opens a state on disk.
     pub fn open(directory: &Path) -> Result<Self, StoreError> {
         let app = A::open(directory)?;
-        let (mut notes, _) = Notes::read(app.notes()?)?;
+        let (mut notes, _) = NoteLog::read(app.notes()?)?;
         notes.replaces_early = true;
         Ok(Self { app, notes })
     }
@@ -63,18 +63,10 @@ impl<A: Stored> Alone<A> {
         (A::IN_MEMORY.ok_or("the state is on disk")?.write)(&mut bytes, app).map(|()| bytes.into())
     }
 
-    fn apply_all(&mut self, batch: Batch<'_>) -> Result<Vec<A::Response>, StoreError> {
-        let apply = |(_, command): (Index, &Bytes)| {
-            let response = self.app.apply(Self::decode(command)?)?;
-            let sent = Self::response_bytes(&response).and_then(|bytes| codec::read(&bytes));
-            Ok(sent.map_err(|error| format!("a caller cannot read the response: {error}"))?)
-        };
-        batch.commands().map(apply).collect()
-    }
-
     fn commit(&mut self, must_sync: bool) -> Result<(), StoreError> {
-        self.notes
-            .commit(&Book::new(), must_sync, |note| self.app.commit(note))
+        self.notes.commit(&ControlState::new(), must_sync, |note| {
+            self.app.commit(note)
+        })
     }
 }
 
@@ -86,7 +78,12 @@ impl<A: Stored> StateMachine for Alone<A> {
     }
 
     fn try_apply_batch(&mut self, batch: Batch<'_>) -> Result<Vec<A::Response>, StoreError> {
-        self.apply_all(batch)
+        let apply = |(_, command): (Index, &Bytes)| {
+            let response = self.app.apply(Self::decode(command)?)?;
+            let sent = Self::response_bytes(&response).and_then(|bytes| codec::read(&bytes));
+            Ok(sent.map_err(|error| format!("a caller cannot read the response: {error}"))?)
+        };
+        batch.commands().map(apply).collect()
     }
 
     fn snapshot(&self) -> Bytes {
@@ -115,7 +112,7 @@ impl<A: Stored> DurableStateMachine for Alone<A> {
     }
 
     fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<A::Response>, StoreError> {
-        let responses = self.apply_all(batch)?;
+        let responses = self.try_apply_batch(batch)?;
         self.notes.applied = batch.last();
         self.commit(false)?;
         Ok(responses)

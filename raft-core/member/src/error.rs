@@ -61,6 +61,16 @@ impl fmt::Debug for Error {
 }
 
 impl Error {
+    /// The error of a call that gives up. `is_in_doubt` says that an attempt may have had an
+    /// effect.
+    pub(crate) const fn unfinished(is_in_doubt: bool, why: String) -> Self {
+        if is_in_doubt {
+            Self::Unknown(why)
+        } else {
+            Self::NotDone(why)
+        }
+    }
+
     pub(crate) fn of_start(error: StartError) -> Self {
         match error {
             StartError::Removed { .. } => Self::Removed,

@@ -66,9 +66,9 @@ impl Leader<'_> {
     async fn tick(&self, elapsed: Duration) {
         loop {
             self.local.link.env.sleep(elapsed).await;
-            let has_sessions = self
-                .local
-                .read_once(ReadLevel::Local, |replica, _| replica.book.has_sessions());
+            let has_sessions = self.local.read_once(ReadLevel::Local, |replica, _| {
+                replica.control.has_sessions()
+            });
             if has_sessions.await != Ok(false) {
                 self.commit(&Entry::Tick { elapsed }).await;
             }
@@ -80,7 +80,7 @@ impl Leader<'_> {
     async fn record_versions(&self, own: u32) {
         let reached = self
             .local
-            .read_once(ReadLevel::Local, |replica, _| replica.book.version());
+            .read_once(ReadLevel::Local, |replica, _| replica.control.version());
         let reached = reached.await.unwrap_or(0);
         let mut status = on_node!(&self.local.node, |node| node.subscribe());
         let mut recorded = Vec::new();

@@ -1,10 +1,11 @@
-//! Saves the [`Book`] of a state on disk in the state's own transactions.
+//! Saves the [`ControlState`] of a state on disk in the state's own transactions.
 //!
-//! Note 0 has the whole book. Each further note has the entries of one batch, without their
-//! commands, and with the outcomes of those that ran. A start applies them to the book again.
+//! Note 0 has the whole control state. Each further note has the entries of one batch, without
+//! their commands, and with the outcomes of those that ran. A start applies them to the control
+//! state again.
 //!
 //! ```text
-//! note   format u8 = 1, number, term, index (varints), then the book as MessagePack if the number is 0, or else items
+//! note   format u8 = 1, number, term, index (varints), then the control state as MessagePack if the number is 0, or else items
 //! item   length, entry without its command, length, outcome or nothing
 //! ```
 
@@ -13,7 +14,7 @@ use quorate_clocks::codec::{Reader, put_varint};
 use quorate_raft_node::{Index, Position, StoreError, Term};
 
 use crate::answer::Outcome;
-use crate::book::Book;
+use crate::control::ControlState;
 use crate::entry::Entry;
 use crate::{Note, codec};
 
@@ -23,7 +24,7 @@ const MIN_REPLACED_BYTES: usize = 16 << 10;
 
 /// Writes the notes of one state.
 #[derive(Default)]
-pub(crate) struct Notes {
+pub(crate) struct NoteLog {
     /// The last entry that the state contains.
     pub(crate) applied: Position,
     /// Ignores [`MIN_REPLACED_BYTES`], so that a short simulation replaces notes too.
@@ -36,22 +37,22 @@ pub(crate) struct Notes {
     items: Vec<u8>,
 }
 
-impl Notes {
-    pub(crate) fn read(saved: Vec<Vec<u8>>) -> Result<(Self, Book), StoreError> {
-        let (mut notes, mut book) = (Self::default(), Book::new());
+impl NoteLog {
+    pub(crate) fn read(saved: Vec<Vec<u8>>) -> Result<(Self, ControlState), StoreError> {
+        let (mut notes, mut control) = (Self::default(), ControlState::new());
         for bytes in saved {
             let count = notes.count;
-            notes.replay(&bytes.into(), &mut book).map_err(|error| {
+            notes.replay(&bytes.into(), &mut control).map_err(|error| {
                 format!(
                     "cannot read note {count}: {error}. `Stored::notes` must return all notes since the last one with the number 0, \
                      in order"
                 )
             })?;
         }
-        Ok((notes, book))
+        Ok((notes, control))
     }
 
-    fn replay(&mut self, note: &Bytes, book: &mut Book) -> Result<(), StoreError> {
+    fn replay(&mut self, note: &Bytes, control: &mut ControlState) -> Result<(), StoreError> {
         let mut reader = Reader::new(note);
         let format = reader.u8()?;
         if format != FORMAT {
@@ -69,7 +70,7 @@ impl Notes {
         };
         self.count_note(number, note.len());
         if number == 0 {
-            *book = codec::read(reader.rest())?;
+            *control = codec::read(reader.rest())?;
             return Ok(());
         }
         while !reader.rest().is_empty() {
@@ -79,7 +80,7 @@ impl Notes {
             };
             let (entry, outcome) = (part()?, part()?);
             let entry = Entry::decode(&entry).ok_or("an entry needs a newer quorate-raft")?;
-            book.apply(&entry, |_| Ok(Outcome(outcome)))?;
+            control.apply(&entry, |_| Ok(Outcome(outcome)))?;
         }
         Ok(())
     }
@@ -92,16 +93,16 @@ impl Notes {
         }
     }
 
-    /// Passes the next note to `commit`. The book must contain all entries up to
+    /// Passes the next note to `commit`. The control state must contain all entries up to
     /// [`applied`](Self::applied).
     pub(crate) fn commit(
         &mut self,
-        book: &Book,
+        control: &ControlState,
         must_sync: bool,
         commit: impl FnOnce(Note<'_>) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        // The book is written again only when the later notes have outgrown it, so an entry costs
-        // constant time on average.
+        // The control state is written again only when the later notes have outgrown it, so an
+        // entry costs constant time on average.
         let is_outgrown = self.later_bytes > self.first_bytes
             && (self.later_bytes > MIN_REPLACED_BYTES || self.replaces_early);
         let number = if is_outgrown { 0 } else { self.count };
@@ -111,7 +112,7 @@ impl Notes {
         }
         let items = std::mem::take(&mut self.items);
         if number == 0 {
-            bytes = codec::write_own(bytes, book);
+            bytes = codec::write_own(bytes, control);
         } else {
             bytes.extend(items);
         }

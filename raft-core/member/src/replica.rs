@@ -1,11 +1,11 @@
-//! The state machine that a node runs: the application, and the [`Book`] that decides which
+//! The state machine that a node runs: the application, and the [`ControlState`] that decides which
 //! commands reach it.
 //!
 //! It is not generic, so a user's crate does not compile the node again. A snapshot of a state in
 //! memory is:
 //!
 //! ```text
-//! format u8 = 1, the writer's App::VERSION u32, length u64, the book, the state; both as MessagePack
+//! format u8 = 1, the writer's App::VERSION u32, length u64, the control state, the state; both as MessagePack
 //! ```
 
 use std::any::Any;
@@ -21,10 +21,10 @@ use quorate_raft_node::{
 
 use crate::answer::{Answer, Outcome};
 use crate::app::Unknown;
-use crate::book::Book;
 use crate::changes::Subscribers;
+use crate::control::ControlState;
 use crate::entry::{Command, Entry};
-use crate::notes::Notes;
+use crate::notes::NoteLog;
 use crate::{Note, Stored, codec};
 
 const FORMAT: u8 = 1;
@@ -47,9 +47,9 @@ impl State {
 
 pub(crate) struct Replica {
     app: Box<dyn AnyApp>,
-    pub(crate) book: Book,
+    pub(crate) control: ControlState,
     /// Only used on disk.
-    pub(crate) notes: Notes,
+    pub(crate) notes: NoteLog,
     pub(crate) subscribers: Subscribers,
 }
 
@@ -58,18 +58,18 @@ impl Replica {
     pub(crate) fn first<A: Stored>(app: A) -> Self {
         Self {
             app: Box::new(app),
-            book: Book::new(),
-            notes: Notes::default(),
+            control: ControlState::new(),
+            notes: NoteLog::default(),
             subscribers: Subscribers::default(),
         }
     }
 
     pub(crate) fn open<A: Stored>(directory: &Path) -> Result<Self, StoreError> {
         let app = A::open(directory)?;
-        let (notes, book) = Notes::read(app.notes()?)?;
-        check_version(&book, A::VERSION)?;
+        let (notes, control) = NoteLog::read(app.notes()?)?;
+        check_version(&control, A::VERSION)?;
         Ok(Self {
-            book,
+            control,
             notes,
             ..Self::first(app)
         })
@@ -104,13 +104,13 @@ impl Replica {
             "it is from another program, or from a newer quorate-raft. Upgrade this member",
         )?;
         let mut ran = None;
-        let answer = self.book.apply(&entry, |command| {
+        let answer = self.control.apply(&entry, |command| {
             let outcome = self.app.apply(command)?;
             self.subscribers.publish(index, command, &outcome);
             ran = is_noted.then(|| outcome.clone());
             Ok(outcome)
         })?;
-        check_version(&self.book, self.app.version())?;
+        check_version(&self.control, self.app.version())?;
         if is_noted {
             let head = &bytes[..bytes.len() - entry.command_bytes()];
             self.notes.add(head, ran.as_ref());
@@ -120,16 +120,16 @@ impl Replica {
 
     fn commit(&mut self, must_sync: bool) -> Result<(), StoreError> {
         self.notes
-            .commit(&self.book, must_sync, |note| self.app.commit(note))
+            .commit(&self.control, must_sync, |note| self.app.commit(note))
     }
 
     /// Also returns where the state of the application begins.
     fn write_snapshot(&self) -> Result<(Bytes, usize), String> {
-        let book = codec::write_own(Vec::new(), &self.book);
+        let control = codec::write_own(Vec::new(), &self.control);
         let mut out = vec![FORMAT];
         out.extend(self.app.version().to_le_bytes());
-        out.extend((book.len() as u64).to_le_bytes());
-        out.extend(book);
+        out.extend((control.len() as u64).to_le_bytes());
+        out.extend(control);
         let state_at = out.len();
         self.app.write(&mut out)?;
         Ok((out.into(), state_at))
@@ -141,8 +141,8 @@ impl Replica {
             Err("it is from another program, or from a newer quorate-raft")?;
         }
         let (written_by, length) = (reader.u32()?, reader.u64()?);
-        let book = codec::read(reader.bytes(length)?)?;
-        check_version(&book, self.app.version())?;
+        let control = codec::read(reader.bytes(length)?)?;
+        check_version(&control, self.app.version())?;
         // No command of a newer version has run, so the fields that such a version has added still
         // have their defaults.
         let unknown = if written_by > self.app.version() {
@@ -153,18 +153,18 @@ impl Replica {
         self.app.read(reader.rest(), unknown).map_err(|error| {
             format!("{error}. The type of the state has changed: see the section Upgrades of `App`")
         })?;
-        self.book = book;
+        self.control = control;
         // The subscribers have missed the commands in the snapshot.
         self.subscribers = Subscribers::default();
         Ok(())
     }
 }
 
-fn check_version(book: &Book, own: u32) -> Result<(), StoreError> {
-    if book.version() > own.max(1) {
+fn check_version(control: &ControlState, own: u32) -> Result<(), StoreError> {
+    if control.version() > own.max(1) {
         Err(format!(
             "the cluster has reached version {}, but this program has `App::VERSION` {own}. Upgrade this member",
-            book.version()
+            control.version()
         ))?;
     }
     Ok(())

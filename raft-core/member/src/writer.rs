@@ -1,9 +1,9 @@
 //! Retries a write until it has run once. A [`Member`](crate::Member) and a
 //! [`Client`](crate::Client) differ only in their [`Route`].
 //!
-//! All attempts of a write have the same [`Ticket`], so the [`Book`](crate::book) runs only the
-//! first one that arrives. A write gets another ticket only when no attempt with the old one can
-//! still run.
+//! All attempts of a write have the same [`Ticket`], so the [`ControlState`](crate::control) runs
+//! only the first one that arrives. A write gets another ticket only when no attempt with the old
+//! one can still run.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -15,8 +15,8 @@ use quorate_raft_node::NodeId;
 use serde::de::DeserializeOwned;
 
 use crate::answer::{Answer, Failure, Outcome};
-use crate::book::{MAX_WRITERS, WINDOW};
 use crate::calls::Link;
+use crate::control::{MAX_WRITERS, WINDOW};
 use crate::entry::{Command, Entry, Session, Ticket};
 use crate::{Error, codec, lock};
 
@@ -104,11 +104,7 @@ impl<'a> Retries<'a> {
 
     fn given_up(&self, why: String) -> Error {
         let why = format!("gave up after {:?}; last, {why}", self.link.timeout);
-        if self.is_in_doubt {
-            Error::Unknown(why)
-        } else {
-            Error::NotDone(why)
-        }
+        Error::unfinished(self.is_in_doubt, why)
     }
 }
 
@@ -175,7 +171,7 @@ impl Writer {
         }
     }
 
-    /// Sends a command under one sequence number until the book has settled it.
+    /// Sends a command under one sequence number until the control state has settled it.
     async fn settle(
         &self,
         route: &impl Route,

@@ -6,12 +6,12 @@ use tokio::task::JoinSet;
 
 use crate::common::{Cluster, commands};
 
-/// B-60: if a snapshot becomes due while another is being saved, the node takes it afterwards,
+/// If a snapshot becomes due while another is being saved, the node takes it afterwards,
 /// without another proposal.
 ///
 /// Source: openraft d0e245a2 (#1829).
 #[tokio::test]
-async fn b_60_a_snapshot_that_becomes_due_during_another_is_taken_afterwards() {
+async fn a_snapshot_that_becomes_due_during_another_is_taken_afterwards() {
     let every = 10;
     let cluster = Cluster::start_with(1, |options| {
         options.snapshot_every = 10;

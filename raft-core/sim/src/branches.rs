@@ -3,7 +3,8 @@
 use quorate_raft_core::{Raft, Role};
 use quorate_sim::{Failure, explore};
 
-use crate::simulation::{Simulation, leader};
+use crate::cluster::leader;
+use crate::simulation::Simulation;
 use crate::{Outcome, Plan, run};
 
 /// Runs a plan, then `more` runs that continue from earlier moments in other ways. It prefers

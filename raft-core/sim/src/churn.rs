@@ -8,30 +8,13 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{Membership, Raft};
 use quorate_sim::{Knob, World};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Replacement, leader};
 use crate::identities::lose_disk;
-use crate::simulation::leader;
 
 const CHURN: Knob = Knob::named("churn");
 
 /// The average number of turns between two steps of a replacement.
 const PAUSE: u64 = 8;
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Replacement {
-    pub(crate) old: NodeId,
-    /// Equal to `old` if the node comes back.
-    new: NodeId,
-    /// Whether the old node has lost its disk, and no operator has given it another role yet.
-    pub(crate) has_lost_disk: bool,
-}
-
-impl Replacement {
-    /// Whether the others may reject this node: it has lost its disk, or an operator removes it.
-    pub(crate) fn may_reject(&self, id: NodeId) -> bool {
-        self.old == id && (self.has_lost_disk || self.new != id)
-    }
-}
 
 /// Sometimes takes the next step of the replacement, or begins a new one.
 pub(crate) fn replace(world: &mut World<Cluster>, turn: u64) {

@@ -8,11 +8,10 @@ use quorate_raft_core::{
     Cause, Config, Conflict, Entries, Event, Fate, Index, Membership, Message, Payload, Persist,
     Position, ProposeTicket, Raft, ReadTicket, Rejection, Role, Snapshot,
 };
-use quorate_sim::{Codec, Damage, Life, Process};
+use quorate_sim::{Codec, Damage, Life, Process, World};
 use quorate_transport::{Expected, FRAME_HEADER_BYTES, Hello, LaneGroup, Wire};
 
 use crate::by_node::ByNode;
-use crate::churn::Replacement;
 use crate::disk::Disk;
 use crate::identities::Identities;
 use crate::record::{Record, Seen, Ticket};
@@ -253,6 +252,32 @@ impl Cluster {
             data: Bytes::copy_from_slice(&application.state),
         };
         machine.compact(disk.compact(snapshot, self.keep_entries));
+    }
+}
+
+/// The leader with the highest term.
+pub(crate) fn leader(world: &World<Cluster>) -> Option<NodeId> {
+    world
+        .machines()
+        .filter(|(_, raft)| raft.role() == Role::Leader)
+        .max_by_key(|(_, raft)| raft.term())
+        .map(|(id, _)| id)
+}
+
+/// A replacement of one node by another. See [`churn`](crate::churn).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Replacement {
+    pub(crate) old: NodeId,
+    /// Equal to `old` if the node comes back.
+    pub(crate) new: NodeId,
+    /// Whether the old node has lost its disk, and no operator has given it another role yet.
+    pub(crate) has_lost_disk: bool,
+}
+
+impl Replacement {
+    /// Whether the others may reject this node: it has lost its disk, or an operator removes it.
+    pub(crate) fn may_reject(&self, id: NodeId) -> bool {
+        self.old == id && (self.has_lost_disk || self.new != id)
     }
 }
 

@@ -7,8 +7,7 @@ use quorate_raft_core::{DiskId, DiskRecord, DiskState, Identity, Raft};
 use quorate_sim::{Knob, Life, World};
 
 use crate::by_node::ByNode;
-use crate::churn::Replacement;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Replacement};
 use crate::disk::Disk;
 use crate::record::Seen;
 
@@ -126,12 +125,10 @@ pub(crate) fn supervise(world: &mut World<Cluster>, turn: u64) {
     let rejected = identities.map(|identities| core::mem::take(&mut identities.rejected));
     for (id, has_reason) in rejected.into_iter().flatten() {
         world.crash(id);
-        if has_reason {
-            continue;
+        if !has_reason {
+            // The node was added again, and an outdated leader has named its earlier disk.
+            world.restart(id);
         }
-        // It was added again, and a leader that does not know its successor has named the disk that
-        // it had before.
-        world.restart(id);
     }
     let replacement = world.process().replacement;
     if let Some(Replacement { old, .. }) = replacement.filter(|it| it.has_lost_disk)

@@ -9,9 +9,9 @@ use quorate_sim::{Knob, World};
 
 use crate::Plant;
 use crate::client::Client;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, leader};
+use crate::plan::may_lose_disks;
 use crate::record::{Seen, Ticket};
-use crate::simulation::{leader, may_lose_disks};
 
 const OPERATOR: Knob = Knob::named("operator");
 

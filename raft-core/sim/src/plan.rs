@@ -6,7 +6,6 @@ use core::time::Duration;
 use quorate_sim::{Fault, Faults, Stats};
 
 use crate::Plant;
-use crate::simulation::may_lose_disks;
 
 /// The faults that a quarter of the seeds have together.
 const EVERYTHING: [Fault; 9] = [
@@ -218,4 +217,10 @@ impl fmt::Display for Outcome {
             .filter(|(_, count)| *count > 0)
             .try_for_each(|(name, count)| write!(f, ", {name} {count}"))
     }
+}
+
+/// Whether disks may lose durable data. Then no entry may depend on one disk.
+pub(crate) fn may_lose_disks(faults: &Faults) -> bool {
+    let lost = [Fault::BitRot, Fault::MisdirectedWrites, Fault::Amnesia];
+    lost.iter().any(|fault| faults.has(*fault))
 }

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use quorate_sim::{Failure, greatest, least};
 
-use crate::simulation::may_lose_disks;
+use crate::plan::may_lose_disks;
 use crate::{Outcome, Plan, run_along};
 
 /// The maximum number of rounds. With fewer nodes, for example, the failure may need fewer faults.

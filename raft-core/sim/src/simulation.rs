@@ -6,14 +6,15 @@ use std::panic::{self, AssertUnwindSafe};
 
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Config, Index, Raft, Role};
-use quorate_sim::{Draws, Failure, Fault, Faults, Knob, Ladder, World};
+use quorate_raft_core::{Config, Index, Raft};
+use quorate_sim::{Draws, Failure, Fault, Knob, Ladder, World};
 
 use crate::client::{self, CLIENT, Client};
-use crate::cluster::{Cluster, tighten};
-use crate::hunter::Hunter;
+use crate::cluster::{Cluster, leader, tighten};
 use crate::identities::Identities;
 use crate::invariants::{INVARIANTS, Invariants};
+use crate::leader_faults::LeaderFaults;
+use crate::plan::may_lose_disks;
 use crate::{Outcome, Plan, churn, identities, operator};
 
 const SETTING: Knob = Knob::named("setting");
@@ -41,7 +42,7 @@ pub(crate) struct Simulation {
     /// Founders that have not started yet, and when they do.
     late: Vec<(Instant, NodeId)>,
     invariants: Invariants,
-    hunter: Hunter,
+    leader_faults: LeaderFaults,
     turns: u64,
     /// All current nodes. A field, to reuse its memory in each turn.
     ids: Vec<NodeId>,
@@ -98,7 +99,7 @@ impl Simulation {
             is_churned: plan.faults.has(Fault::Churn),
             late,
             invariants: Invariants::new(is_wanted),
-            hunter: Hunter::new(plan),
+            leader_faults: LeaderFaults::new(plan),
             turns: 0,
             ids: Vec::new(),
         }
@@ -153,7 +154,7 @@ impl Simulation {
     pub(crate) fn begin_turn(&mut self) -> Instant {
         self.turns += 1;
         self.start_late_founders(self.world.now());
-        self.hunter.act(&mut self.world, self.turns);
+        self.leader_faults.act(&mut self.world, self.turns);
         let wait = self.world.draws().below(CLIENT, 0, 0, self.turns, 40);
         self.world.now() + Duration::from_millis(wait)
     }
@@ -374,14 +375,6 @@ impl Probe {
     }
 }
 
-pub(crate) fn leader(world: &World<Cluster>) -> Option<NodeId> {
-    world
-        .machines()
-        .filter(|(_, raft)| raft.role() == Role::Leader)
-        .max_by_key(|(_, raft)| raft.term())
-        .map(|(id, _)| id)
-}
-
 /// When all current requests must have an answer. Members give up by their own clocks. A clock that
 /// was set back first has to reach its old time again.
 fn end_of_waits(world: &World<Cluster>) -> Instant {
@@ -443,10 +436,4 @@ fn add_witness(seed: u64, config: &mut Config) {
     {
         config.founders = witnessed;
     }
-}
-
-/// Whether disks may lose durable data. Then no entry may depend on one disk.
-pub(crate) fn may_lose_disks(faults: &Faults) -> bool {
-    let lost = [Fault::BitRot, Fault::MisdirectedWrites, Fault::Amnesia];
-    lost.iter().any(|fault| faults.has(*fault))
 }

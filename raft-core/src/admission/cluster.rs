@@ -3,7 +3,7 @@
 
 use quorate_clocks::NodeId;
 
-use super::peers::{Peer, Standing};
+use super::peers::{Peer, Trust};
 use crate::membership::Lineage;
 use crate::message::Credentials;
 use crate::{Cause, ClusterId, Conflict, DiskId, DiskState, Index, Introduction, Raft, Role};
@@ -20,7 +20,7 @@ fn rank(lineage: Option<Lineage>) -> u64 {
 impl Raft {
     /// The id that this member has adopted.
     pub(crate) fn adopted(&self) -> Option<Lineage> {
-        self.acquaintance.as_ref()?.record.lineage
+        self.admission.as_ref()?.record.lineage
     }
 
     /// The cluster to which this member belongs. A recovery counts as soon as it is in the log, so
@@ -44,7 +44,7 @@ impl Raft {
 
     /// The first id for the cluster, if it has none and all members are ready for it (rule 6).
     pub(super) fn first_id(&self) -> Option<Lineage> {
-        let own = self.acquaintance.as_ref()?;
+        let own = self.admission.as_ref()?;
         let is_ready = |id: &NodeId| own.peers.get(*id).is_some_and(Peer::is_ready_for_id);
         // The same leader draws the same id again. So a member that it has admitted with an id that
         // was lost can still join.
@@ -72,7 +72,7 @@ impl Raft {
     /// Adopts the id of the newest committed membership (rule 7). A member that has joined also
     /// commits the ids of before.
     pub(super) fn adopt_committed(&mut self) {
-        let state = self.acquaintance.as_ref().map(|own| own.record.state);
+        let state = self.admission.as_ref().map(|own| own.record.state);
         let committed = self.log.members().at(self.commit);
         let lineage = committed.and_then(|members| members.records().lineage);
         if matches!(state, Some(DiskState::Admitted { .. })) && rank(lineage) > rank(self.adopted())
@@ -133,7 +133,7 @@ impl Raft {
             let recorded = members.contact(peer.id).and_then(|contact| contact.disk);
             Some(peer.id) == except || recorded.is_some() && recorded == peer.disk
         };
-        if let Some(own) = self.acquaintance.as_mut() {
+        if let Some(own) = self.admission.as_mut() {
             own.peers.forget_others(stays, self.now);
         }
     }
@@ -145,7 +145,7 @@ impl Raft {
         said: &Introduction,
         credentials: Option<&Credentials>,
     ) -> Option<Conflict> {
-        let own = self.acquaintance.as_ref()?;
+        let own = self.admission.as_ref()?;
         let Some(credentials) = credentials else {
             return self.too_old(peer);
         };
@@ -188,7 +188,7 @@ impl Raft {
     /// Stops voting for a while, because `peer` has recovered the cluster without this member (rule
     /// 11).
     pub(super) fn give_way_to(&mut self, peer: NodeId) {
-        if let Some(own) = self.acquaintance.as_mut() {
+        if let Some(own) = self.admission.as_mut() {
             let until = self.now + self.config.election_timeout * SUPERSEDED_FOR;
             own.superseded = Some((peer, until));
         }
@@ -199,13 +199,13 @@ impl Raft {
 
     /// The node that has recovered the cluster without this member, while they are in contact.
     pub(crate) fn superseded_by(&self) -> Option<NodeId> {
-        Some(self.acquaintance.as_ref()?.superseded?.0)
+        Some(self.admission.as_ref()?.superseded?.0)
     }
 }
 
 impl Peer {
     /// Whether this node can read the id of the cluster, and its disk is final.
     pub(super) fn is_ready_for_id(&self) -> bool {
-        self.standing == Standing::Met && self.answer.is_some() && self.admitted_since.is_some()
+        self.trust == Trust::Met && self.answer.is_some() && self.admitted_since.is_some()
     }
 }

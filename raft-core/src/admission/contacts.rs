@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, NodeId};
 
-use super::Acquaintance;
-use super::peers::{Peer, Standing};
+use super::AdmissionState;
+use super::peers::{Peer, Trust};
 use crate::membership::Records;
 use crate::{Contact, DiskId, Index, Membership, Payload, Raft, Role};
 
@@ -37,7 +37,7 @@ impl Raft {
     /// Like [`with_records`](Self::with_records), for members that are forced: those of before need
     /// not understand it.
     pub(crate) fn with_forced_records(&self, membership: &Membership) -> Membership {
-        if self.acquaintance.is_some() {
+        if self.admission.is_some() {
             self.recorded(membership, &Addresses::new())
         } else {
             membership.clone()
@@ -46,13 +46,13 @@ impl Raft {
 
     /// The members of a recovery, with the disks on which they have answered, and a new id.
     pub(super) fn with_recovered_records(&mut self, membership: &Membership) -> Option<Membership> {
-        let lineage = self.next_id(self.acquaintance.as_ref()?.record.disk);
+        let lineage = self.next_id(self.admission.as_ref()?.record.disk);
         let mut records = self
             .recorded(membership, &Addresses::new())
             .records()
             .clone();
         records.lineage = Some(lineage);
-        let peers = &self.acquaintance.as_ref()?.peers;
+        let peers = &self.admission.as_ref()?.peers;
         for (id, contact) in &mut records.contacts {
             contact.disk = peers.get(*id).and_then(|peer| peer.disk).or(contact.disk);
         }
@@ -83,20 +83,20 @@ impl Raft {
 
     /// Whether all members know records, which older versions cannot read.
     fn may_record(&self, next: &Membership, addresses: &Addresses) -> bool {
-        let has_something = self.acquaintance.is_some() || !addresses.is_empty();
+        let has_something = self.admission.is_some() || !addresses.is_empty();
         has_something && self.hinders_records(next).is_none()
     }
 
     /// The member that keeps the leader from recording addresses.
     pub(crate) fn hinders_records(&self, next: &Membership) -> Option<NodeId> {
         let own = self
-            .acquaintance
+            .admission
             .as_ref()
             .filter(|_| self.membership().records().is_empty())?;
         let is_old = |id: &NodeId| {
             own.peers
                 .get(*id)
-                .is_some_and(|peer| peer.standing == Standing::Old)
+                .is_some_and(|peer| peer.trust == Trust::Old)
         };
         self.unmet_member()
             .or_else(|| next.members().iter().copied().find(is_old))
@@ -104,7 +104,7 @@ impl Raft {
 
     /// A member that has never introduced itself to this one. It may be too old to read records.
     fn unmet_member(&self) -> Option<NodeId> {
-        let own = self.acquaintance.as_ref()?;
+        let own = self.admission.as_ref()?;
         let is_unmet = |id: &NodeId| {
             *id != self.config.id && !own.record.others.contains_key(id) && !own.peers.trusts(*id)
         };
@@ -115,7 +115,7 @@ impl Raft {
     /// The member that must introduce itself before a removed founder is added again. Without a
     /// record of its return, the leader would wait for the other founders to admit it.
     pub(crate) fn needed_to_add_again(&self, founder: NodeId) -> Option<NodeId> {
-        let own = self.acquaintance.as_ref()?;
+        let own = self.admission.as_ref()?;
         let current = self.membership();
         let is_back = own.record.founders.contains(founder) && !current.contains(founder);
         let unmet = self.unmet_member();
@@ -124,7 +124,7 @@ impl Raft {
 
     /// Whether a node has been a member since the founding.
     pub(super) fn is_founder(&self, id: NodeId) -> bool {
-        let own = self.acquaintance.as_ref();
+        let own = self.admission.as_ref();
         let has_joined = self
             .membership()
             .contact(id)
@@ -138,12 +138,12 @@ impl Raft {
         mut contact: Contact,
         set: Option<&(String, String)>,
     ) -> Contact {
-        if let Some(own) = self.acquaintance.as_ref() {
+        if let Some(own) = self.admission.as_ref() {
             if id == self.config.id {
                 set_addresses(&mut contact, &own.address, &own.client_address);
                 contact.disk = Some(own.record.disk);
             } else if let Some(peer) = own.peers.get(id)
-                && peer.standing == Standing::Met
+                && peer.trust == Trust::Met
             {
                 set_addresses(&mut contact, &peer.address, &peer.client_address);
                 contact.disk = contact.disk.or_else(|| self.disk_to_record(peer));
@@ -159,16 +159,16 @@ impl Raft {
     fn is_left_behind(&self, peer: &Peer) -> bool {
         let stays = |id: NodeId| self.membership().contains(id) && self.is_founder(id);
         let all_stay =
-            |own: &Acquaintance| own.record.founders.members().iter().all(|id| stays(*id));
-        let waits = peer.standing == Standing::Met && peer.admitted_since.is_none();
-        waits && stays(peer.id) && !self.acquaintance.as_ref().is_some_and(all_stay)
+            |own: &AdmissionState| own.record.founders.members().iter().all(|id| stays(*id));
+        let waits = peer.trust == Trust::Met && peer.admitted_since.is_none();
+        waits && stays(peer.id) && !self.admission.as_ref().is_some_and(all_stay)
     }
 
     /// The disk to record for a member that has none in the membership yet.
     ///
     /// None for a node that is being added: it may not have started on its new disk yet.
     fn disk_to_record(&self, peer: &Peer) -> Option<DiskId> {
-        let own = self.acquaintance.as_ref()?;
+        let own = self.admission.as_ref()?;
         let first = own.record.others.get(&peer.id).copied();
         // While the founders can admit it, the first disk of a founder counts only once it is
         // admitted.
@@ -182,21 +182,15 @@ impl Raft {
     /// that was left behind.
     #[inline(never)]
     pub(crate) fn record_news(&mut self) {
-        let has_news = self.acquaintance.as_ref().is_some_and(|own| own.has_news);
+        let has_news = self.admission.as_ref().is_some_and(|own| own.has_news);
         if !has_news || self.role != Role::Leader || self.may_change().is_err() {
             return;
         }
         let current = self.membership();
-        let peers = || {
-            self.acquaintance
-                .as_ref()
-                .into_iter()
-                .flat_map(|own| own.peers.iter())
-        };
         let first_id = self.first_id();
         let records = !current.records().is_empty()
             || first_id.is_some()
-            || peers().any(|peer| self.is_left_behind(peer));
+            || self.admission.peers().any(|peer| self.is_left_behind(peer));
         if records && !current.is_joint() {
             let mut records = self
                 .with_records(current, &Addresses::new())
@@ -207,7 +201,7 @@ impl Raft {
                 self.append_own(Payload::Membership(current.with_records(records)));
             }
         }
-        if let Some(own) = self.acquaintance.as_mut() {
+        if let Some(own) = self.admission.as_mut() {
             own.has_news = false;
         }
     }
@@ -218,7 +212,7 @@ impl Raft {
     pub(crate) fn notice_committed(&mut self, before: Index) {
         self.adopt_committed();
         let (commit, members) = (self.commit, self.log.members());
-        let (Some(own), Some(committed)) = (self.acquaintance.as_mut(), members.at(commit)) else {
+        let (Some(own), Some(committed)) = (self.admission.as_mut(), members.at(commit)) else {
             return;
         };
         own.spared_until = if committed.contains(self.config.id) {
@@ -246,7 +240,7 @@ impl Raft {
     /// Handles a new membership in the log.
     #[inline(never)]
     pub(crate) fn notice_membership(&mut self) {
-        let Some(own) = self.acquaintance.as_mut() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
         own.has_news = true;
@@ -259,7 +253,7 @@ impl Raft {
     /// Lets members introduce themselves again if they did so before they were members. Their disks
     /// were not remembered then (rule 2).
     fn meet_again(&mut self) {
-        let Some(own) = self.acquaintance.as_ref() else {
+        let Some(own) = self.admission.as_ref() else {
             return;
         };
         let is_recorded = |id| {
@@ -269,13 +263,13 @@ impl Raft {
         let is_met = |id| {
             own.peers
                 .get(id)
-                .is_some_and(|peer| peer.standing == Standing::Met)
+                .is_some_and(|peer| peer.trust == Trust::Met)
         };
         let others = self.others.iter().copied();
         let unknown: Vec<NodeId> = others
             .filter(|&id| is_met(id) && !is_recorded(id))
             .collect();
-        if let Some(own) = self.acquaintance.as_mut() {
+        if let Some(own) = self.admission.as_mut() {
             unknown
                 .iter()
                 .for_each(|id| own.peers.forget(*id, self.now));
@@ -284,9 +278,9 @@ impl Raft {
 
     /// Prepares a new leader for admitting members.
     pub(crate) fn begin_admitting(&mut self) {
-        if let Some(own) = self.acquaintance.as_mut() {
+        if let Some(own) = self.admission.as_mut() {
             own.has_news = true;
-            own.hearings.clear();
+            own.verdicts.clear();
         }
         self.forget_unrecorded_disks();
     }
@@ -294,7 +288,7 @@ impl Raft {
     /// Forgets, as a new leader, the disks on which later members ran before they were removed and
     /// added again. The membership may not record the new disks yet.
     fn forget_unrecorded_disks(&mut self) {
-        let Some(own) = self.acquaintance.as_ref() else {
+        let Some(own) = self.admission.as_ref() else {
             return;
         };
         let is_outdated = |id: &NodeId| {

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Lane, Transmit};
 
-use super::peers::{Link, Peer, Standing};
+use super::peers::{Link, Peer, Trust};
 use crate::message::Credentials;
 use crate::{
     Admission, Conflict, DiskId, DiskState, Greeting, Index, Introduction, Message, ProposeReply,
@@ -30,10 +30,10 @@ impl Raft {
     pub(crate) fn poll_trusted(&mut self) -> Option<Transmit<Message>> {
         loop {
             let transmit = self.poll_any()?;
-            if self.acquaintance.surely_reaches(transmit.to) {
+            if self.admission.surely_reaches(transmit.to) {
                 return Some(transmit);
             }
-            self.acquaintance.summarize(&self.others);
+            self.admission.summarize(&self.others);
             if self.reaches(transmit.to) || self.is_exempt(&transmit) {
                 return Some(transmit);
             }
@@ -70,7 +70,7 @@ impl Raft {
     #[cold]
     fn is_exempt(&self, Transmit { to, message, .. }: &Transmit<Message>) -> bool {
         let is_reached = self
-            .acquaintance
+            .admission
             .as_ref()
             .is_some_and(|own| own.peers.reaches(*to));
         matches!(message, Message::Greeting(_)) || is_reached && message.needs_no_trust()
@@ -80,15 +80,15 @@ impl Raft {
     /// one of its own.
     #[doc(hidden)]
     pub fn reaches(&self, peer: NodeId) -> bool {
-        let own = self.acquaintance.as_ref();
-        self.acquaintance.surely_reaches(peer)
+        let own = self.admission.as_ref();
+        self.admission.surely_reaches(peer)
             || own.is_none_or(|own| own.is_admitted() && own.peers.reaches(peer))
     }
 
     /// Whether this member handles messages from `peer` at the moment. A driver asks before it
     /// handles a [`Message::Transfer`].
     pub fn trusts(&self, peer: NodeId) -> bool {
-        let own = self.acquaintance.as_ref();
+        let own = self.admission.as_ref();
         let is_trusted = own.is_none_or(|own| own.is_admitted() && own.peers.trusts(peer));
         peer != self.config.id && !self.is_halted() && is_trusted
     }
@@ -96,8 +96,8 @@ impl Raft {
     /// Whether a message of Raft counts. A node that has not introduced itself is asked to do so.
     #[inline(never)]
     pub(crate) fn check_trust(&mut self, from: NodeId) -> bool {
-        self.acquaintance.summarize(&self.others);
-        let Some(own) = self.acquaintance.as_ref() else {
+        self.admission.summarize(&self.others);
+        let Some(own) = self.admission.as_ref() else {
             return true;
         };
         if own.peers.trusts(from) {
@@ -105,7 +105,7 @@ impl Raft {
             // another disk.
             return own.is_admitted();
         }
-        if let Some(own) = self.acquaintance.as_mut() {
+        if let Some(own) = self.admission.as_mut() {
             own.peers.add(from, self.now);
         }
         false
@@ -117,7 +117,7 @@ impl Raft {
         let now = self.now;
         let is_lost = self.role != Role::Leader && self.leader.is_none();
         let wants_id = self.role == Role::Leader && self.lacks_id();
-        let Some(own) = self.acquaintance.as_mut() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
         own.superseded.take_if(|(_, until)| *until <= now);
@@ -157,7 +157,7 @@ impl Raft {
     #[inline(never)]
     pub(crate) fn ask_due(&self) -> Option<Instant> {
         let own = self
-            .acquaintance
+            .admission
             .as_ref()
             .filter(|own| own.rejected.is_none())?;
         let is_lost = self.role != Role::Leader && self.leader.is_none();
@@ -169,7 +169,7 @@ impl Raft {
 
     /// Introduces this member, once what it says is durable (rule 2).
     pub(super) fn introduce(&mut self, to: NodeId, purpose: Purpose) {
-        let Some(own) = self.acquaintance.as_mut() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
         if own.durable < own.newest {
@@ -178,7 +178,7 @@ impl Raft {
         }
         own.peers.note_asked(to);
         let (decision, your_disk, decided_at) = self.decision_for(to);
-        let Some(own) = self.acquaintance.as_ref() else {
+        let Some(own) = self.admission.as_ref() else {
             return;
         };
         // A new leader may not know yet that the receiver was removed, and comes back on a new
@@ -232,20 +232,20 @@ impl Raft {
     /// word of any cluster.
     pub(super) fn decision_for(&self, id: NodeId) -> (Admission, Option<DiskId>, Index) {
         let nothing = (Admission::Undecided, None, Index::ZERO);
-        let peer = self.acquaintance.as_ref().and_then(|own| own.peers.get(id));
+        let peer = self.admission.as_ref().and_then(|own| own.peers.get(id));
         let Some(peer) = peer.filter(|peer| peer.link != Link::Unknown) else {
             return nothing;
         };
-        match (&peer.standing, self.decide(id)) {
-            (Standing::Met, decision) => decision,
-            (Standing::InConflict(Conflict::OtherDisk { .. }), decision)
+        match (&peer.trust, self.decide(id)) {
+            (Trust::Met, decision) => decision,
+            (Trust::InConflict(Conflict::OtherDisk { .. }), decision)
                 if peer.admitted_since.is_none() || peer.answer.is_some() =>
             {
                 decision
             }
             // It may have been removed before the cluster had an id. Then it knows this disk.
             (
-                Standing::InConflict(Conflict::OtherCluster { theirs: None, .. }),
+                Trust::InConflict(Conflict::OtherCluster { theirs: None, .. }),
                 (Admission::Removed, _, at),
             ) => (Admission::Removed, None, at),
             _ => nothing,
@@ -260,7 +260,7 @@ impl Raft {
         // taken part.
         let is_pair = self.leader.is_none() && newest.is_pair(self.config.id, id);
         let leads = self.role == Role::Leader && self.commit >= self.term_start || is_pair;
-        let own = self.acquaintance.as_ref();
+        let own = self.admission.as_ref();
         let said = own.and_then(|own| own.peers.get(id)?.disk);
         // Founders confirm each other's disks. A later member does not know the disks of before,
         // and the disk of a later member is confirmed by the leader only (rule 4).
@@ -315,7 +315,7 @@ impl Raft {
         {
             return (Some(disk), *index);
         }
-        let own = self.acquaintance.as_ref();
+        let own = self.admission.as_ref();
         let heard = own.and_then(|own| own.record.others.get(&id).copied());
         (heard, Index::ZERO)
     }
@@ -324,7 +324,7 @@ impl Raft {
     /// The old disk may have acknowledged entries that this log lacks, so the vote of the new one
     /// does not count.
     pub(crate) fn knows_other_disk(&self, id: NodeId) -> bool {
-        let Some(own) = self.acquaintance.as_ref() else {
+        let Some(own) = self.admission.as_ref() else {
             return false;
         };
         let mut known = own.record.others.get(&id).copied();
@@ -340,7 +340,7 @@ impl Raft {
     }
 
     fn address_of(&self, id: NodeId) -> String {
-        let own = self.acquaintance.as_ref();
+        let own = self.admission.as_ref();
         let met = own.and_then(|own| own.peers.get(id));
         let met = met
             .map(|peer| &peer.address)

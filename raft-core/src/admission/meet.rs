@@ -5,7 +5,7 @@ use alloc::string::String;
 use quorate_clocks::{Instant, NodeId};
 
 use super::introduce::Purpose;
-use super::peers::{Link, Standing};
+use super::peers::{Link, Trust};
 use crate::membership::Records;
 use crate::message::Credentials;
 use crate::{
@@ -25,11 +25,11 @@ impl Raft {
         if let Some(credentials) = credentials {
             self.adopt_missed(from, said.disk, credentials);
         }
-        let standing = self.judge(from, said, credentials);
-        let is_stranger = self.is_stranger(said, credentials, &standing);
+        let trust = self.judge(from, said, credentials);
+        let is_stranger = self.is_stranger(said, credentials, &trust);
         let is_member = self.membership().contains(from);
         let now = self.now;
-        let peer = self.acquaintance.as_mut().and_then(|own| {
+        let peer = self.admission.as_mut().and_then(|own| {
             own.peers.add(from, now);
             own.peers.get_mut(from)
         });
@@ -41,7 +41,7 @@ impl Raft {
         let answers = credentials.is_some_and(|theirs| theirs.answer == peer.question);
         // A stranger can have the id of a member, and must not take its place. But its answer shows
         // that it has the member's address.
-        if let Standing::InConflict(conflict) = &standing
+        if let Trust::InConflict(conflict) = &trust
             && is_stranger
             && peer.is_trusted()
             && peer.disk != Some(said.disk)
@@ -53,8 +53,8 @@ impl Raft {
             return;
         }
         let was_reached = peer.is_reached();
-        let is_trusted = standing == Standing::Met;
-        if let Standing::InConflict(conflict) = &standing {
+        let is_trusted = trust == Trust::Met;
+        if let Trust::InConflict(conflict) = &trust {
             self.report_conflict(from, conflict.clone());
         } else {
             self.remember_disk(from, said.disk);
@@ -62,10 +62,10 @@ impl Raft {
         if !is_stranger || !is_member {
             self.learn_address(from, &said.address);
         }
-        let Some(own) = self.acquaintance.as_mut() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
-        let was_met = own.peers.meet(from, said, credentials, standing);
+        let was_met = own.peers.meet(from, said, credentials, trust);
         let is_reached = own.peers.reaches(from);
         own.has_news = true;
         self.hear_verdict(from, said, credentials, answers);
@@ -95,45 +95,40 @@ impl Raft {
         &self,
         said: &Introduction,
         credentials: Option<&Credentials>,
-        standing: &Standing,
+        trust: &Trust,
     ) -> bool {
         let theirs = credentials.and_then(Credentials::claim);
         let has_our_id = theirs.is_some() && theirs == self.claim();
-        *standing != Standing::Met && said.admitted_since.is_some() && !has_our_id
+        *trust != Trust::Met && said.admitted_since.is_some() && !has_our_id
     }
 
     /// Whether a node belongs to this cluster, and runs on the disk on which it took part.
-    fn judge(
-        &self,
-        peer: NodeId,
-        said: &Introduction,
-        credentials: Option<&Credentials>,
-    ) -> Standing {
-        let founders = self.acquaintance.as_ref().map(|own| &own.record.founders);
+    fn judge(&self, peer: NodeId, said: &Introduction, credentials: Option<&Credentials>) -> Trust {
+        let founders = self.admission.as_ref().map(|own| &own.record.founders);
         if let Some(ours) = founders
             && !ours.members().is_empty()
             && !said.founders.members().is_empty()
             && *ours != said.founders
         {
-            return Standing::InConflict(Conflict::OtherFounders {
+            return Trust::InConflict(Conflict::OtherFounders {
                 peer,
                 ours: ours.clone(),
                 theirs: said.founders.clone(),
             });
         }
         if let Some(conflict) = self.other_cluster(peer, said, credentials) {
-            return Standing::InConflict(conflict);
+            return Trust::InConflict(conflict);
         }
         let (known, at) = self.known_disk(peer);
         match known {
             Some(known) if known != said.disk && !self.may_have_missed_admission(said, at) => {
-                Standing::InConflict(Conflict::OtherDisk {
+                Trust::InConflict(Conflict::OtherDisk {
                     peer,
                     known,
                     found: said.disk,
                 })
             }
-            _ => Standing::Met,
+            _ => Trust::Met,
         }
     }
 
@@ -153,7 +148,7 @@ impl Raft {
     }
 
     fn report_conflict(&mut self, peer: NodeId, conflict: Conflict) {
-        let Some(own) = self.acquaintance.as_ref() else {
+        let Some(own) = self.admission.as_ref() else {
             return;
         };
         if let Conflict::OtherFounders { ours, theirs, .. } = &conflict
@@ -164,7 +159,7 @@ impl Raft {
             return;
         }
         let is_known = own.peers.get(peer).is_some_and(
-            |known| matches!(&known.standing, Standing::InConflict(before) if *before == conflict),
+            |known| matches!(&known.trust, Trust::InConflict(before) if *before == conflict),
         );
         if matches!(conflict, Conflict::Superseded { .. }) {
             self.give_way_to(peer);
@@ -188,7 +183,7 @@ impl Raft {
     /// while.
     pub(super) fn learn_address(&mut self, peer: NodeId, address: &str) {
         let is_member = self.membership().contains(peer);
-        let own = self.acquaintance.as_mut();
+        let own = self.admission.as_mut();
         let Some(known) = own.and_then(|own| own.peers.get_mut(peer)) else {
             return;
         };
@@ -208,12 +203,12 @@ impl Raft {
     pub(crate) fn notice_unreachable(&mut self, id: NodeId) {
         let recorded = self.membership().contact(id);
         let recorded = recorded.map(|contact| contact.address.clone());
-        let Some(own) = self.acquaintance.as_mut() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
         own.peers.note_unreachable(id, self.now);
         if let Some(peer) = own.peers.get_mut(id)
-            && matches!(peer.standing, Standing::InConflict(_))
+            && matches!(peer.trust, Trust::InConflict(_))
             && let Some(address) = recorded.filter(|address| !address.is_empty())
             && peer.address != address
         {
@@ -235,7 +230,7 @@ impl Raft {
             .as_ref()
             .is_some_and(|(leader, _)| *leader == peer);
         let is_removed = self.is_called_removed(said);
-        let Some(own) = self.acquaintance.as_mut() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
         let found = own.record.disk;
@@ -301,7 +296,7 @@ impl Raft {
         let now = self.now;
         if let Some((leader, address)) = leader
             && *leader != self.config.id
-            && let Some(own) = self.acquaintance.as_mut()
+            && let Some(own) = self.admission.as_mut()
             && own.peers.add(*leader, now)
         {
             self.learn_address(*leader, address);
@@ -310,7 +305,7 @@ impl Raft {
 
     /// A member that joined learns the founders of its cluster from the others.
     fn learn_founders(&mut self, founders: &Membership) {
-        let own = self.acquaintance.as_ref();
+        let own = self.admission.as_ref();
         let knows = own.is_some_and(|own| !own.record.founders.members().is_empty());
         if !knows && !founders.members().is_empty() {
             // Only the rights matter. The records could be large.
@@ -330,13 +325,13 @@ impl Raft {
             Some(conflict) => self.report_conflict(peer, conflict.clone()),
             None => self.refuse_recovery_beside(peer),
         }
-        let Some(own) = self.acquaintance.as_mut() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
         own.peers.add(peer, self.now);
         let is_trusted = conflict.is_none();
         if let Some(known) = own.peers.get_mut(peer) {
-            known.standing = conflict.map_or(Standing::Old, Standing::InConflict);
+            known.trust = conflict.map_or(Trust::Old, Trust::InConflict);
             (known.link, known.answer) = (Link::Checked, None);
         }
         if own.record.state != DiskState::New || !is_trusted {

@@ -84,7 +84,7 @@ pub use self::record::{DiskRecord, DiskState};
 use self::recovery::Attempt;
 pub use self::recovery::Recovery;
 pub(crate) use self::summary::Summarized;
-use self::verdict::Hearing;
+use self::verdict::PendingVerdict;
 use crate::progress::Progress;
 use crate::{ClusterId, DiskId, Event, Index, Membership, Raft, Rejection, Role};
 
@@ -131,7 +131,7 @@ impl Identity {
 
 /// What a member with an [`Identity`] knows of itself and of the others.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
-struct Acquaintance {
+struct AdmissionState {
     record: DiskRecord,
     address: String,
     client_address: String,
@@ -154,15 +154,15 @@ struct Acquaintance {
     /// added again.
     spared_until: Instant,
     /// The nodes that wait for a verdict of this leader.
-    hearings: Vec<Hearing>,
+    verdicts: Vec<PendingVerdict>,
     /// The node that has recovered the cluster without this member, and until when this member does
     /// not vote.
     superseded: Option<(NodeId, Instant)>,
     recovery: Option<Box<Attempt>>,
 }
 
-crate::saved::saved!(struct Acquaintance {
-    record, address, client_address, newest, durable, owed, peers, confirmed, started, rejected, has_news, stands, spared_until, hearings, superseded, recovery
+crate::saved::saved!(struct AdmissionState {
+    record, address, client_address, newest, durable, owed, peers, confirmed, started, rejected, has_news, stands, spared_until, verdicts, superseded, recovery
 });
 
 /// How long a new founder waits for a founder that can be reached and does not answer, in election
@@ -174,7 +174,7 @@ impl Raft {
     /// The entry with which this disk was admitted, or zero. Earlier memberships can name an
     /// earlier member with this id, which may have had another role.
     pub(crate) fn admitted_since(&self) -> Index {
-        match self.acquaintance.as_ref().map(|own| own.record.state) {
+        match self.admission.as_ref().map(|own| own.record.state) {
             Some(DiskState::Admitted { since }) => since,
             Some(DiskState::New | DiskState::Removed) | None => Index::ZERO,
         }
@@ -202,7 +202,7 @@ impl Raft {
         if !self.config.founders.members().is_empty() {
             record.founders = self.config.founders.clone();
         }
-        self.acquaintance = Summarized::new(Acquaintance {
+        self.admission = Summarized::new(AdmissionState {
             record,
             address,
             client_address,
@@ -216,7 +216,7 @@ impl Raft {
             has_news: false,
             stands: false,
             spared_until: Instant::ORIGIN,
-            hearings: Vec::new(),
+            verdicts: Vec::new(),
             superseded: None,
             recovery: None,
         });
@@ -229,7 +229,7 @@ impl Raft {
     pub fn remembered(&mut self, number: u64, now: Instant) {
         self.advance(now);
         self.close_proposals();
-        let Some(own) = self.acquaintance.as_mut() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
         own.durable = own.durable.max(number.min(own.newest));
@@ -248,20 +248,18 @@ impl Raft {
 
     /// Whether this member votes and acknowledges entries. Always true without an [`Identity`].
     pub fn is_admitted(&self) -> bool {
-        self.acquaintance
-            .as_ref()
-            .is_none_or(|own| own.is_admitted())
+        self.admission.as_ref().is_none_or(|own| own.is_admitted())
     }
 
     /// The record of this member's disk, with what it has learned since the start.
     pub fn disk_record(&self) -> Option<&DiskRecord> {
-        self.acquaintance.as_ref().map(|own| &own.record)
+        self.admission.as_ref().map(|own| &own.record)
     }
 
     /// The founders that do not know this disk yet. If this disk is lost before they do, and most
     /// of them are down, the rest could found a second cluster.
     pub fn unaware_founders(&self) -> Vec<NodeId> {
-        let Some(own) = self.acquaintance.as_ref() else {
+        let Some(own) = self.admission.as_ref() else {
             return Vec::new();
         };
         // Once the membership has changed, it records the disks.
@@ -274,26 +272,26 @@ impl Raft {
     }
 
     pub(crate) fn rejection(&self) -> Option<&Rejection> {
-        self.acquaintance.as_ref()?.rejected.as_ref()
+        self.admission.as_ref()?.rejected.as_ref()
     }
 
     pub(crate) fn conflicts(&self) -> Vec<Conflict> {
-        let own = self.acquaintance.as_ref();
+        let own = self.admission.as_ref();
         own.map_or_else(Vec::new, |own| own.peers.conflicts())
     }
 
     /// Whether this member has nothing to save, answer or record. It may still want to meet a node
     /// that is down, but that one introduces itself when it returns. Only a new learner cannot,
     /// because it may know no address yet.
-    pub(crate) fn is_acquainted(&self) -> bool {
-        let Some(own) = self.acquaintance.as_ref() else {
+    pub(crate) fn is_admission_idle(&self) -> bool {
+        let Some(own) = self.admission.as_ref() else {
             return true;
         };
         let has_settled = if self.role == Role::Leader {
             let is_new_learner = |peer: &Progress| {
                 peer.matched == Index::ZERO && !self.membership().is_voter(peer.id)
             };
-            !own.has_news && own.hearings.is_empty() && !self.peers.iter().any(is_new_learner)
+            !own.has_news && own.verdicts.is_empty() && !self.peers.iter().any(is_new_learner)
         } else {
             self.leader.is_some_and(|leader| own.peers.reaches(leader))
         };
@@ -303,12 +301,12 @@ impl Raft {
     /// Whether this member may have to ask another node something, although it knows a leader.
     pub(crate) fn has_questions(&self) -> bool {
         let wants_id = || self.role == Role::Leader && self.lacks_id();
-        self.acquaintance.is_some() && (!self.acquaintance.is_surely_settled() || wants_id())
+        self.admission.is_some() && (!self.admission.is_surely_settled() || wants_id())
     }
 
     /// Whether this member may stand for election, as far as its disk decides that.
     pub(crate) fn may_stand_on_this_disk(&self) -> bool {
-        let Some(own) = self.acquaintance.as_ref() else {
+        let Some(own) = self.admission.as_ref() else {
             return true;
         };
         own.is_admitted() && self.has_reached_admission()
@@ -316,7 +314,7 @@ impl Raft {
 
     /// Asks the driver to save the record.
     fn remember(&mut self) {
-        let Some(own) = self.acquaintance.as_ref() else {
+        let Some(own) = self.admission.as_ref() else {
             return;
         };
         let event = Event::Remember {
@@ -328,7 +326,7 @@ impl Raft {
 
     /// Changes the record, and asks the driver to save it.
     fn note(&mut self, change: impl FnOnce(&mut DiskRecord)) {
-        if let Some(own) = self.acquaintance.as_mut() {
+        if let Some(own) = self.admission.as_mut() {
             change(&mut own.record);
             own.newest += 1;
             self.remember();
@@ -337,7 +335,7 @@ impl Raft {
 
     fn admit(&mut self, since: Index) {
         self.note(|record| record.state = DiskState::Admitted { since });
-        let Some(own) = self.acquaintance.as_mut() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
         let is_alone = self.config.founders.members() == [self.config.id];
@@ -361,7 +359,7 @@ impl Raft {
     }
 
     pub(crate) fn stand_when_admitted(&mut self) {
-        if let Some(own) = self.acquaintance.as_mut() {
+        if let Some(own) = self.admission.as_mut() {
             own.stands = true;
             self.found_if_known();
         }
@@ -369,7 +367,7 @@ impl Raft {
 
     /// Stops this member for good.
     fn reject(&mut self, cause: Rejection) {
-        let Some(own) = self.acquaintance.as_mut() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
         if own.rejected.is_some() {
@@ -388,7 +386,7 @@ impl Raft {
     /// Also waits for the others that can be reached, because they may have been started with
     /// another list.
     fn found_if_known(&mut self) {
-        let Some(own) = self.acquaintance.as_ref() else {
+        let Some(own) = self.admission.as_ref() else {
             return;
         };
         let founders = &self.config.founders;
@@ -433,7 +431,7 @@ impl Raft {
     }
 }
 
-impl Acquaintance {
+impl AdmissionState {
     const fn is_admitted(&self) -> bool {
         matches!(self.record.state, DiskState::Admitted { .. })
             && self.rejected.is_none()

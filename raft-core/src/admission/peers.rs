@@ -34,7 +34,7 @@ crate::saved::saved!(struct Peers {
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Peer {
     pub(super) id: NodeId,
-    pub(super) standing: Standing,
+    pub(super) trust: Trust,
     /// The disk of its last introduction.
     pub(super) disk: Option<DiskId>,
     /// The membership that admitted the disk, as of the last introduction.
@@ -57,7 +57,7 @@ pub(super) struct Peer {
 }
 
 crate::saved::saved!(struct Peer {
-    id, standing, disk, admitted_since, address, client_address, is_unreachable, asked, link, question, answer, impostor
+    id, trust, disk, admitted_since, address, client_address, is_unreachable, asked, link, question, answer, impostor
 });
 
 /// What is known of the process that gets the messages for a node. After a broken connection, it
@@ -78,7 +78,7 @@ crate::saved::saved!(enum Link {
 });
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
-pub(super) enum Standing {
+pub(super) enum Trust {
     /// It has not introduced itself.
     Unknown,
     /// It runs a version without introductions.
@@ -89,7 +89,7 @@ pub(super) enum Standing {
     InConflict(Conflict),
 }
 
-crate::saved::saved!(enum Standing {
+crate::saved::saved!(enum Trust {
     0 => Unknown,
     1 => Old,
     2 => Met,
@@ -99,7 +99,7 @@ crate::saved::saved!(enum Standing {
 impl Peer {
     #[inline]
     pub(super) const fn is_trusted(&self) -> bool {
-        matches!(self.standing, Standing::Met | Standing::Old)
+        matches!(self.trust, Trust::Met | Trust::Old)
     }
 
     /// Whether Raft's messages may go to this node (rule 9).
@@ -139,8 +139,8 @@ impl Peers {
     }
 
     pub(super) fn conflicts(&self) -> Vec<Conflict> {
-        let conflicts = self.list.iter().filter_map(|peer| match &peer.standing {
-            Standing::InConflict(conflict) => Some(conflict.clone()),
+        let conflicts = self.list.iter().filter_map(|peer| match &peer.trust {
+            Trust::InConflict(conflict) => Some(conflict.clone()),
             _ => None,
         });
         conflicts.collect()
@@ -184,7 +184,7 @@ impl Peers {
         }
         let peer = Peer {
             id,
-            standing: Standing::Unknown,
+            trust: Trust::Unknown,
             disk: None,
             admitted_since: None,
             address: String::new(),
@@ -214,7 +214,7 @@ impl Peers {
     /// Does not trust a node until it has introduced itself again.
     pub(super) fn forget(&mut self, id: NodeId, now: Instant) {
         if let Some(peer) = self.get_mut(id) {
-            peer.standing = Standing::Unknown;
+            peer.trust = Trust::Unknown;
             self.ask_soon(now);
         }
     }
@@ -237,7 +237,7 @@ impl Peers {
         id: NodeId,
         said: &Introduction,
         credentials: Option<&Credentials>,
-        standing: Standing,
+        trust: Trust,
     ) -> bool {
         let Some(peer) = self.get_mut(id) else {
             return true;
@@ -245,7 +245,7 @@ impl Peers {
         let is_same_disk = peer.disk == Some(said.disk);
         let is_same =
             is_same_disk && peer.admitted_since.is_some() == said.admitted_since.is_some();
-        let before = core::mem::replace(&mut peer.standing, standing);
+        let before = core::mem::replace(&mut peer.trust, trust);
         let has_answered = credentials.is_none_or(|theirs| theirs.answer == peer.question);
         let stays_checked = is_same_disk && peer.link == Link::Checked;
         peer.link = if has_answered || stays_checked {
@@ -259,7 +259,7 @@ impl Peers {
         peer.is_unreachable = false;
         peer.asked = 0;
         peer.client_address.clone_from(&said.client_address);
-        is_same && before == peer.standing
+        is_same && before == peer.trust
     }
 
     /// Lets no answer count that is already on its way.

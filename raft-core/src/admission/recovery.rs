@@ -9,7 +9,7 @@ use quorate_clocks::{Instant, NodeId};
 
 use super::introduce::Purpose;
 use super::survivors::Survivors;
-use crate::message::sorted;
+use crate::membership::sorted;
 use crate::{
     Cause, Event, HardState, Membership, MembershipError, Message, Payload, Position, Raft,
     RecoverError, Survey, SurveyReply, Term,
@@ -87,7 +87,7 @@ impl Raft {
     ) -> Result<(), RecoverError> {
         self.advance(now);
         self.close_proposals();
-        let own = self.acquaintance.as_mut().ok_or(RecoverError::NoIdentity)?;
+        let own = self.admission.as_mut().ok_or(RecoverError::NoIdentity)?;
         if own.rejected.is_some() {
             return Err(RecoverError::CanNotLead);
         }
@@ -113,7 +113,7 @@ impl Raft {
     /// Decides about the recovery if it is time, and otherwise asks again.
     pub(crate) fn continue_recovery(&mut self) {
         let now = self.now;
-        let own = self.acquaintance.as_mut();
+        let own = self.admission.as_mut();
         let Some(mut attempt) =
             own.and_then(|own| own.recovery.take_if(|attempt| attempt.ask_at <= now))
         else {
@@ -124,7 +124,7 @@ impl Raft {
             Ok(Some(recovery)) => self.push_event(Event::Recovering(Box::new(recovery))),
             Ok(None) => {
                 attempt.ask_at = now + self.config.heartbeat_interval;
-                if let Some(own) = self.acquaintance.as_mut() {
+                if let Some(own) = self.admission.as_mut() {
                     own.recovery = Some(attempt);
                 }
             }
@@ -178,18 +178,14 @@ impl Raft {
     /// Also asks nodes that this log does not name yet. Greets the silent members: one that runs an
     /// older version answers only that.
     fn send_survey(&mut self, survivors: &Survivors<'_>, survey: Survey) {
-        let peers = self
-            .acquaintance
-            .as_ref()
-            .into_iter()
-            .flat_map(|own| own.peers.iter());
+        let peers = self.admission.peers();
         let mut asked = survivors.asked();
         asked.extend(peers.filter(|peer| peer.is_reached()).map(|peer| peer.id));
         for id in asked {
             let mut contacts = survivors
                 .all()
                 .filter_map(|(_, reply)| reply.membership.contact(id));
-            let Some(own) = self.acquaintance.as_mut() else {
+            let Some(own) = self.admission.as_mut() else {
                 return;
             };
             let is_new = own.peers.add(id, self.now);
@@ -212,7 +208,7 @@ impl Raft {
     /// Ends a recovery, because a member that runs cannot take part in it.
     pub(super) fn refuse_recovery_beside(&mut self, member: NodeId) {
         let is_member = self.membership().contains(member);
-        if let Some(own) = self.acquaintance.as_mut()
+        if let Some(own) = self.admission.as_mut()
             && own.recovery.take_if(|_| is_member).is_some()
         {
             self.push_event(Event::NotRecovered(RecoverError::OldVersion { member }));
@@ -222,7 +218,7 @@ impl Raft {
     #[inline(never)]
     pub(crate) fn handle_survey(&mut self, from: NodeId, survey: Survey) {
         if !self
-            .acquaintance
+            .admission
             .as_ref()
             .is_some_and(|own| own.peers.reaches(from))
         {
@@ -241,7 +237,7 @@ impl Raft {
 
     #[inline(never)]
     pub(crate) fn handle_survey_reply(&mut self, from: NodeId, reply: SurveyReply) {
-        if let Some(own) = self.acquaintance.as_mut()
+        if let Some(own) = self.admission.as_mut()
             && let Some(attempt) = &mut own.recovery
             && own.peers.trusts(from)
             && reply.to.number == attempt.survey.number

@@ -1,29 +1,29 @@
-//! The answers that each message and each poll needs from the [`Acquaintance`], kept inside the
+//! The answers that each message and each poll needs from the [`AdmissionState`], kept inside the
 //! [`Raft`](crate::Raft).
 //!
-//! The acquaintance and its peers are on the heap. A host with thousands of groups would miss the
-//! cache for both in each turn.
+//! The admission state and its peers are on the heap. A host with thousands of groups would miss
+//! the cache for both in each turn.
 
 use alloc::boxed::Box;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::WireError;
 
-use super::Acquaintance;
+use super::AdmissionState;
 use super::peers::Peer;
 use crate::saved::{Saved, Source, Target};
-use crate::status::Uncompared;
+use crate::uncompared::Uncompared;
 
-/// The number of peers in a summary: all of a cluster of five. The acquaintance answers for further
-/// ones.
+/// The number of peers in a summary: all of a cluster of five. The admission state answers for
+/// further ones.
 const MAX_REACHED: usize = 4;
 
-/// The acquaintance of a member, if it has an [`Identity`](crate::Identity).
+/// The admission state of a member, if it has an [`Identity`](crate::Identity).
 ///
 /// Every mutable access drops the summary, so a summary is never outdated.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Summarized {
-    own: Option<Box<Acquaintance>>,
+    own: Option<Box<AdmissionState>>,
     summary: Uncompared<Option<Summary>>,
 }
 
@@ -40,7 +40,7 @@ struct Summary {
 }
 
 impl Summary {
-    fn new(own: &Acquaintance, others: &[NodeId]) -> Self {
+    fn new(own: &AdmissionState, others: &[NodeId]) -> Self {
         let (mut reached, mut count) = ([NodeId::default(); MAX_REACHED], 0);
         let is_reached = |peer: &&Peer| own.is_admitted() && peer.is_reached();
         for (id, peer) in reached.iter_mut().zip(own.peers.iter().filter(is_reached)) {
@@ -49,7 +49,7 @@ impl Summary {
         }
         let is_settled = own.is_admitted()
             && own.recovery.is_none()
-            && own.hearings.is_empty()
+            && own.verdicts.is_empty()
             && !own.peers.has_question(others);
         let idle_until = if is_settled && !own.has_news && own.superseded.is_none() {
             own.peers.ask_at
@@ -66,7 +66,7 @@ impl Summary {
 }
 
 impl Summarized {
-    pub(super) fn new(own: Acquaintance) -> Self {
+    pub(super) fn new(own: AdmissionState) -> Self {
         Self {
             own: Some(Box::new(own)),
             summary: Uncompared(None),
@@ -79,17 +79,21 @@ impl Summarized {
     }
 
     #[inline]
-    pub(super) fn as_ref(&self) -> Option<&Acquaintance> {
+    pub(super) fn as_ref(&self) -> Option<&AdmissionState> {
         self.own.as_deref()
     }
 
-    pub(super) fn as_mut(&mut self) -> Option<&mut Acquaintance> {
+    pub(super) fn peers(&self) -> impl Iterator<Item = &Peer> {
+        self.own.iter().flat_map(|own| own.peers.iter())
+    }
+
+    pub(super) fn as_mut(&mut self) -> Option<&mut AdmissionState> {
         self.summary.0 = None;
         self.own.as_deref_mut()
     }
 
     /// Makes the summary if there is none. `others` are the other members; a change of them also
-    /// changes the acquaintance.
+    /// changes the admission state.
     pub(crate) fn summarize(&mut self, others: &[NodeId]) {
         let fresh = || self.own.as_deref().map(|own| Summary::new(own, others));
         if self.summary.0.is_none() {
@@ -107,8 +111,9 @@ impl Summarized {
             let mut reached = summary.reached.iter().take(summary.count.into());
             reached.any(|reached| *reached == id)
         });
-        let is_right =
-            |own: &Acquaintance| own.is_admitted() && own.peers.trusts(id) && own.peers.reaches(id);
+        let is_right = |own: &AdmissionState| {
+            own.is_admitted() && own.peers.trusts(id) && own.peers.reaches(id)
+        };
         debug_assert!(!reaches || self.as_ref().is_some_and(is_right));
         reaches
     }

@@ -10,14 +10,14 @@ use crate::{Admission, DiskState, Index, Introduction, Raft, Rejection, Role};
 
 /// A node that waits for a verdict.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-pub(super) struct Hearing {
+pub(super) struct PendingVerdict {
     id: NodeId,
     question: u64,
     /// The first round of heartbeats after the question.
     round: u64,
 }
 
-crate::saved::saved!(struct Hearing {
+crate::saved::saved!(struct PendingVerdict {
     id, question, round
 });
 
@@ -33,15 +33,15 @@ impl Raft {
             return;
         }
         let round = self.reads.round() + 1;
-        if let Some(own) = self.acquaintance.as_mut()
+        if let Some(own) = self.admission.as_mut()
             && !own
-                .hearings
+                .verdicts
                 .iter()
                 .any(|open| (open.id, open.question) == (id, question))
         {
-            own.hearings
+            own.verdicts
                 .retain(|open| open.id != id && own.peers.get(open.id).is_some());
-            own.hearings.push(Hearing {
+            own.verdicts.push(PendingVerdict {
                 id,
                 question,
                 round,
@@ -53,19 +53,19 @@ impl Raft {
     /// Sends the verdicts whose round a quorum has answered.
     #[inline(never)]
     pub(crate) fn send_verdicts(&mut self, confirmed: u64) {
-        let own = self.acquaintance.as_ref();
-        if own.is_none_or(|own| own.hearings.is_empty()) {
+        let own = self.admission.as_ref();
+        if own.is_none_or(|own| own.verdicts.is_empty()) {
             return;
         }
-        let Some(own) = self.acquaintance.as_mut() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
-        let is_asked = |open: &Hearing| {
+        let is_asked = |open: &PendingVerdict| {
             own.peers
                 .get(open.id)
                 .is_some_and(|peer| peer.answer == Some(open.question))
         };
-        let done = own.hearings.extract_if(.., |open| open.round <= confirmed);
+        let done = own.verdicts.extract_if(.., |open| open.round <= confirmed);
         for open in done.filter(is_asked).collect::<Vec<_>>() {
             self.introduce(open.id, Purpose::Verdict);
         }
@@ -83,7 +83,7 @@ impl Raft {
         credentials: Option<&Credentials>,
         answers: bool,
     ) {
-        let Some(own) = self.acquaintance.as_ref() else {
+        let Some(own) = self.admission.as_ref() else {
             return;
         };
         let DiskState::Admitted { since } = own.record.state else {

@@ -48,7 +48,7 @@ impl Member {
     }
 }
 
-/// B-43, the append ABA race of etcd-raft: writing entries that were replaced does not make
+/// The append ABA race of etcd-raft: writing entries that were replaced does not make
 /// the new entries at the same indexes durable.
 #[test]
 fn a_write_of_replaced_entries_does_not_make_their_successors_durable() {

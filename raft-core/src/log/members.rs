@@ -230,7 +230,6 @@ mod tests {
         assert_eq!(members.known_from(), Index(5));
     }
 
-    /// B-69.
     #[test]
     fn removing_an_entry_restores_the_membership_before_it() {
         for (from, expected) in [(10, 9), (9, 5), (6, 5), (5, 0), (1, 0)] {

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use quorate_clocks::NodeId;
 
 use crate::membership::Records;
-use crate::message::sorted;
+use crate::membership::sorted;
 use crate::{Index, Membership, MembershipError, QuorumSet};
 
 /// A request to change the members, for

@@ -11,10 +11,9 @@ use core::time::Duration;
 
 use quorate_clocks::{Instant, NodeId, SplitMix64, TimerId};
 
+use super::awake::Awake;
 use super::followers::{Absent, is_up_to_date};
-use super::frozen::Frozen;
-use super::group::Awake;
-use super::nap::Stored;
+use super::frozen::{Frozen, Stored};
 use super::peers::Peers;
 use super::support::GrantedSupport;
 use super::{NOWHERE, Place};

@@ -21,8 +21,37 @@ use crate::progress::{Mode, Progress, Unanswered};
 use crate::propose::Proposals;
 use crate::reads::Reads;
 use crate::saved::{Packed, Saved};
-use crate::status::Uncompared;
+use crate::uncompared::Uncompared;
 use crate::{Cause, Config, HardState, Index, Membership, Position, Raft, Role};
+
+/// The [`Raft`] of a dozing member, as it was when the member began to doze.
+#[derive(Clone, Debug)]
+pub(super) enum Stored {
+    Whole(Box<Raft>),
+    Frozen(Frozen),
+}
+
+impl Stored {
+    pub(super) const fn is_whole(&self) -> bool {
+        matches!(self, Self::Whole(_))
+    }
+
+    /// Returns false if the member was frozen before.
+    pub(super) fn freeze(&mut self) -> bool {
+        let Self::Whole(raft) = self else {
+            return false;
+        };
+        *self = Self::Frozen(Frozen::new(raft));
+        true
+    }
+
+    pub(super) fn into_raft(self, template: &Config) -> Box<Raft> {
+        match self {
+            Self::Whole(raft) => raft,
+            Self::Frozen(frozen) => Box::new(frozen.thaw(template)),
+        }
+    }
+}
 
 /// A sleeping member.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -82,7 +111,7 @@ impl Raft {
             && (self.role != Role::Leader || self.peers.len() == self.others.len())
             && !members.is_joint()
             && members.contains(self.config.id)
-            && self.is_acquainted()
+            && self.is_admission_idle()
     }
 
     /// Resets everything that is not stored: what can be computed again, and what has no meaning
@@ -192,7 +221,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         reported: _,
         standing_changed: _,
         cause,
-        acquaintance,
+        admission,
         counters,
         lent: _,
         next_peer: _,
@@ -243,7 +272,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
     current.map(|(at, index)| (since_now(at), index)).save(out);
     cause.save(out);
     counters.save(out);
-    acquaintance.save(out);
+    admission.save(out);
     peers.len().save(out);
     for peer in peers {
         peer.id.save(out);
@@ -322,7 +351,7 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
     raft.marks = Marks::resume(current.map(|(at, index)| (since_now(at), index)));
     raft.cause = Cause::load(from).unwrap_or(Cause::Started);
     raft.counters = Uncompared(take(from));
-    raft.acquaintance = take(from);
+    raft.admission = take(from);
     let peers = (0..take(from)).map(|_: u64| {
         let id = take(from);
         let mode = resting_mode(take(from));

@@ -4,13 +4,12 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use quorate_clocks::{Instant, NodeId, TimerId};
+use quorate_clocks::NodeId;
 
+use super::awake::{Awake, Naps};
 use super::doze::{DozingFollower, DozingLeader, SupportedLeader};
 use super::frozen::Frozen;
-use super::nap::Naps;
 use super::{GroupId, NOWHERE, Place};
-use crate::Raft;
 
 /// Bits of [`Slot::queued`].
 pub(super) const TRANSMIT: u8 = 1;
@@ -38,55 +37,6 @@ pub(super) enum State {
     SupportedLeader(Box<SupportedLeader>),
     DozingFollower(Box<DozingFollower>),
     Asleep(Frozen),
-}
-
-/// A member that can handle everything.
-#[derive(Clone, Debug)]
-pub(super) struct Awake {
-    /// In a box of its own, so that a loan moves only a pointer.
-    pub(super) raft: Box<Raft>,
-    /// May fire too early.
-    pub(super) timer: Option<(TimerId, Instant)>,
-    /// Its position in `MultiRaft::led`.
-    pub(super) led_at: Place,
-    /// When the group was last used.
-    pub(super) used_at: Instant,
-    pub(super) sleep_request: SleepRequest,
-}
-
-/// How far the members of a group have agreed to sleep.
-#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-pub(super) enum SleepRequest {
-    None,
-    /// This leader asked its followers at `at`, in the heartbeats of `round`. Bit n of `agreed`
-    /// stands for its nth peer.
-    Sent {
-        round: u64,
-        agreed: u64,
-        at: Instant,
-    },
-    /// This follower agrees in its reply to `round`.
-    Accepted {
-        round: u64,
-    },
-}
-
-impl Awake {
-    pub(super) fn new(raft: Box<Raft>, used_at: Instant) -> Box<Self> {
-        Box::new(Self {
-            raft,
-            timer: None,
-            led_at: NOWHERE,
-            used_at,
-            sleep_request: SleepRequest::None,
-        })
-    }
-
-    /// Keeps the group awake for some time.
-    pub(super) fn note_use(&mut self, now: Instant) {
-        self.used_at = now;
-        self.sleep_request = SleepRequest::None;
-    }
 }
 
 #[derive(Clone, Debug, Default)]

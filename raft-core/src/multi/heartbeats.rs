@@ -8,9 +8,10 @@ use core::time::Duration;
 
 use quorate_clocks::NodeId;
 
+use super::awake::SleepRequest;
 use super::doze::{DozingFollower, DozingLeader};
 use super::followers::Absent;
-use super::group::{SleepRequest, State};
+use super::group::State;
 use super::parcel::{GroupHeartbeat, GroupReply};
 use super::{GroupId, MultiRaft, NOWHERE, Place};
 

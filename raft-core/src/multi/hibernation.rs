@@ -56,10 +56,10 @@ use alloc::vec::Vec;
 
 use quorate_clocks::{NodeId, TimingWheel};
 
+use super::awake::{Awake, SleepRequest};
 use super::followers::{Absent, is_absent, is_up_to_date};
-use super::frozen::Frozen;
-use super::group::{Awake, SleepRequest, State};
-use super::nap::Stored;
+use super::frozen::{Frozen, Stored};
+use super::group::State;
 use super::{MultiRaft, Place};
 use crate::progress::Progress;
 use crate::{Heartbeat, HeartbeatReply, Message, Raft, Role};

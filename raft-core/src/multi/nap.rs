@@ -2,72 +2,16 @@
 //!
 //! If thousands of groups are each used now and then, they send several heartbeats for each
 //! command. An awake member spreads the numbers for a heartbeat over many cache lines. So a member
-//! *naps* as soon as it has no work: it [dozes](super::doze), but its [`Raft`] stays whole, and
-//! waking only copies a few numbers back. The member is frozen when its group has not been used for
-//! an election timeout.
+//! *naps* as soon as it has no work: it [dozes](super::doze), but its [`Raft`](crate::Raft) stays
+//! whole, and waking only copies a few numbers back. The member is frozen when its group has not
+//! been used for an election timeout.
 
-use alloc::boxed::Box;
-use core::time::Duration;
-
-use quorate_clocks::Instant;
-
+use super::awake::SleepRequest;
 use super::doze::{DozingFollower, DozingLeader};
 use super::followers::Absent;
-use super::frozen::Frozen;
-use super::group::{SleepRequest, State};
+use super::group::State;
 use super::{MultiRaft, Place};
-use crate::{Config, Raft, Role};
-
-/// Maximum number of naps of a member in a heartbeat interval. Further ones would cost more than
-/// the heartbeat of an awake member.
-const MAX_NAPS: u8 = 12;
-
-/// The [`Raft`] of a dozing member, as it was when the member began to doze.
-#[derive(Clone, Debug)]
-pub(super) enum Stored {
-    Whole(Box<Raft>),
-    Frozen(Frozen),
-}
-
-impl Stored {
-    pub(super) const fn is_whole(&self) -> bool {
-        matches!(self, Self::Whole(_))
-    }
-
-    /// Returns false if the member was frozen before.
-    pub(super) fn freeze(&mut self) -> bool {
-        let Self::Whole(raft) = self else {
-            return false;
-        };
-        *self = Self::Frozen(Frozen::new(raft));
-        true
-    }
-
-    pub(super) fn into_raft(self, template: &Config) -> Box<Raft> {
-        match self {
-            Self::Whole(raft) => raft,
-            Self::Frozen(frozen) => Box::new(frozen.thaw(template)),
-        }
-    }
-}
-
-/// Counts the naps of a member in the current heartbeat interval.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Naps {
-    /// The low bits of the number of the interval.
-    interval: u8,
-    count: u8,
-}
-
-impl Naps {
-    fn has_more(&mut self, now: Instant, heartbeat_interval: Duration) -> bool {
-        let interval = (now.as_nanos() / (heartbeat_interval.as_nanos() as u64).max(1)) as u8;
-        if self.interval != interval {
-            *self = Self { interval, count: 0 };
-        }
-        self.count < MAX_NAPS
-    }
-}
+use crate::Role;
 
 impl MultiRaft {
     /// Lets a member nap if it has no work. It must have sent all its messages.
@@ -118,12 +62,13 @@ impl MultiRaft {
 
 #[cfg(test)]
 mod tests {
-    use quorate_clocks::NodeId;
+    use quorate_clocks::{Instant, NodeId};
 
     use super::*;
-    use crate::Membership;
+    use crate::multi::awake::MAX_NAPS;
     use crate::multi::frozen::tests::{follower, leader};
     use crate::multi::{GroupId, MultiConfig};
+    use crate::{Membership, Raft};
 
     const GROUP: GroupId = GroupId(7);
 

@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 use quorate_clocks::{Instant, NodeId, SplitMix64, TimingWheel};
 use quorate_transport::{Receipt, Transmit, Write};
 
-use super::group::{Awake, Groups, State};
+use super::awake::Awake;
+use super::group::{Groups, State};
 use super::peers::{Liveness, Peers};
 use super::support::GrantedSupport;
 use super::{
@@ -115,8 +116,8 @@ impl MultiRaft {
             return Err(StartError::Setting { what });
         }
         let mut random = SplitMix64::new(seed);
-        let life = random.next_u64();
-        let peers = Peers::new(life, config.max_beats);
+        let incarnation = random.next_u64();
+        let peers = Peers::new(incarnation, config.max_beats);
         Ok(Self {
             template: Config {
                 founders: Membership::default(),
@@ -297,7 +298,7 @@ impl MultiRaft {
     }
 
     fn handle_beats(&mut self, from: NodeId, beats: &Beats) {
-        match self.peers.handle_life(from, beats, self.now) {
+        match self.peers.handle_sign_of_life(from, beats, self.now) {
             Liveness::Unchanged => {}
             Liveness::Returned => self.wake_groups_shared_with(from, true),
             Liveness::Restarted => {

@@ -69,7 +69,7 @@ pub enum Parcel {
 pub struct Beats {
     /// A random number that the sender drew when it started, so that the receiver notices a
     /// restart.
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     /// The sender has sleeping groups that rely on the receiver, and expects a message in every
     /// heartbeat interval.
     pub(super) is_watching: bool,

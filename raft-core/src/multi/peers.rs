@@ -20,8 +20,8 @@ const FEW: usize = 4;
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Peer {
     pub(super) id: NodeId,
-    /// See [`Beats::life`].
-    life: Option<u64>,
+    /// See [`Beats::incarnation`].
+    incarnation: Option<u64>,
     /// When the last message arrived from the node.
     pub(super) heard: Instant,
     /// The node was watched, but not heard for an election timeout.
@@ -59,8 +59,8 @@ pub(super) enum Liveness {
 /// All other nodes, sorted by id.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Peers {
-    /// See [`Beats::life`].
-    life: u64,
+    /// See [`Beats::incarnation`].
+    incarnation: u64,
     max_beats: usize,
     list: Vec<Peer>,
     /// The sum of [`Peer::watching`].
@@ -85,15 +85,15 @@ pub(super) struct Peers {
 }
 
 impl Peers {
-    pub(super) const fn new(life: u64, max_beats: usize) -> Self {
+    pub(super) const fn new(incarnation: u64, max_beats: usize) -> Self {
         Self {
-            life,
+            incarnation,
             max_beats,
             list: Vec::new(),
             watching: 0,
             is_watched: false,
             has_out: false,
-            epochs: SplitMix64::new(life),
+            epochs: SplitMix64::new(incarnation),
             round: 1,
             proving: 0,
             requests_support: false,
@@ -121,7 +121,7 @@ impl Peers {
         };
         let peer = Peer {
             id,
-            life: None,
+            incarnation: None,
             heard: now,
             is_silent: false,
             watching: 0,
@@ -160,7 +160,7 @@ impl Peers {
         heartbeat: GroupHeartbeat,
         now: Instant,
     ) -> Option<Transmit<Parcel>> {
-        let (life, max_beats) = (self.life, self.max_beats);
+        let (incarnation, max_beats) = (self.incarnation, self.max_beats);
         self.has_out = true;
         let peer = self.get(to, now);
         let heartbeats = &mut peer.out.heartbeats;
@@ -171,7 +171,7 @@ impl Peers {
         if peer.out.len() < max_beats {
             return None;
         }
-        peer.take_message(life)
+        peer.take_message(incarnation)
     }
 
     /// Adds a reply to the next message. Returns the message if it is full.
@@ -181,11 +181,11 @@ impl Peers {
         reply: GroupReply,
         now: Instant,
     ) -> Option<Transmit<Parcel>> {
-        let (life, max_beats) = (self.life, self.max_beats);
+        let (incarnation, max_beats) = (self.incarnation, self.max_beats);
         self.has_out = true;
         let peer = self.get(to, now);
         peer.out.replies.push(reply);
-        (peer.out.len() >= max_beats).then(|| peer.take_message(life))?
+        (peer.out.len() >= max_beats).then(|| peer.take_message(incarnation))?
     }
 
     /// Adds many replies if the next message has room for all of them. Otherwise returns them.
@@ -220,7 +220,7 @@ impl Peers {
             return;
         }
         for peer in &mut self.list {
-            if let Some(transmit) = peer.take_message(self.life) {
+            if let Some(transmit) = peer.take_message(self.incarnation) {
                 send(transmit);
             }
         }
@@ -228,7 +228,7 @@ impl Peers {
 }
 
 impl Peer {
-    fn take_message(&mut self, life: u64) -> Option<Transmit<Parcel>> {
+    fn take_message(&mut self, incarnation: u64) -> Option<Transmit<Parcel>> {
         if !core::mem::take(&mut self.is_due) && self.out.is_empty() {
             return None;
         }
@@ -236,7 +236,7 @@ impl Peer {
         if !beats.heartbeats.is_empty() {
             self.usual_heartbeats = beats.heartbeats.len();
         }
-        beats.life = life;
+        beats.incarnation = incarnation;
         beats.is_watching = self.watching > 0;
         Some(Transmit {
             to: self.id,
@@ -249,15 +249,20 @@ impl Peer {
 /// Whether the nodes are alive.
 impl Peers {
     /// Notes that a message arrived.
-    pub(super) fn handle_life(&mut self, id: NodeId, beats: &Beats, now: Instant) -> Liveness {
+    pub(super) fn handle_sign_of_life(
+        &mut self,
+        id: NodeId,
+        beats: &Beats,
+        now: Instant,
+    ) -> Liveness {
         self.is_watched |= beats.is_watching;
         let peer = self.get(id, now);
         peer.is_watched |= beats.is_watching;
         let was_silent = core::mem::replace(&mut peer.is_silent, false);
-        let before = peer.life.replace(beats.life);
-        if before.is_some_and(|life| life != beats.life) {
-            // Groups that rely on the old life must not count this as its sign of life. So `heard`
-            // stays.
+        let before = peer.incarnation.replace(beats.incarnation);
+        if before.is_some_and(|incarnation| incarnation != beats.incarnation) {
+            // Groups that rely on the old incarnation must not count this as its sign of life. So
+            // `heard` stays.
             return Liveness::Restarted;
         }
         peer.heard = now;
@@ -406,7 +411,7 @@ impl Peers {
             }
             let support_round = peer.requested.next_round(round, proves, now);
             if peer.out.len() + support_round.len() >= self.max_beats
-                && let Some(full) = peer.take_message(self.life)
+                && let Some(full) = peer.take_message(self.incarnation)
             {
                 send(full);
             }
@@ -425,11 +430,11 @@ impl Peers {
         reply: SupportReply,
         now: Instant,
     ) -> Option<Transmit<Parcel>> {
-        let (life, max_beats) = (self.life, self.max_beats);
+        let (incarnation, max_beats) = (self.incarnation, self.max_beats);
         self.has_out = true;
         let peer = self.get(id, now);
         let is_full = peer.out.len() + reply.len() >= max_beats;
-        let full = is_full.then(|| peer.take_message(life)).flatten();
+        let full = is_full.then(|| peer.take_message(incarnation)).flatten();
         peer.out.support_reply = Some(reply);
         full
     }

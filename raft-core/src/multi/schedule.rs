@@ -3,7 +3,8 @@
 use quorate_clocks::Instant;
 use quorate_transport::{Transmit, Write};
 
-use super::group::{EVENT, SleepRequest, TRANSMIT, WRITE};
+use super::awake::SleepRequest;
+use super::group::{EVENT, TRANSMIT, WRITE};
 use super::node::InFlight;
 use super::parcel::{GroupHeartbeat, GroupReply};
 use super::{GroupPersist, MultiEvent, MultiRaft, NOWHERE, Parcel, Place};

@@ -6,7 +6,7 @@
 //!
 //! | part | bytes |
 //! |---|---|
-//! | life of the sender | 8 |
+//! | incarnation of the sender | 8 |
 //! | flags: 1 watching, 2 has a support round, 4 has a support reply | 1 |
 //! | numbers of heartbeats, replies and wake-ups | 1 to 10 each |
 //! | heartbeat | flags 1 (1 asks to sleep, 2 has a mark), group, term, commit, round; with a mark: mark (8), its commit |
@@ -164,7 +164,7 @@ struct Last {
 }
 
 fn put_beats(beats: &Beats, out: &mut impl Out) {
-    out.fixed(beats.life);
+    out.fixed(beats.incarnation);
     let watching = u8::from(beats.is_watching) * WATCHING;
     let round = u8::from(beats.support_round.is_some()) * SUPPORT_ROUND;
     let reply = u8::from(beats.support_reply.is_some()) * SUPPORT_REPLY;
@@ -193,7 +193,7 @@ fn put_beats(beats: &Beats, out: &mut impl Out) {
 }
 
 fn take_beats(from: &mut Reader<'_>) -> Result<Beats, WireError> {
-    let life = from.u64()?;
+    let incarnation = from.u64()?;
     let flags = take_flags(from, WATCHING | SUPPORT_ROUND | SUPPORT_REPLY)?;
     let heartbeats = take_varint(from)?;
     let replies = take_varint(from)?;
@@ -209,7 +209,7 @@ fn take_beats(from: &mut Reader<'_>) -> Result<Beats, WireError> {
     let replies = (0..replies).map(|_| take_reply(from, &mut last));
     let replies = replies.collect::<Result<_, _>>()?;
     Ok(Beats {
-        life,
+        incarnation,
         is_watching: flags & WATCHING != 0,
         heartbeats,
         replies,

@@ -38,6 +38,35 @@ pub(super) fn take_count(from: &mut Reader<'_>, item_bytes: usize) -> Result<usi
     Ok(count as usize)
 }
 
+/// An address that is too long is left out. Callers refuse it before.
+pub(super) fn text(text: &str) -> &str {
+    if text.len() > usize::from(u8::MAX) {
+        ""
+    } else {
+        text
+    }
+}
+
+/// Appends a text of at most 255 bytes.
+pub(super) fn put_text(address: &str, out: &mut BytesMut) {
+    let address = text(address);
+    out.put_u8(address.len() as u8);
+    out.put_slice(address.as_bytes());
+}
+
+pub(super) fn take_text(from: &mut Reader<'_>) -> Result<String, WireError> {
+    let len = from.u8()?;
+    let text = from.bytes(u64::from(len))?;
+    let text = core::str::from_utf8(text);
+    text.map(String::from)
+        .map_err(|_| invalid("an address is not UTF-8".into()))
+}
+
+/// The number of bytes that [`put_text`] appends.
+pub(super) fn text_len(address: &str) -> usize {
+    1 + text(address).len()
+}
+
 /// Appends `value` as a varint.
 #[inline]
 pub(crate) fn put_varint(value: u64, out: &mut BytesMut) {

@@ -18,14 +18,13 @@
 
 use alloc::boxed::Box;
 use alloc::format;
-use alloc::string::String;
 
 use bytes::{BufMut, BytesMut};
 use quorate_clocks::NodeId;
 use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
-use super::fields::invalid;
+use super::fields::{invalid, put_text, take_text, text};
 use super::membership::{
     encode_membership, lineage_len, membership_len, put_lineage, take_lineage, take_membership,
 };
@@ -206,33 +205,4 @@ pub(super) fn take_introduction(version: u8, from: &mut Reader<'_>) -> Result<Me
         introduction,
         credentials,
     })))
-}
-
-/// An address that is too long is left out. Callers refuse it before.
-fn text(text: &str) -> &str {
-    if text.len() > usize::from(u8::MAX) {
-        ""
-    } else {
-        text
-    }
-}
-
-/// Appends a text of at most 255 bytes.
-pub(super) fn put_text(address: &str, out: &mut BytesMut) {
-    let address = text(address);
-    out.put_u8(address.len() as u8);
-    out.put_slice(address.as_bytes());
-}
-
-pub(super) fn take_text(from: &mut Reader<'_>) -> Result<String, WireError> {
-    let len = from.u8()?;
-    let text = from.bytes(u64::from(len))?;
-    let text = core::str::from_utf8(text);
-    text.map(String::from)
-        .map_err(|_| invalid("an address is not UTF-8".into()))
-}
-
-/// The number of bytes that [`put_text`] appends.
-pub(super) fn text_len(address: &str) -> usize {
-    1 + text(address).len()
 }

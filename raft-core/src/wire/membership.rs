@@ -23,8 +23,7 @@ use quorate_clocks::NodeId;
 use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
-use super::fields::{invalid, take_count, take_flag};
-use super::introduction::{put_text, take_text, text_len};
+use super::fields::{invalid, put_text, take_count, take_flag, take_text, text_len};
 use crate::membership::quorum::{MAX_DEPTH, Part, Who};
 use crate::membership::{Lineage, Records};
 use crate::{ClusterId, Contact, DiskId, Membership, QuorumSet};

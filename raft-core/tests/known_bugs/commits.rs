@@ -6,23 +6,23 @@ use quorate_raft_core::{Config, Event, Index, Membership, Message, Position, Raf
 use super::kit::{answer, append, at, matched, sync_all, sync_one, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
 
-/// B-21: a follower commits only the entries that the append has verified, not everything in its
+/// A follower commits only the entries that the append has verified, not everything in its
 /// log.
 ///
 /// Source: Raft figure 2, AppendEntries, rule 5; hashicorp/raft `raft.go` takes its last index.
 #[test]
-fn b_21_a_divergent_tail_is_not_committed() {
+fn a_divergent_tail_is_not_committed() {
     let mut cluster = Cluster::new(3);
     cluster.boot(2, disk(5, &[1, 1, 1, 1, 1, 1, 1, 2, 2, 2, 2, 2]));
     answer(&mut cluster, 1, 2, append(5, at(7, 1), &[], 12));
     assert_eq!(cluster.raft(2).commit(), Index(7));
 }
 
-/// B-22: a heartbeat contains at most the commit index that its receiver is known to hold.
+/// A heartbeat contains at most the commit index that its receiver is known to hold.
 ///
 /// Source: etcd-raft `raft.go`; cockroach #25173.
 #[test]
-fn b_22_a_heartbeat_commits_only_what_is_matched() {
+fn a_heartbeat_commits_only_what_is_matched() {
     let mut cluster = Cluster::new(3);
     cluster.boot(3, disk(1, &[1, 1, 1]));
     cluster.boot(1, disk(2, &[2, 2]));
@@ -60,11 +60,11 @@ fn reached(values: &[u64]) -> u64 {
     members.reached(value).unwrap()
 }
 
-/// B-35: the commit index is correct for any number and order of members.
+/// The commit index is correct for any number and order of members.
 ///
 /// Source: openraft f076cf6f (#1802); hashicorp/raft 163a55f.
 #[test]
-fn b_35_the_commit_index_is_what_a_majority_holds() {
+fn the_commit_index_is_what_a_majority_holds() {
     for count in 1..=5_u32 {
         for number in 0..4_u64.pow(count) {
             let values: Vec<_> = (0..count).map(|at| number / 4_u64.pow(at) % 4).collect();
@@ -102,12 +102,12 @@ fn b_35_the_commit_index_is_what_a_majority_holds() {
     }
 }
 
-/// B-40: every committed entry is applied once and in order, however small the pages are. A restart
+/// Every committed entry is applied once and in order, however small the pages are. A restart
 /// between two pages does not change that.
 ///
 /// Source: etcd-raft 8ecce32 and 2e0653d; cockroach #28918.
 #[test]
-fn b_40_committed_pages_neither_skip_nor_repeat() {
+fn committed_pages_neither_skip_nor_repeat() {
     let terms = [1, 1, 2, 2, 2, 3];
     let mut config = Config::new(NodeId(1), [NodeId(1)]);
     config.max_committed_bytes = 1;
@@ -148,11 +148,11 @@ fn b_40_committed_pages_neither_skip_nor_repeat() {
     }
 }
 
-/// B-41: a node can start if its application is ahead of the known commit index.
+/// A node can start if its application is ahead of the known commit index.
 ///
 /// Source: raft-rs #392; etcd-raft `log.go` panics.
 #[test]
-fn b_41_applied_beyond_the_commit_index_is_taken_as_committed() {
+fn applied_beyond_the_commit_index_is_taken_as_committed() {
     let mut recovered = disk(1, &[1, 1, 1]).recover(true);
     recovered.applied = Index(2);
     let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
@@ -160,11 +160,11 @@ fn b_41_applied_beyond_the_commit_index_is_taken_as_committed() {
     assert_eq!(raft.commit(), Index(2));
 }
 
-/// B-42: a committed entry is applied only once it is durable on *this* node.
+/// A committed entry is applied only once it is durable on *this* node.
 ///
 /// Source: raft-rs #561 (0d01b20); tikv #17868.
 #[test]
-fn b_42_nothing_is_applied_before_it_is_durable() {
+fn nothing_is_applied_before_it_is_durable() {
     let mut cluster = Cluster::new(3);
     cluster.sync_at_once = false;
     // Entries of a leader that reached no other node. They are not on the disk yet.

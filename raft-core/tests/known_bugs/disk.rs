@@ -1,6 +1,6 @@
 //! Slow disks: what is durable, and writes that were replaced.
 //!
-//! Writes that remove and append entries are atomic (B-48): `quorate-raft-log` tests that in its
+//! Writes that remove and append entries are atomic: `quorate-raft-log` tests that in its
 //! own `tests/known_bugs.rs`.
 
 use quorate_clocks::{Instant, NodeId};
@@ -15,12 +15,12 @@ use super::kit::{
 };
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
 
-/// B-03: a term becomes durable before or with its entries. A node refuses to start if its log has
+/// A term becomes durable before or with its entries. A node refuses to start if its log has
 /// a newer term than its hard state.
 ///
 /// Source: openraft `docs/protocol/io_ordering.md`.
 #[test]
-fn b_03_the_term_is_durable_with_its_entries() {
+fn the_term_is_durable_with_its_entries() {
     let mut cluster = Cluster::new(3);
     cluster.sync_at_once = false;
     answer(&mut cluster, 1, 2, append(5, Position::ZERO, &[5], 0));
@@ -39,11 +39,11 @@ fn b_03_the_term_is_durable_with_its_entries() {
     assert_eq!(Raft::new(config, recovered, 0, Instant::ORIGIN), Err(lost));
 }
 
-/// B-04: a leader counts its own copy of an entry only once it is durable.
+/// A leader counts its own copy of an entry only once it is durable.
 ///
 /// Source: openraft a9f696a9; etcd #14370 (437bcb8).
 #[test]
-fn b_04_the_leader_does_not_count_its_own_unflushed_entry() {
+fn the_leader_does_not_count_its_own_unflushed_entry() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     let before = cluster.raft(1).commit();
@@ -77,12 +77,12 @@ fn rewritten_twice() -> Cluster {
     cluster
 }
 
-/// B-43: when the write of replaced entries completes, the new entries at the same indexes are not
+/// When the write of replaced entries completes, the new entries at the same indexes are not
 /// durable yet.
 ///
 /// Source: etcd-raft `rawnode.go`, the append ABA race; raft-rs `raft_log.rs`; openraft's IOId.
 #[test]
-fn b_43_only_the_last_writing_of_an_entry_counts() {
+fn only_the_last_writing_of_an_entry_counts() {
     let mut cluster = rewritten_twice();
     let acknowledged = |cluster: &mut Cluster| {
         let sent = cluster.network.drain(..);
@@ -102,12 +102,12 @@ fn b_43_only_the_last_writing_of_an_entry_counts() {
     assert_eq!(acknowledged(&mut cluster), 1);
 }
 
-/// B-44: the log becomes durable with its last write, whichever confirmations of replaced writes
+/// The log becomes durable with its last write, whichever confirmations of replaced writes
 /// arrive.
 ///
 /// Source: etcd-raft `rawnode.go`, the end of the append ABA race.
 #[test]
-fn b_44_outdated_writes_leave_nothing_undurable() {
+fn outdated_writes_leave_nothing_undurable() {
     for told_of in 0..4 {
         let mut cluster = rewritten_twice();
         let now = cluster.now;
@@ -130,11 +130,11 @@ fn b_44_outdated_writes_leave_nothing_undurable() {
     }
 }
 
-/// B-45: a late confirmation of an older write changes nothing.
+/// A late confirmation of an older write changes nothing.
 ///
 /// Source: openraft 2af491fb (#1960).
 #[test]
-fn b_45_completions_out_of_order_commit() {
+fn completions_out_of_order_commit() {
     let mut cluster = Cluster::new(1);
     cluster.elect(1);
     cluster.sync_at_once = false;
@@ -160,12 +160,12 @@ fn b_45_completions_out_of_order_commit() {
     assert_eq!(cluster.applied(1), ["a", "b", "c"]);
 }
 
-/// B-46: a second snapshot that arrives during the write of the first does not change what the
+/// A second snapshot that arrives during the write of the first does not change what the
 /// first write confirms.
 ///
 /// Source: raft-rs 7e7322b (#417).
 #[test]
-fn b_46_two_snapshots_in_a_row_are_durable_in_turn() {
+fn two_snapshots_in_a_row_are_durable_in_turn() {
     let mut cluster = Cluster::new(3);
     cluster.sync_at_once = false;
     let members = cluster.raft(2).membership().clone();
@@ -186,12 +186,12 @@ fn b_46_two_snapshots_in_a_row_are_durable_in_turn() {
     }
 }
 
-/// B-47: while a snapshot is being written, the node applies nothing, appends nothing and does not
+/// While a snapshot is being written, the node applies nothing, appends nothing and does not
 /// stand for election.
 ///
 /// Source: etcd #12163; etcd-raft 8349efa and f1f74e0.
 #[test]
-fn b_47_nothing_happens_on_top_of_a_pending_snapshot() {
+fn nothing_happens_on_top_of_a_pending_snapshot() {
     let mut cluster = three();
     let term = cluster.raft(1).term().0;
     let members = cluster.raft(2).membership().clone();
@@ -251,12 +251,12 @@ fn is_covered_by(message: &Message, other: &Message) -> bool {
         .is_some_and(|((term, index), (as_term, more))| term == as_term && index < more)
 }
 
-/// B-49: nothing that was decided gets lost, whatever input comes between the decision and the next
+/// Nothing that was decided gets lost, whatever input comes between the decision and the next
 /// poll.
 ///
 /// Source: etcd-raft 5fa684b.
 #[test]
-fn b_49_polls_may_come_whenever_they_like() {
+fn polls_may_come_whenever_they_like() {
     let heartbeat = |term, round| {
         Message::Heartbeat(Heartbeat {
             term: Term(term),
@@ -311,12 +311,12 @@ fn b_49_polls_may_come_whenever_they_like() {
     }
 }
 
-/// B-50: a leader that is elected again does not rely on what it knew in its earlier term about its
+/// A leader that is elected again does not rely on what it knew in its earlier term about its
 /// own disk and its followers.
 ///
 /// Source: openraft a80579ef; etcd-raft checks the term of its own answers.
 #[test]
-fn b_50_progress_of_an_earlier_leadership_does_not_count() {
+fn progress_of_an_earlier_leadership_does_not_count() {
     let mut cluster = three();
     let term = cluster.raft(1).term().0;
     assert_eq!(matched_by(&mut cluster, 1, 2), Index(1));
@@ -355,12 +355,12 @@ fn b_50_progress_of_an_earlier_leadership_does_not_count() {
     assert_eq!(cluster.raft(1).commit(), Index(3));
 }
 
-/// B-51: entries that were requested in an earlier leadership, and were replaced since, are not
+/// Entries that were requested in an earlier leadership, and were replaced since, are not
 /// sent.
 ///
 /// Source: openraft `docs/protocol/log_stream.md`; raft-rs names the term in `GetEntriesContext`.
 #[test]
-fn b_51_entries_read_before_a_truncation_are_not_sent_after_it() {
+fn entries_read_before_a_truncation_are_not_sent_after_it() {
     let mut cluster = Cluster::with(3, |config| config.window_bytes = 0);
     cluster.elect(1);
     cluster.run(HEARTBEAT);

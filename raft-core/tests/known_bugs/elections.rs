@@ -8,11 +8,11 @@ use quorate_raft_core::{HardState, Membership, Message, Role, Term};
 use super::kit::{answer, granted, join, three, word_to_stand};
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk};
 
-/// B-08: a granted pre-vote contains the requested term, whatever the voter's term is.
+/// A granted pre-vote contains the requested term, whatever the voter's term is.
 ///
 /// Source: etcd-raft d4471b2.
 #[test]
-fn b_08_a_pre_vote_is_granted_by_a_member_of_an_older_term() {
+fn a_pre_vote_is_granted_by_a_member_of_an_older_term() {
     let mut cluster = Cluster::new(3);
     cluster.boot(1, disk(3, &[3]));
     cluster.boot(2, disk(1, &[1]));
@@ -26,12 +26,12 @@ fn b_08_a_pre_vote_is_granted_by_a_member_of_an_older_term() {
     assert_eq!(cluster.raft(2).leader(), Some(NodeId(1)));
 }
 
-/// B-09: a refused pre-vote in an old term is answered, so that the candidate learns the newer
+/// A refused pre-vote in an old term is answered, so that the candidate learns the newer
 /// term.
 ///
 /// Source: etcd-raft 3c7359d; raft-rs 3012d3c (#42); openraft d6a6d562 (#1796); redpanda #2071.
 #[test]
-fn b_09_a_refused_pre_vote_brings_the_newer_term() {
+fn a_refused_pre_vote_brings_the_newer_term() {
     let mut cluster = Cluster::new(3);
     cluster.boot(1, disk(1, &[1, 1, 1]));
     cluster.boot(3, disk(9, &[1]));
@@ -45,11 +45,11 @@ fn b_09_a_refused_pre_vote_brings_the_newer_term() {
     assert_eq!(cluster.raft(3).leader(), Some(NodeId(1)));
 }
 
-/// B-10: a member with a higher term that cannot win rejoins the cluster.
+/// A member with a higher term that cannot win rejoins the cluster.
 ///
 /// Source: etcd #5468; cockroach #131767 and #135089.
 #[test]
-fn b_10_a_member_stranded_in_a_newer_term_rejoins() {
+fn a_member_stranded_in_a_newer_term_rejoins() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.propose(1, "a");
@@ -71,11 +71,11 @@ fn b_10_a_member_stranded_in_a_newer_term_rejoins() {
     assert_eq!(cluster.applied(3), ["a", "b"]);
 }
 
-/// B-11: a node that stands again starts without votes and without a leader.
+/// A node that stands again starts without votes and without a leader.
 ///
 /// Source: etcd-raft 8edd37a and a0f9a7b; raft-rs #83 and #84.
 #[test]
-fn b_11_each_candidacy_starts_without_votes() {
+fn each_candidacy_starts_without_votes() {
     let mut cluster = Cluster::new(5);
     cluster.elect(5);
     let term = cluster.raft(1).term().0;
@@ -98,11 +98,11 @@ fn b_11_each_candidacy_starts_without_votes() {
     cluster.elect(1);
 }
 
-/// B-12: an answer to an earlier pre-vote round does not count, and deposes nobody.
+/// An answer to an earlier pre-vote round does not count, and deposes nobody.
 ///
 /// Source: openraft 511f33c7 (#1839).
 #[test]
-fn b_12_a_stale_pre_vote_is_not_counted() {
+fn a_stale_pre_vote_is_not_counted() {
     let mut cluster = Cluster::new(3);
     cluster.boot(1, disk(4, &[4]));
     cluster.pass(TIMEOUT * 2);
@@ -123,11 +123,11 @@ fn b_12_a_stale_pre_vote_is_not_counted() {
     }
 }
 
-/// B-13: a member that believes that it is a learner votes when it is asked.
+/// A member that believes that it is a learner votes when it is asked.
 ///
 /// Source: etcd #10998; etcd-raft abb533c.
 #[test]
-fn b_13_a_learner_answers_for_a_vote() {
+fn a_learner_answers_for_a_vote() {
     let mut cluster = Cluster::new(3);
     cluster.config.founders = Membership::of_voters([2, 3].map(NodeId))
         .unwrap()
@@ -149,11 +149,11 @@ fn b_13_a_learner_answers_for_a_vote() {
     assert!(cluster.raft(1).membership().is_voter(NodeId(1)));
 }
 
-/// B-14: learners, witnesses and removed members never stand for election.
+/// Learners, witnesses and removed members never stand for election.
 ///
 /// Source: etcd-raft db54973; raft-rs #165.
 #[test]
-fn b_14_a_member_that_cannot_lead_does_not_stand() {
+fn a_member_that_cannot_lead_does_not_stand() {
     let mut cluster = three();
     for id in [4, 5, 6] {
         join(&mut cluster, id);
@@ -195,11 +195,11 @@ fn b_14_a_member_that_cannot_lead_does_not_stand() {
     assert_eq!(cluster.raft(2).role(), Role::Candidate);
 }
 
-/// B-15: the election timeout is random each time, so that split votes do not repeat.
+/// The election timeout is random each time, so that split votes do not repeat.
 ///
 /// Source: openraft #1838.
 #[test]
-fn b_15_each_election_timeout_is_random() {
+fn each_election_timeout_is_random() {
     let mut cluster = Cluster::new(3);
     cluster.isolate(1);
     let mut spans = BTreeSet::new();
@@ -237,12 +237,12 @@ fn connect(cluster: &mut Cluster, links: &[(u64, u64)]) {
     }
 }
 
-/// B-16: if some links are cut, a leader with a majority keeps leading. If the leader has no
+/// If some links are cut, a leader with a majority keeps leading. If the leader has no
 /// majority, a node that has one is elected.
 ///
 /// Source: the outage of Cloudflare's etcd (decentralizedthoughts, 2020-12-12); omnipaxos #1.
 #[test]
-fn b_16_a_partial_partition_leaves_a_leader_with_a_majority() {
+fn a_partial_partition_leaves_a_leader_with_a_majority() {
     // 4 reaches only the leader, and 5 only a follower. Then a chain whose ends are not connected.
     for (size, links) in [
         (5, &[(1, 2), (1, 3), (2, 3), (2, 4), (3, 5)][..]),

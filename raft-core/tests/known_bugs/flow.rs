@@ -8,11 +8,11 @@ use quorate_raft_core::{Message, PeerState, ProposeError, Role};
 use super::kit::settle_without;
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 
-/// B-26: a follower catches up after every message of a full window was lost.
+/// A follower catches up after every message of a full window was lost.
 ///
 /// Source: etcd #14633; etcd-raft 42419da.
 #[test]
-fn b_26_a_window_whose_messages_were_all_lost_recovers() {
+fn a_window_whose_messages_were_all_lost_recovers() {
     let mut cluster = Cluster::with(3, |config| config.max_appends_in_flight = 2);
     cluster.elect(1);
     cluster.cut.push((1, 3));
@@ -26,12 +26,12 @@ fn b_26_a_window_whose_messages_were_all_lost_recovers() {
     assert_eq!(cluster.leaders(), [1]);
 }
 
-/// B-27: a window is free again when its last append is answered, or when the follower starts
+/// A window is free again when its last append is answered, or when the follower starts
 /// again.
 ///
 /// Source: etcd-raft e419ba5 and dcd623a.
 #[test]
-fn b_27_a_window_is_given_back_to_the_last_append() {
+fn a_window_is_given_back_to_the_last_append() {
     for (window, by_bytes) in [1, 2, 3].into_iter().flat_map(|w| [(w, false), (w, true)]) {
         let mut cluster = Cluster::with(3, |config| {
             if by_bytes {
@@ -86,12 +86,12 @@ fn fill(cluster: &mut Cluster, command: &Bytes) -> (usize, ProposeError) {
     }
 }
 
-/// B-39: uncommitted bytes are released whatever happens to the proposals, and one command always
+/// Uncommitted bytes are released whatever happens to the proposals, and one command always
 /// fits when nothing waits.
 ///
 /// Source: etcd-raft a370b6f and 3701923.
 #[test]
-fn b_39_the_budget_of_proposals_is_paid_back() {
+fn the_budget_of_proposals_is_paid_back() {
     let mut cluster = Cluster::with(3, |config| {
         config.max_uncommitted_bytes = 300;
         config.max_command_bytes = 300;

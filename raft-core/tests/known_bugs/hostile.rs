@@ -9,12 +9,12 @@ use quorate_raft_core::{
 use super::kit::{answer, append, at, granted, matched, refused, request, snapshot, three};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
 
-/// B-30: a follower that lost synced entries neither panics nor commits them, and receives them
+/// A follower that lost synced entries neither panics nor commits them, and receives them
 /// again.
 ///
 /// Source: etcd #10166; tikv #994; cockroach #25173, #127904 and #171485.
 #[test]
-fn b_30_a_follower_that_lost_its_tail_gets_it_back() {
+fn a_follower_that_lost_its_tail_gets_it_back() {
     for kept in [0, 1, 2] {
         let mut cluster = Cluster::new(3);
         cluster.elect(1);
@@ -47,12 +47,12 @@ fn b_30_a_follower_that_lost_its_tail_gets_it_back() {
     }
 }
 
-/// B-31: an append after a compacted entry, whose term is unknown, does not panic. Its new entries
+/// An append after a compacted entry, whose term is unknown, does not panic. Its new entries
 /// are accepted.
 ///
 /// Source: etcd-raft 0c22de0; raft-rs `raft.rs` is fatal.
 #[test]
-fn b_31_an_append_from_before_the_snapshot_is_taken() {
+fn an_append_from_before_the_snapshot_is_taken() {
     for term_before in [1, 7] {
         let mut cluster = Cluster::new(3);
         cluster.boot(2, disk(7, &[1, 1, 1, 1, 1]));
@@ -80,11 +80,11 @@ fn b_31_an_append_from_before_the_snapshot_is_taken() {
     }
 }
 
-/// B-32: an inconsistent append is dropped, and so is an answer to something that was never sent.
+/// An inconsistent append is dropped, and so is an answer to something that was never sent.
 ///
 /// Source: etcd-raft `raft.go` and raft-rs `raft.rs` panic, or believe it.
 #[test]
-fn b_32_an_inconsistent_message_changes_nothing() {
+fn an_inconsistent_message_changes_nothing() {
     let mut cluster = Cluster::new(3);
     cluster.boot(2, disk(3, &[1, 2]));
     let mut gap = append(3, at(2, 2), &[3, 3], 0);
@@ -130,11 +130,11 @@ fn b_32_an_inconsistent_message_changes_nothing() {
     assert_eq!((after.peers, after.commit), (before.peers, before.commit));
 }
 
-/// B-33: term 0 has no leader. A message with term 0 is neither a local call nor from a leader.
+/// Term 0 has no leader. A message with term 0 is neither a local call nor from a leader.
 ///
 /// Source: etcd-raft `raft.go` and raft-rs `raft.rs` take a message of term 0 for a local one.
 #[test]
-fn b_33_term_zero_has_no_leader() {
+fn term_zero_has_no_leader() {
     let none = Term::ZERO;
     let members = |cluster: &mut Cluster| cluster.raft(2).membership().clone();
     let mut fresh = Cluster::new(3);
@@ -222,12 +222,12 @@ fn b_33_term_zero_has_no_leader() {
     }
 }
 
-/// B-34: a node ignores messages that claim to come from itself. Messages from unknown nodes are
+/// A node ignores messages that claim to come from itself. Messages from unknown nodes are
 /// handled, because a node that is behind may not know the newest members, but they decide nothing.
 ///
 /// Source: etcd-raft f215eff; openraft d000ee20.
 #[test]
-fn b_34_strangers_decide_nothing() {
+fn strangers_decide_nothing() {
     let mut cluster = Cluster::new(3);
     let vote = Message::Vote(request(50, at(9, 9)));
     assert_eq!(answer(&mut cluster, 2, 2, vote), []);

@@ -6,12 +6,12 @@ use quorate_raft_core::{ChangeError, Message, Payload, Transition};
 use super::kit::{join, run_without, set, settle_without, three, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 
-/// B-63: the member with the longest log can win, even if only other members know that a joint
+/// The member with the longest log can win, even if only other members know that a joint
 /// membership is committed.
 ///
 /// Source: etcd #12359.
 #[test]
-fn b_63_the_member_with_the_longest_log_leads_a_joint_membership() {
+fn the_member_with_the_longest_log_leads_a_joint_membership() {
     let mut cluster = three();
     join(&mut cluster, 4);
     cluster
@@ -50,11 +50,11 @@ fn b_63_the_member_with_the_longest_log_leads_a_joint_membership() {
     }
 }
 
-/// B-64: if the leader that started a joint change stops, the next leader completes it.
+/// If the leader that started a joint change stops, the next leader completes it.
 ///
 /// Source: etcd #12136; etcd-raft 477ebd8, bd3c759, a8de18f and 8fda0c0; openraft's test t99.
 #[test]
-fn b_64_the_next_leader_leaves_the_joint_membership() {
+fn the_next_leader_leaves_the_joint_membership() {
     // It is committed on the first leader or not, and the next leader knows that or not.
     for (has_committed, is_known) in [(false, false), (true, false), (true, true)] {
         let mut cluster = three();
@@ -103,12 +103,12 @@ fn leaves_joint(message: &Message) -> bool {
     })
 }
 
-/// B-65: a leader that finds a joint membership in its log leaves it once that is committed, not
+/// A leader that finds a joint membership in its log leaves it once that is committed, not
 /// earlier.
 ///
 /// Source: camunda #61854.
 #[test]
-fn b_65_a_joint_membership_is_not_left_before_it_is_committed() {
+fn a_joint_membership_is_not_left_before_it_is_committed() {
     // Neither a majority of the new voters alone nor one of the old voters alone commits it.
     for silent in [[2, 3], [2, 4]] {
         let mut cluster = three();
@@ -167,11 +167,11 @@ fn is_left_after_a_transfer() {
     }
 }
 
-/// B-66: when one voter becomes three, the joint entry also needs a majority of the three.
+/// When one voter becomes three, the joint entry also needs a majority of the three.
 ///
 /// Source: openraft beb0302b and 6c0ccaf3; etcd-raft 77ae04b.
 #[test]
-fn b_66_a_joint_change_needs_both_majorities() {
+fn a_joint_change_needs_both_majorities() {
     let mut cluster = Cluster::new(1);
     cluster.elect(1);
     let change = cluster.change(1, |change| change.voters(set(&[1, 2, 3])).even_if_behind());

@@ -15,12 +15,12 @@ fn leased() -> Cluster {
     cluster
 }
 
-/// B-78: a lease starts when its round was sent, not when the leader last checked its quorum. It
+/// A lease starts when its round was sent, not when the leader last checked its quorum. It
 /// ends before the others elect another leader.
 ///
 /// Source: etcd-raft #166; sofa-jraft #34.
 #[test]
-fn b_78_the_lease_counts_from_the_sending_of_the_answered_round() {
+fn the_lease_counts_from_the_sending_of_the_answered_round() {
     let mut cluster = three();
     cluster.pass(HEARTBEAT);
     cluster.tick(1);
@@ -53,12 +53,12 @@ fn b_78_the_lease_counts_from_the_sending_of_the_answered_round() {
     }
 }
 
-/// B-79: a restarted follower still does not vote while a leader may hold a lease that relies on
+/// A restarted follower still does not vote while a leader may hold a lease that relies on
 /// it.
 ///
 /// Source: tikv #15035; braft #276.
 #[test]
-fn b_79_a_restarted_follower_gives_no_vote_at_once() {
+fn a_restarted_follower_gives_no_vote_at_once() {
     let mut cluster = leased();
     let now = cluster.now;
     assert!(cluster.raft(1).lease_read(now).is_ok());
@@ -99,12 +99,12 @@ fn b_79_a_restarted_follower_gives_no_vote_at_once() {
     }
 }
 
-/// B-80: a permit contains its end on the reader's clock, and nobody else leads before. So a leader
+/// A permit contains its end on the reader's clock, and nobody else leads before. So a leader
 /// that was paused can see that the permit has expired.
 ///
 /// Source: tikv #964 and #1301.
 #[test]
-fn b_80_a_permit_runs_out_before_another_leads() {
+fn a_permit_runs_out_before_another_leads() {
     let mut cluster = leased();
     let now = cluster.now;
     let permit = cluster.raft(1).lease_read(now).unwrap();
@@ -129,12 +129,12 @@ fn b_80_a_permit_runs_out_before_another_leads() {
     assert!(cluster.raft(1).lease_read(earlier).is_err());
 }
 
-/// B-81: there are no lease reads during a leadership transfer, because the successor does not wait
+/// There are no lease reads during a leadership transfer, because the successor does not wait
 /// for a timeout. Reads with earlier permits are correct.
 ///
 /// Source: openraft 1ef3e574 (#1747).
 #[test]
-fn b_81_no_lease_reads_while_the_leadership_changes_hands() {
+fn no_lease_reads_while_the_leadership_changes_hands() {
     let mut cluster = leased();
     let now = cluster.now;
     let permit = cluster.raft(1).lease_read(now).unwrap();

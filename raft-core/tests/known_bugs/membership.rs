@@ -8,12 +8,12 @@ use quorate_raft_core::{
 use super::kit::{answer, granted, join, matched_by, settle_without, three, told, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 
-/// B-61: two leaders that do not know each other's changes could commit with quorums that do not
+/// Two leaders that do not know each other's changes could commit with quorums that do not
 /// overlap. So a leader changes nothing before it has committed an entry of its own term.
 ///
 /// Source: Ongaro, "bug in single-server membership changes", raft-dev, July 2015; camunda #61854.
 #[test]
-fn b_61_no_change_before_an_entry_of_its_own_term_is_committed() {
+fn no_change_before_an_entry_of_its_own_term_is_committed() {
     let mut cluster = Cluster::new(4);
     cluster.elect(1);
     cluster.run(HEARTBEAT);
@@ -49,13 +49,13 @@ fn b_61_no_change_before_an_entry_of_its_own_term_is_committed() {
     }
 }
 
-/// B-62: a member uses a new membership as soon as it has the entry, applied or not. So the old
+/// A member uses a new membership as soon as it has the entry, applied or not. So the old
 /// members cannot elect a second leader.
 ///
 /// Source: etcd #7280, #11284 and #12133; etcd-raft e6ce296; the etcd-raft specification, #456 and
 /// #469.
 #[test]
-fn b_62_an_election_is_by_the_newest_members() {
+fn an_election_is_by_the_newest_members() {
     let mut cluster = three();
     join(&mut cluster, 4);
     // 3 receives nothing, and 2 does not learn that it is committed.
@@ -90,12 +90,12 @@ fn b_62_an_election_is_by_the_newest_members() {
     assert_ne!(cluster.leaders(), [3]);
 }
 
-/// B-68: a demoted leader serves until its demotion is committed. It tells every member, and then
+/// A demoted leader serves until its demotion is committed. It tells every member, and then
 /// neither leads nor accepts proposals.
 ///
 /// Source: etcd-raft 1ebcc2d and 72d62a1; openraft 0023cff1.
 #[test]
-fn b_68_a_leader_that_is_demoted_leads_to_the_end_and_no_longer() {
+fn a_leader_that_is_demoted_leads_to_the_end_and_no_longer() {
     let mut cluster = three();
     let demotion = cluster.change(1, |change| change.learner(NodeId(1)));
     let index = demotion.unwrap().index;
@@ -124,11 +124,11 @@ fn b_68_a_leader_that_is_demoted_leads_to_the_end_and_no_longer() {
     }
 }
 
-/// B-69: removing an entry also removes its membership.
+/// Removing an entry also removes its membership.
 ///
 /// Source: hashicorp/raft `raft.go`; openraft's effective membership.
 #[test]
-fn b_69_a_lost_change_is_undone() {
+fn a_lost_change_is_undone() {
     let mut cluster = three();
     cluster.isolate(1);
     let position = cluster
@@ -154,12 +154,12 @@ fn b_69_a_lost_change_is_undone() {
     assert_eq!(told(&mut cluster, 1, changed), 2);
 }
 
-/// B-70: a leader that removes itself does not count itself. It tells the others about the commit,
+/// A leader that removes itself does not count itself. It tells the others about the commit,
 /// and then steps down.
 ///
 /// Source: thesis §4.2.2; etcd-raft `confchange_v1_remove_leader.txt`.
 #[test]
-fn b_70_a_leader_that_is_removed_does_not_count_itself() {
+fn a_leader_that_is_removed_does_not_count_itself() {
     let mut cluster = three();
     cluster.cut = vec![(3, 1), (1, 3)];
     let index = cluster
@@ -187,11 +187,11 @@ fn b_70_a_leader_that_is_removed_does_not_count_itself() {
     assert_eq!(cluster.raft(2).term(), term);
 }
 
-/// B-71: a change of some members does not affect the progress of the others.
+/// A change of some members does not affect the progress of the others.
 ///
 /// Source: openraft 56486a60 (#584).
 #[test]
-fn b_71_progress_outlives_a_change() {
+fn progress_outlives_a_change() {
     let mut cluster = three();
     for _ in 0..20 {
         cluster.propose(1, "a");
@@ -224,11 +224,11 @@ fn b_71_progress_outlives_a_change() {
     assert!(matched_by(&mut cluster, 1, 2) > joint.unwrap().index);
 }
 
-/// B-73: a change that leaves no voters is refused, but one of two voters can be removed.
+/// A change that leaves no voters is refused, but one of two voters can be removed.
 ///
 /// Source: etcd-raft fdf77ae and its tests of changes.
 #[test]
-fn b_73_the_last_voter_stays() {
+fn the_last_voter_stays() {
     let mut cluster = Cluster::new(2);
     cluster.elect(1);
     cluster.run(HEARTBEAT);

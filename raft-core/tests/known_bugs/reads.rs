@@ -6,12 +6,12 @@ use quorate_raft_core::{Index, Message, ReadError, ReadReply, Role, Term};
 use super::kit::{Sent, answer, end_of_read, join, settle_without, sync_all, three, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
 
-/// B-67: only current members confirm reads. A removed member does not count, and a single
+/// Only current members confirm reads. A removed member does not count, and a single
 /// remaining member is enough.
 ///
 /// Source: etcd-raft `raft.go` does not look again; raft-rs `raft.rs` does.
 #[test]
-fn b_67_only_current_members_confirm_reads() {
+fn only_current_members_confirm_reads() {
     let mut cluster = three();
     // 3 is removed, but still answers.
     cluster.cut = vec![(2, 1)];
@@ -45,11 +45,11 @@ fn b_67_only_current_members_confirm_reads() {
     ));
 }
 
-/// B-74: a read is confirmed only after the leader has committed an entry of its term.
+/// A read is confirmed only after the leader has committed an entry of its term.
 ///
 /// Source: etcd #7331; etcd-raft f9382a4 and 3189a66; raft-rs #1634; redisraft #316.
 #[test]
-fn b_74_a_new_leader_does_not_read_before_its_first_commit() {
+fn a_new_leader_does_not_read_before_its_first_commit() {
     let mut cluster = Cluster::new(3);
     for id in 1..=3 {
         cluster.boot(id, disk(4, &[4, 4]));
@@ -85,12 +85,12 @@ fn hold_answers(cluster: &mut Cluster) -> Vec<Sent> {
     held
 }
 
-/// B-75: a duplicated read and late answers to its first round confirm nothing on a leader that was
+/// A duplicated read and late answers to its first round confirm nothing on a leader that was
 /// replaced.
 ///
 /// Source: etcd #20418; etcd-raft #397 (9b9d6ee); antfly #599.
 #[test]
-fn b_75_delayed_answers_do_not_confirm_a_read_that_is_asked_for_again() {
+fn delayed_answers_do_not_confirm_a_read_that_is_asked_for_again() {
     let mut cluster = three();
     let now = cluster.now;
     let old = cluster.raft(3).read_anywhere(now).unwrap();
@@ -132,12 +132,12 @@ fn b_75_delayed_answers_do_not_confirm_a_read_that_is_asked_for_again() {
     assert_eq!(end_of_read(&mut cluster, 1, new), Some(None));
 }
 
-/// B-76: answers to a round that was sent before a read do not confirm it, for example after the
+/// Answers to a round that was sent before a read do not confirm it, for example after the
 /// leader was paused.
 ///
 /// Source: hashicorp/raft `VerifyLeader`; consul #603.
 #[test]
-fn b_76_an_answer_to_an_earlier_round_does_not_confirm_a_read() {
+fn an_answer_to_an_earlier_round_does_not_confirm_a_read() {
     let mut cluster = three();
     cluster.pass(HEARTBEAT);
     cluster.tick(1);
@@ -162,11 +162,11 @@ fn b_76_an_answer_to_an_earlier_round_does_not_confirm_a_read() {
     assert_eq!(end_of_read(&mut cluster, 1, ticket), Some(None));
 }
 
-/// B-77: answers of members without a vote confirm no read, extend no lease and keep no leader.
+/// Answers of members without a vote confirm no read, extend no lease and keep no leader.
 ///
 /// Source: hashicorp/raft `VerifyLeader`, and #308 for its lease.
 #[test]
-fn b_77_members_without_a_vote_confirm_nothing() {
+fn members_without_a_vote_confirm_nothing() {
     let mut cluster = three();
     let learners = [4, 5, 6].map(NodeId);
     for id in 4..=6 {
@@ -196,11 +196,11 @@ fn b_77_members_without_a_vote_confirm_nothing() {
     assert_eq!(end_of_read(&mut cluster, 1, ticket), Some(None));
 }
 
-/// B-82: reads that share a request never get an answer from before one of them.
+/// Reads that share a request never get an answer from before one of them.
 ///
 /// Source: tikv #7995 and #7971.
 #[test]
-fn b_82_a_read_never_shows_a_state_from_before_it() {
+fn a_read_never_shows_a_state_from_before_it() {
     let mut cluster = three();
     let now = cluster.now;
     // On the leader: one read before a write and one after it, confirmed by one round.
@@ -239,12 +239,12 @@ fn b_82_a_read_never_shows_a_state_from_before_it() {
     assert!(end_of_read(&mut cluster, 2, after) >= Some(Some(written)));
 }
 
-/// B-83: a member that has become the leader ignores the answer to a request that it sent as a
+/// A member that has become the leader ignores the answer to a request that it sent as a
 /// follower.
 ///
 /// Source: tikv #12300.
 #[test]
-fn b_83_an_answer_from_the_time_as_a_follower_is_ignored() {
+fn an_answer_from_the_time_as_a_follower_is_ignored() {
     let mut cluster = three();
     let now = cluster.now;
     let old = cluster.raft(2).read_anywhere(now).unwrap();
@@ -286,11 +286,11 @@ fn b_83_an_answer_from_the_time_as_a_follower_is_ignored() {
     assert_eq!(end_of_read(&mut cluster, 2, own), None);
 }
 
-/// B-84: a restarted node does not know what is committed, and serves no read until it does.
+/// A restarted node does not know what is committed, and serves no read until it does.
 ///
 /// Source: openraft 97d92771, 681d04da and #1246.
 #[test]
-fn b_84_a_restarted_node_reads_nothing_older_than_its_log() {
+fn a_restarted_node_reads_nothing_older_than_its_log() {
     let mut cluster = Cluster::new(1);
     cluster.elect(1);
     for command in ["a", "b", "c"] {

@@ -8,12 +8,12 @@ use super::kit::{
 };
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk};
 
-/// B-20: a late, short append does not remove later entries. Entries that conflict are replaced in
+/// A late, short append does not remove later entries. Entries that conflict are replaced in
 /// one write.
 ///
 /// Source: openraft 9540c904; raftos #26; willemt/raft #118.
 #[test]
-fn b_20_a_stale_append_does_not_truncate() {
+fn a_stale_append_does_not_truncate() {
     let mut cluster = Cluster::new(3);
     cluster.boot(2, disk(1, &[1, 1, 1, 1, 1]));
     let stale = append(1, at(1, 1), &[1, 1], 0);
@@ -27,12 +27,12 @@ fn b_20_a_stale_append_does_not_truncate() {
     assert_eq!((writes.len(), first), (1, Some(at(4, 2))));
 }
 
-/// B-23: if logs differ in many terms, each term costs at most one probe, and the probes only go
+/// If logs differ in many terms, each term costs at most one probe, and the probes only go
 /// back.
 ///
 /// Source: openraft 6d53aa12; etcd-raft 3984dc6.
 #[test]
-fn b_23_probes_go_back_a_term_at_a_time() {
+fn probes_go_back_a_term_at_a_time() {
     let many = [[2; 20], [3; 20], [4; 20], [5; 20], [6; 20]].concat();
     let one = [7; 100].to_vec();
     let old = [8; 100].to_vec();
@@ -64,13 +64,13 @@ fn b_23_probes_go_back_a_term_at_a_time() {
     }
 }
 
-/// B-24: an answer that is late, from another term, or to something that was never sent changes
+/// An answer that is late, from another term, or to something that was never sent changes
 /// nothing.
 ///
 /// Source: etcd-raft 91ff7cd; openraft cecb5de8, fbbf37b1 and 2bdfae5d (#1500); raftos #25;
 /// PySyncObj #167.
 #[test]
-fn b_24_late_answers_change_nothing() {
+fn late_answers_change_nothing() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     let old = cluster.raft(1).term();
@@ -122,12 +122,12 @@ fn b_24_late_answers_change_nothing() {
     assert_eq!(cluster.raft(1).status().peers, before.peers);
 }
 
-/// B-25: the next entry to send is always after the last acknowledged one, in whatever order
+/// The next entry to send is always after the last acknowledged one, in whatever order
 /// answers arrive.
 ///
 /// Source: etcd-raft 6439482 (#149); raft-rs #557; PySyncObj #167.
 #[test]
-fn b_25_next_is_after_matched_in_any_order_of_answers() {
+fn next_is_after_matched_in_any_order_of_answers() {
     for seed in 0..40 {
         let mut cluster = Cluster::with(3, |config| {
             config.max_appends_in_flight = 4;
@@ -159,12 +159,12 @@ fn b_25_next_is_after_matched_in_any_order_of_answers() {
     }
 }
 
-/// B-28: if a follower needs an entry that was compacted, it gets a snapshot, never an append after
+/// If a follower needs an entry that was compacted, it gets a snapshot, never an append after
 /// an entry of unknown term.
 ///
 /// Source: etcd-raft 76f1249 and #31.
 #[test]
-fn b_28_no_append_is_sent_after_an_unknown_term() {
+fn no_append_is_sent_after_an_unknown_term() {
     for window in [1, 64] {
         let mut cluster = Cluster::with(3, |config| config.max_appends_in_flight = window);
         cluster.elect(1);
@@ -193,12 +193,12 @@ fn b_28_no_append_is_sent_after_an_unknown_term() {
     }
 }
 
-/// B-29: an empty follower of a leader with a fully compacted log catches up without new proposals,
+/// An empty follower of a leader with a fully compacted log catches up without new proposals,
 /// whatever the leader knew about it.
 ///
 /// Source: openraft afd6508b (#1828).
 #[test]
-fn b_29_a_follower_behind_a_purged_log_needs_no_new_proposal() {
+fn a_follower_behind_a_purged_log_needs_no_new_proposal() {
     for is_known in [false, true] {
         let mut cluster = Cluster::new(3);
         if is_known {
@@ -220,12 +220,12 @@ fn b_29_a_follower_behind_a_purged_log_needs_no_new_proposal() {
     }
 }
 
-/// B-37: a follower that is complete but was reported unreachable, or that has installed a
+/// A follower that is complete but was reported unreachable, or that has installed a
 /// snapshot, is streamed to again.
 ///
 /// Source: etcd-raft 49bac48 and 769f8a0.
 #[test]
-fn b_37_a_caught_up_follower_leaves_the_probe() {
+fn a_caught_up_follower_leaves_the_probe() {
     let mut cluster = three();
     let now = cluster.now;
     cluster
@@ -260,11 +260,11 @@ fn b_37_a_caught_up_follower_leaves_the_probe() {
     assert_eq!(cluster.applied(3), ["a", "b", "c"]);
 }
 
-/// B-38: a new member is sent the log at once, not with the next proposal or heartbeat.
+/// A new member is sent the log at once, not with the next proposal or heartbeat.
 ///
 /// Source: etcd-raft a57f77a.
 #[test]
-fn b_38_a_new_member_is_probed_at_once() {
+fn a_new_member_is_probed_at_once() {
     let mut cluster = three();
     for command in ["a", "b", "c"] {
         cluster.propose(1, command);

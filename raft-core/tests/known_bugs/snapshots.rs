@@ -14,11 +14,11 @@ fn is_wanted(event: &Event) -> bool {
     matches!(event, Event::SnapshotWanted { .. })
 }
 
-/// B-52: a snapshot replaces a log that differs, and is sent once.
+/// A snapshot replaces a log that differs, and is sent once.
 ///
 /// Source: hashicorp/raft #697; openraft 674e78aa.
 #[test]
-fn b_52_a_snapshot_over_a_divergent_tail_is_sent_once() {
+fn a_snapshot_over_a_divergent_tail_is_sent_once() {
     let mut cluster = Cluster::new(3);
     cluster.boot(3, disk(2, &[1, 2, 2, 2, 2, 2]));
     cluster.boot(1, disk(3, &[1, 3, 3]));
@@ -41,12 +41,12 @@ fn b_52_a_snapshot_over_a_divergent_tail_is_sent_once() {
     assert_eq!(cluster.log_terms(3), cluster.log_terms(1));
 }
 
-/// B-53: a snapshot of entries that the log already has keeps the later entries, and restores
+/// A snapshot of entries that the log already has keeps the later entries, and restores
 /// nothing.
 ///
 /// Source: Raft §7; etcd-raft `raft.go`.
 #[test]
-fn b_53_a_snapshot_of_what_is_held_keeps_the_tail() {
+fn a_snapshot_of_what_is_held_keeps_the_tail() {
     let mut cluster = Cluster::new(3);
     cluster.boot(2, disk(1, &[1, 1, 1, 1]));
     let members = cluster.raft(2).membership().clone();
@@ -62,11 +62,11 @@ fn b_53_a_snapshot_of_what_is_held_keeps_the_tail() {
     assert_eq!(cluster.applied(2), ["s"]);
 }
 
-/// B-54: a snapshot that is older than the commit index, or contradicts it, is not restored.
+/// A snapshot that is older than the commit index, or contradicts it, is not restored.
 ///
 /// Source: openraft ac3e5a89 (#1892) and eed681d5.
 #[test]
-fn b_54_a_snapshot_does_not_go_back() {
+fn a_snapshot_does_not_go_back() {
     let mut cluster = Cluster::new(3);
     cluster.boot(2, disk(1, &[1, 1, 1, 1]));
     let members = cluster.raft(2).membership().clone();
@@ -102,11 +102,11 @@ fn b_54_a_snapshot_does_not_go_back() {
     );
 }
 
-/// B-55: a snapshot contains the members, including those of a joint membership.
+/// A snapshot contains the members, including those of a joint membership.
 ///
 /// Source: etcd #12631; etcd-raft e515a67 and a424e5b; raft-rs 74f6aa4.
 #[test]
-fn b_55_a_snapshot_brings_the_members() {
+fn a_snapshot_brings_the_members() {
     let mut cluster = three();
     cluster.isolate(2);
     let change = |change: quorate_raft_core::MembershipChange| {
@@ -146,11 +146,11 @@ fn b_55_a_snapshot_brings_the_members() {
     assert!(cluster.raft(2).membership().leaves_alone());
 }
 
-/// B-56: a membership in an entry that a snapshot replaces is forgotten.
+/// A membership in an entry that a snapshot replaces is forgotten.
 ///
 /// Source: openraft 01e813a5 (#1808), 447dc11c and dba24036.
 #[test]
-fn b_56_a_snapshot_takes_the_place_of_memberships() {
+fn a_snapshot_takes_the_place_of_memberships() {
     let mut cluster = Cluster::new(3);
     let founders = cluster.raft(2).membership().clone();
     let old = Membership::of_voters([2, 7, 8, 9].map(NodeId)).unwrap();
@@ -195,11 +195,11 @@ fn behind() -> Cluster {
     cluster
 }
 
-/// B-57: an older snapshot than the requested one is good enough: the log continues it.
+/// An older snapshot than the requested one is good enough: the log continues it.
 ///
 /// Source: etcd-raft d87942f (#110).
 #[test]
-fn b_57_any_snapshot_that_the_log_goes_on_from_is_good() {
+fn any_snapshot_that_the_log_goes_on_from_is_good() {
     // The driver provides an older one than the newest.
     let mut cluster = behind();
     let half = cluster.applied(1).len() / 2;
@@ -254,12 +254,12 @@ fn b_57_any_snapshot_that_the_log_goes_on_from_is_good() {
     assert_eq!(delegated.applied(3), delegated.applied(1));
 }
 
-/// B-58: a transfer recovers from a lost chunk and from a lost last answer, and nothing is appended
+/// A transfer recovers from a lost chunk and from a lost last answer, and nothing is appended
 /// before it ends.
 ///
 /// Source: etcd-raft `raft.go`, the end of a snapshot.
 #[test]
-fn b_58_a_snapshot_survives_lost_pieces_and_answers() {
+fn a_snapshot_survives_lost_pieces_and_answers() {
     let mut cluster = behind();
     cluster.node(1).compact();
     let start = cluster.raft(1).status().start;
@@ -297,11 +297,11 @@ fn b_58_a_snapshot_survives_lost_pieces_and_answers() {
     assert_eq!(seen_by(&mut cluster, 1, 3), PeerState::UpToDate);
 }
 
-/// B-59: a snapshot that is not installed is answered, so that the leader stops sending it.
+/// A snapshot that is not installed is answered, so that the leader stops sending it.
 ///
 /// Source: hashicorp/raft #212.
 #[test]
-fn b_59_a_snapshot_that_is_not_taken_is_answered() {
+fn a_snapshot_that_is_not_taken_is_answered() {
     let mut cluster = Cluster::new(3);
     cluster.boot(2, disk(5, &[1, 1, 5]));
     let members = cluster.raft(2).membership().clone();

@@ -25,12 +25,12 @@ fn is_failed(event: &Event) -> bool {
     matches!(event, Event::TransferFailed { .. })
 }
 
-/// B-17: a learner that does not know yet that it is a voter is not asked to lead, and would
+/// A learner that does not know yet that it is a voter is not asked to lead, and would
 /// refuse.
 ///
 /// Source: openraft d000ee20 (#1805).
 #[test]
-fn b_17_a_member_that_does_not_know_it_is_a_voter_does_not_stand() {
+fn a_member_that_does_not_know_it_is_a_voter_does_not_stand() {
     let mut cluster = three();
     join(&mut cluster, 4);
     let learner = NodeId(4);
@@ -63,11 +63,11 @@ fn b_17_a_member_that_does_not_know_it_is_a_voter_does_not_stand() {
     assert_eq!(cluster.leaders(), [4]);
 }
 
-/// B-18: a late transfer request deposes nobody, and there are no lease reads after it was sent.
+/// A late transfer request deposes nobody, and there are no lease reads after it was sent.
 ///
 /// Source: raft-rs #234; etcd #12704; etcd-raft #99; hashicorp/raft `raft.go` checks no term.
 #[test]
-fn b_18_a_late_transfer_request_deposes_nobody() {
+fn a_late_transfer_request_deposes_nobody() {
     let mut cluster = three();
     transfer(&mut cluster, TWO).unwrap();
     let mut late = None;
@@ -106,11 +106,11 @@ fn b_18_a_late_transfer_request_deposes_nobody() {
     assert_eq!(cluster.raft(2).role(), Role::Candidate);
 }
 
-/// B-19: a successor that is behind first catches up, and new proposals do not delay it.
+/// A successor that is behind first catches up, and new proposals do not delay it.
 ///
 /// Source: hashicorp/raft 62eaa1c (#581); etcd-raft `raft.go`.
 #[test]
-fn b_19_a_successor_that_is_behind_catches_up_first() {
+fn a_successor_that_is_behind_catches_up_first() {
     let mut cluster = three();
     cluster.isolate(2);
     cluster.propose(1, "a");
@@ -128,11 +128,11 @@ fn b_19_a_successor_that_is_behind_catches_up_first() {
     assert_eq!(cluster.applied(2), ["a"]);
 }
 
-/// B-72: a transfer to a member that is removed or demoted in the meantime ends at once.
+/// A transfer to a member that is removed or demoted in the meantime ends at once.
 ///
 /// Source: etcd-raft 8b0d0e9.
 #[test]
-fn b_72_a_successor_that_leaves_ends_the_transfer() {
+fn a_successor_that_leaves_ends_the_transfer() {
     for is_demoted in [false, true] {
         let mut cluster = three();
         // 2 is a voter only until a pending joint change is committed.

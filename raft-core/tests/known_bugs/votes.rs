@@ -6,11 +6,11 @@ use quorate_raft_core::{HardState, Index, Membership, Message, Role, Term};
 use super::kit::{answer, at, granted, refused, request, run_without, sync_all};
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk};
 
-/// B-01: an entry of an earlier term is not committed by counting its copies.
+/// An entry of an earlier term is not committed by counting its copies.
 ///
 /// Source: Raft §5.4.2, figure 8; PySyncObj #169.
 #[test]
-fn b_01_copies_of_an_older_term_commit_nothing() {
+fn copies_of_an_older_term_commit_nothing() {
     let mut cluster = Cluster::new(5);
     cluster.boot(1, disk(3, &[1, 2]));
     cluster.boot(2, disk(3, &[1, 2]));
@@ -46,11 +46,11 @@ fn b_01_copies_of_an_older_term_commit_nothing() {
     }
 }
 
-/// B-02: a vote is sent only once it is durable, and is then remembered.
+/// A vote is sent only once it is durable, and is then remembered.
 ///
 /// Source: etcd-raft `raft.go`, the persistence of votes; the counterexample in raft.tla #5.
 #[test]
-fn b_02_a_vote_leaves_only_after_it_is_durable() {
+fn a_vote_leaves_only_after_it_is_durable() {
     let mut cluster = Cluster::new(3);
     cluster.sync_at_once = false;
     let vote = || Message::Vote(request(5, at(9, 4)));
@@ -72,11 +72,11 @@ fn b_02_a_vote_leaves_only_after_it_is_durable() {
     assert_eq!(answer(&mut cluster, 3, 2, vote()), [given]);
 }
 
-/// B-05: a candidate counts its own vote only once it is durable.
+/// A candidate counts its own vote only once it is durable.
 ///
 /// Source: etcd-raft e9e525d.
 #[test]
-fn b_05_the_candidates_own_vote_waits_for_the_disk() {
+fn the_candidates_own_vote_waits_for_the_disk() {
     let mut alone = Cluster::new(1);
     alone.sync_at_once = false;
     alone.campaign(1);
@@ -95,11 +95,11 @@ fn b_05_the_candidates_own_vote_waits_for_the_disk() {
     assert_eq!(cluster.raft(1).role(), Role::Leader);
 }
 
-/// B-06: logs are compared by (term, index) as a pair.
+/// Logs are compared by (term, index) as a pair.
 ///
 /// Source: openraft a48a3282.
 #[test]
-fn b_06_a_longer_log_of_an_older_term_gets_no_vote() {
+fn a_longer_log_of_an_older_term_gets_no_vote() {
     for (last, is_granted) in [
         (at(100, 2), false),
         (at(4, 3), false),
@@ -119,11 +119,11 @@ fn b_06_a_longer_log_of_an_older_term_gets_no_vote() {
     }
 }
 
-/// B-07: a refusal with a newer term updates the term, but grants no vote and names no leader.
+/// A refusal with a newer term updates the term, but grants no vote and names no leader.
 ///
 /// Source: openraft b06cbb37 and 94c820c3.
 #[test]
-fn b_07_a_refusal_with_a_newer_term_leaves_the_vote_open() {
+fn a_refusal_with_a_newer_term_leaves_the_vote_open() {
     for as_candidate in [false, true] {
         let mut cluster = Cluster::new(3);
         cluster.pass(TIMEOUT * 2);
@@ -152,11 +152,11 @@ fn b_07_a_refusal_with_a_newer_term_leaves_the_vote_open() {
     }
 }
 
-/// B-36: a duplicated vote counts once, and a vote from a member without a vote does not count.
+/// A duplicated vote counts once, and a vote from a member without a vote does not count.
 ///
 /// Source: openraft d60f1e85 and d882e743; tlaps-bench #124; the fuzzing of akka-raft.
 #[test]
-fn b_36_each_voter_has_one_vote() {
+fn each_voter_has_one_vote() {
     let mut cluster = Cluster::new(5);
     let founders = Membership::of_voters((1..=5).map(NodeId)).unwrap();
     cluster.config.founders = founders.with_learners([6, 7, 8].map(NodeId)).unwrap();

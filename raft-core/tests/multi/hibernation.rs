@@ -226,7 +226,7 @@ fn a_node_that_was_cut_off_is_brought_up_to_date() {
     mesh.run_until(5_000, |mesh| mesh.sleeps());
 }
 
-/// Nodes recognise a restart that is faster than an election timeout by the node's new life.
+/// Nodes recognise a restart that is faster than an election timeout by the node's new incarnation.
 #[test]
 fn a_leader_that_restarts_at_once_is_noticed() {
     let mut mesh = asleep();

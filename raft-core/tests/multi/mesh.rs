@@ -46,7 +46,7 @@ pub(crate) struct Node {
     pub(crate) is_down: bool,
     /// The application polls no events.
     pub(crate) is_slow: bool,
-    lives: u64,
+    incarnation: u64,
 }
 
 pub(crate) struct Mesh {
@@ -102,16 +102,16 @@ impl Mesh {
                 events: Vec::new(),
                 is_down: false,
                 is_slow: false,
-                lives: 1,
+                incarnation: 1,
             });
         }
         mesh
     }
 
-    fn start(&self, id: NodeId, life: u64, disks: &BTreeMap<GroupId, Disk>) -> MultiRaft {
+    fn start(&self, id: NodeId, incarnation: u64, disks: &BTreeMap<GroupId, Disk>) -> MultiRaft {
         let mut config = self.config.clone();
         config.groups.id = id;
-        let mut multi = MultiRaft::new(config, id.0 * 1_000 + life, self.now).unwrap();
+        let mut multi = MultiRaft::new(config, id.0 * 1_000 + incarnation, self.now).unwrap();
         for group in (0..self.groups).map(GroupId) {
             let recovered = disks.get(&group).map(Disk::recover).unwrap_or_default();
             let founders = self.founders.clone();
@@ -140,10 +140,10 @@ impl Mesh {
 
     pub(crate) fn restart(&mut self, id: u64) {
         let (now, node) = (self.now, self.node(id));
-        node.lives += 1;
-        let (id, lives, disks) = (node.id, node.lives, node.disks.clone());
+        node.incarnation += 1;
+        let (id, incarnation, disks) = (node.id, node.incarnation, node.disks.clone());
         assert!(now > Instant::ORIGIN);
-        let multi = self.start(id, lives, &disks);
+        let multi = self.start(id, incarnation, &disks);
         let node = self.node(id.0);
         node.multi = multi;
         node.applied.clear();

@@ -1,5 +1,4 @@
-//! Who may take part: other founders, lost disks, new and removed members. The numbers are those of
-//! the traps in research.
+//! Who may take part: other founders, lost disks, new and removed members.
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
@@ -118,7 +117,7 @@ fn two_of_three_founders_are_enough_unless_founding_is_strict() {
     }
 }
 
-/// E-50. A founder waits for one that is slow, because it may have another list.
+/// A founder waits for one that is slow, because it may have another list.
 #[test]
 fn founders_with_different_lists_refuse_to_start() {
     let mut cluster = Cluster::with_identities(3, |_| {});
@@ -139,7 +138,7 @@ fn founders_with_different_lists_refuse_to_start() {
     assert!(text.starts_with(expected), "{text}");
 }
 
-/// E-50, E-51. The one that runs goes on and reports it.
+/// The running founder continues, and reports the conflict.
 #[test]
 fn a_founder_alone_is_not_joined_by_others_that_list_it() {
     let mut cluster = Cluster::with_identities(3, |_| {});
@@ -189,7 +188,7 @@ fn two_clusters_ignore_each_other_when_they_meet() {
     }
 }
 
-/// E-52, E-53: 50 acknowledged writes are on the leader and on one disk that is lost.
+/// 50 acknowledged writes are on the leader and on one disk that is lost.
 #[test]
 fn a_founder_on_a_new_disk_neither_votes_nor_acknowledges() {
     let mut cluster = three();
@@ -419,7 +418,6 @@ fn a_later_member_on_a_new_disk_is_refused_until_it_is_replaced() {
     assert!(!spoke(&cluster, 4));
 }
 
-/// E-46, E-48.
 #[test]
 fn a_member_that_was_removed_while_it_was_down_learns_it_and_remembers() {
     let mut cluster = three();
@@ -496,7 +494,7 @@ fn an_operator_can_force_a_member_that_nobody_knows() {
     assert!(rejection(&mut cluster, lost).is_some());
 }
 
-/// E-52: it founded the cluster alone, and its start script still says so.
+/// The member founded the cluster alone, and its start script still says so.
 #[test]
 fn a_founder_without_others_does_not_found_a_second_cluster_on_a_new_disk() {
     let mut cluster = grown();
@@ -544,7 +542,7 @@ fn a_voter_that_was_added_directly_is_admitted_after_the_leader_restarts() {
     assert_eq!(cluster.leaders(), [0; 0]);
 }
 
-/// E-47: a member that is behind has not heard of the new one yet.
+/// A member that is behind has not heard of the new one yet.
 #[test]
 fn a_member_that_is_behind_does_not_call_a_new_one_removed() {
     let mut cluster = three();
@@ -561,7 +559,7 @@ fn a_member_that_is_behind_does_not_call_a_new_one_removed() {
     assert_eq!(rejection(&mut cluster, 4), None);
 }
 
-/// E-49: n1 founded the cluster alone, so the first membership in the log is n1 alone.
+/// n1 founded the cluster alone, so the first membership in the log is n1 alone.
 #[test]
 fn an_id_on_a_new_disk_does_not_lead_the_memberships_of_the_past() {
     let mut cluster = grown();
@@ -592,7 +590,7 @@ fn an_id_on_a_new_disk_does_not_lead_the_memberships_of_the_past() {
     assert!(cluster.raft(1).is_admitted());
 }
 
-/// the member tells its new address, and the leader records it.
+/// The member tells its new address, and the leader records it.
 #[test]
 fn a_new_address_is_told_and_recorded() {
     let mut cluster = three();

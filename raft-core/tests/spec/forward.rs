@@ -200,8 +200,8 @@ fn asked(seed: u64) -> (quorate_raft_core::Raft, quorate_raft_core::ReadRequest)
     panic!("nobody was asked");
 }
 
-/// More entries may have been committed between the two lives. A read after the restart must see
-/// them.
+/// More entries may have been committed between the two incarnations. A read after the restart must
+/// see them.
 #[test]
 fn an_answer_to_a_request_from_before_a_restart_confirms_nothing() {
     let now = quorate_clocks::Instant::ORIGIN;

@@ -12,19 +12,12 @@ use std::sync::Arc;
 use quorate_clocks::Instant;
 use quorate_raft_node::{GroupId, NodeId};
 
-use super::asks::{Ask, PAUSE, insist};
 use super::record::{Birth, Record};
-use super::table::{Group, Life, Table, of_host, with_state};
+use super::requests::{HostRequest, PAUSE, insist};
+use super::table::{Group, Phase, Reservation, Table, of_host, with_state};
 use crate::any_node::{AnyNode, on_node};
 use crate::replica::{Replica, State};
 use crate::{Error, Member, Stored, lock};
-
-/// A restart forgets it. If two groups then get the same id, the host joins one and refuses the
-/// other.
-pub(super) struct Reservation {
-    founder: NodeId,
-    until: Instant,
-}
 
 impl<A: Stored> Table<A> {
     pub(super) async fn create(
@@ -82,7 +75,7 @@ impl<A: Stored> Table<A> {
         places.sort_unstable();
         let (link, founder) = (self.link_of(id), self.host.id());
         for (host, address) in places {
-            let ask = || Ask::Reserve {
+            let ask = || HostRequest::Reserve {
                 host,
                 founder,
                 version: A::VERSION,
@@ -172,11 +165,11 @@ impl<A: Stored> Table<A> {
     }
 
     async fn await_hosts(&self, group: &Group<A>, deadline: Instant) -> Result<Member<A>, Error> {
-        let mut life = group.life.subscribe();
-        let is_over = |life: &Life| life.unfinished.is_none() || life.end.is_some();
-        let over = async { life.wait_for(is_over).await.map(drop) };
+        let mut phase = group.phase.subscribe();
+        let is_over = |phase: &Phase| phase.unfinished.is_none() || phase.end.is_some();
+        let over = async { phase.wait_for(is_over).await.map(drop) };
         let _ = self.link.env.timeout_at(deadline, over).await;
-        let unfinished = group.life.borrow().unfinished.clone();
+        let unfinished = group.phase.borrow().unfinished.clone();
         let why = match (group.member(), unfinished) {
             (Ok(_), Some(why)) | (Err(Error::NotDone(why)), _) => why,
             (member, _) => return member,
@@ -189,7 +182,7 @@ impl<A: Stored> Table<A> {
 
     /// Adds the other hosts, if this host is creating the group.
     pub(super) async fn complete(self: &Arc<Self>, group: &Group<A>, member: &Member<A>) {
-        if group.life.borrow().unfinished.is_none() {
+        if group.phase.borrow().unfinished.is_none() {
             return;
         }
         let (id, mut pause) = (group.id, PAUSE);
@@ -202,9 +195,9 @@ impl<A: Stored> Table<A> {
             birth: group.birth.clone(),
             is_creating: false,
         };
-        let life = group.life.subscribe();
+        let phase = group.phase.subscribe();
         // No sync: the log has this record before any later change of the members.
-        let saved = self.exclusive(id, move |table| match life.borrow().end {
+        let saved = self.exclusive(id, move |table| match phase.borrow().end {
             // The record would bring a deleted copy back.
             Some(_) => Ok(()),
             None => table
@@ -213,7 +206,7 @@ impl<A: Stored> Table<A> {
                 .map_err(of_host),
         });
         if saved.await.is_ok() {
-            group.life.send_modify(|life| life.unfinished = None);
+            group.phase.send_modify(|phase| phase.unfinished = None);
         }
     }
 
@@ -231,7 +224,7 @@ impl<A: Stored> Table<A> {
             if has_enough || members.is_voter(host) || members.removed().contains(&host) {
                 continue;
             }
-            let waits = |why| group.life.send_modify(|life| life.unfinished = Some(why));
+            let waits = |why| group.phase.send_modify(|it| it.unfinished = Some(why));
             if is_complete {
                 waits(format!("{host} has not joined yet"));
             }

@@ -3,11 +3,11 @@
 //! The [`table`] has this host's copies. Hosts call each other ([`asks`]) to [`create`] a group and
 //! for [`moves`].
 
-mod asks;
 mod create;
+mod events;
 mod moves;
-mod news;
 mod record;
+mod requests;
 mod table;
 
 use std::fmt;
@@ -144,7 +144,7 @@ impl<A: Stored> Groups<A> {
         tokio::select! {
             biased;
             _ = stopped.wait_for(|is_stopped| *is_stopped) => None,
-            id = self.table.news.next() => Some((id, self.table.member(id))),
+            id = self.table.events.next() => Some((id, self.table.member(id))),
         }
     }
 

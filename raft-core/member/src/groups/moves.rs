@@ -15,8 +15,8 @@ use quorate_clocks::Instant;
 use quorate_raft_node::{GroupId, Index, NodeId, Position, ReadLevel};
 use serde::{Deserialize, Serialize};
 
-use super::asks::{Ask, PAUSE, insist};
 use super::record::{Birth, Record};
+use super::requests::{HostRequest, PAUSE, insist};
 use super::table::{Group, Table, of_host};
 use crate::calls::{Link, Topic};
 use crate::{Error, Stored};
@@ -47,7 +47,7 @@ pub(crate) async fn invite(
     addresses: impl Fn() -> Vec<String>,
     deadline: Instant,
 ) -> Result<(), Error> {
-    let ask = || Ask::Invite {
+    let ask = || HostRequest::Invite {
         host,
         addresses: addresses(),
     };
@@ -61,7 +61,7 @@ pub(crate) async fn await_state(
     (host, address): (NodeId, &str),
     deadline: Instant,
 ) -> Result<(), Error> {
-    let ask = Ask::Standing { of: host };
+    let ask = HostRequest::Standing { of: host };
     while link.env.now() < deadline {
         let standing = link.ask(address, Topic::Groups, &ask, 2 * READ_PATIENCE);
         if let Ok(Some(Standing { .. })) = standing.await {
@@ -81,7 +81,7 @@ impl<A: Stored> Table<A> {
         let raft = member.current(READ_PATIENCE).await?;
         let version = member
             .local()
-            .read_once(ReadLevel::Local, |replica, _| replica.book.version());
+            .read_once(ReadLevel::Local, |replica, _| replica.control.version());
         let members = &raft.membership;
         let has_disk = members
             .contact(host)
@@ -103,7 +103,10 @@ impl<A: Stored> Table<A> {
         addresses: &[String],
         silent: &mut BTreeSet<String>,
     ) -> Option<Standing> {
-        let (link, ask) = (self.link_of(id), Ask::Standing { of: self.host.id() });
+        let (link, ask) = (
+            self.link_of(id),
+            HostRequest::Standing { of: self.host.id() },
+        );
         for address in addresses {
             if !silent.contains(address) {
                 match link
@@ -141,7 +144,7 @@ impl<A: Stored> Table<A> {
                 id.0
             ))),
             Some(old) if standing.is_member || is_empty(&old) => {
-                old.life.send_modify(|life| life.invited_at = now);
+                old.phase.send_modify(|phase| phase.invited_at = now);
                 let ended =
                     |end| Error::Refused(format!("{id} has ended on {me} ({end}). {repair}"));
                 old.member().map(drop).map_err(ended)
@@ -210,7 +213,7 @@ impl<A: Stored> Table<A> {
     async fn is_left_behind(&self, group: &Group<A>, silent: &mut BTreeSet<String>) -> bool {
         // The host that has invited an empty copy may still add it, until its timeout.
         let is_awaited = || {
-            let waited = self.link.env.now().since(group.life.borrow().invited_at);
+            let waited = self.link.env.now().since(group.phase.borrow().invited_at);
             waited < self.link.timeout && is_empty(group)
         };
         let (mut addresses, mut cluster) = (Vec::new(), None);

@@ -9,8 +9,7 @@ use quorate_clocks::Instant;
 use quorate_raft_node::{Fault, GroupId, Host, NodeId, NodeOptions, StartError};
 use tokio::sync::watch;
 
-use super::create::Reservation;
-use super::news::News;
+use super::events::Events;
 use super::record::{Birth, Record};
 use crate::any_node::AnyNode;
 use crate::calls::Link;
@@ -28,11 +27,18 @@ pub(super) struct Table<A> {
     pub(super) link: Link,
     pub(super) addresses: BTreeMap<NodeId, String>,
     pub(super) options: NodeOptions,
-    pub(super) news: News,
+    pub(super) events: Events,
     pub(super) reserved: Mutex<BTreeMap<GroupId, Reservation>>,
     groups: Mutex<BTreeMap<GroupId, Arc<Group<A>>>>,
     /// A copy is started and deleted only under its lock.
     locks: [Arc<tokio::sync::Mutex<()>>; LOCKS],
+}
+
+/// A restart forgets it. If two groups then get the same id, the host joins one and refuses the
+/// other.
+pub(super) struct Reservation {
+    pub(super) founder: NodeId,
+    pub(super) until: Instant,
 }
 
 /// One copy of a group. A group that returns to this host gets a new one.
@@ -41,10 +47,10 @@ pub(super) struct Group<A> {
     pub(super) birth: Birth,
     /// Stays after the end of the member.
     pub(super) started: Result<Member<A>, Error>,
-    pub(super) life: watch::Sender<Life>,
+    pub(super) phase: watch::Sender<Phase>,
 }
 
-pub(super) struct Life {
+pub(super) struct Phase {
     pub(super) end: Option<Error>,
     /// Why the creation is not complete.
     pub(super) unfinished: Option<String>,
@@ -54,7 +60,7 @@ pub(super) struct Life {
 
 impl<A> Group<A> {
     pub(super) fn member(&self) -> Result<Member<A>, Error> {
-        let end = self.life.borrow().end.clone();
+        let end = self.phase.borrow().end.clone();
         end.map_or_else(|| self.started.clone(), Err)
     }
 }
@@ -90,7 +96,7 @@ impl<A: Stored> Table<A> {
             link,
             addresses,
             options,
-            news: News::default(),
+            events: Events::default(),
             reserved: Mutex::default(),
             groups: Mutex::default(),
             locks: std::array::from_fn(|_| Arc::default()),
@@ -155,7 +161,7 @@ impl<A: Stored> Table<A> {
         // host's address yet.
         let contacts = vec![self.options.address.clone()];
         let limits = SessionLimits::default();
-        let life = Life {
+        let phase = Phase {
             end: None,
             unfinished: record.is_creating.then(|| "it has just begun".to_owned()),
             invited_at: self.link.env.now(),
@@ -164,12 +170,12 @@ impl<A: Stored> Table<A> {
             id,
             birth: record.birth,
             started: node.map(|node| Member::around(node, self.link_of(id), contacts, limits)),
-            life: watch::Sender::new(life),
+            phase: watch::Sender::new(phase),
         });
         lock(&self.groups).insert(id, Arc::clone(&group));
         lock(&self.reserved).remove(&id);
         if group.started.is_ok() {
-            self.news.changed(id);
+            self.events.changed(id);
         }
         let follow = Arc::clone(self).follow(Arc::clone(&group));
         self.link.env.spawn(Box::pin(follow));
@@ -199,10 +205,10 @@ impl<A: Stored> Table<A> {
         if group.started.is_err() {
             tracing::error!(group = id.0, error = %end, "a group does not run on this host");
         }
-        group.life.send_modify(|life| {
-            if life.end.is_none() {
-                life.end = Some(end);
-                self.news.changed(id);
+        group.phase.send_modify(|phase| {
+            if phase.end.is_none() {
+                phase.end = Some(end);
+                self.events.changed(id);
             }
         });
     }
@@ -211,8 +217,8 @@ impl<A: Stored> Table<A> {
     pub(super) async fn delete(self: &Arc<Self>, group: &Arc<Group<A>>) -> Result<(), Error> {
         let (id, group) = (group.id, Arc::clone(group));
         group
-            .life
-            .send_modify(|life| life.end = Some(Error::Removed));
+            .phase
+            .send_modify(|phase| phase.end = Some(Error::Removed));
         if let Ok(member) = &group.started {
             let _ = member.shutdown().await;
         }
@@ -222,7 +228,7 @@ impl<A: Stored> Table<A> {
                 let removed = table.host.remove(id);
                 removed.map_err(|error| Error::Unknown(error.to_string()))?;
                 lock(&table.groups).remove(&id);
-                table.news.deleted(id);
+                table.events.deleted(id);
             }
             Ok(())
         })

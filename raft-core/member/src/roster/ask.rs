@@ -1,4 +1,4 @@
-//! Bringing a wish to the leader, from any member or from one that joins.
+//! Bringing a change to the leader, from any member or from one that joins.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use quorate_clocks::Instant;
 use quorate_raft_node::{Role, Status};
 use quorate_tcp::CallError;
 
-use super::wish::{Content, Letter, Reply, TURN, Wish};
+use super::requests::{Content, Envelope, MemberChange, Reply, TURN};
 use super::{PAUSE, Roster};
 use crate::Error;
 use crate::calls::Topic;
@@ -16,12 +16,16 @@ use crate::calls::Topic;
 const TRAVEL: Duration = Duration::from_secs(2);
 
 impl Roster {
-    /// Repeats a wish until it is fulfilled or refused, or until the deadline.
-    pub(super) async fn insist(&self, wish: &Wish, deadline: Instant) -> Result<(), Error> {
+    /// Repeats a change until it is fulfilled or refused, or until the deadline.
+    pub(super) async fn insist(
+        &self,
+        change: &MemberChange,
+        deadline: Instant,
+    ) -> Result<(), Error> {
         let env = &self.link.env;
         let mut may_have_happened = false;
         loop {
-            let why = match self.ask(wish, deadline).await {
+            let why = match self.ask(change, deadline).await {
                 Err(Error::NotDone(why)) => why,
                 Err(Error::Unknown(why)) => {
                     may_have_happened = true;
@@ -33,18 +37,14 @@ impl Roster {
             if env.now() >= deadline {
                 let timeout = self.link.timeout;
                 let why = format!("the change is not complete after {timeout:.1?}: {why}");
-                return Err(if may_have_happened {
-                    Error::Unknown(why)
-                } else {
-                    Error::NotDone(why)
-                });
+                return Err(Error::unfinished(may_have_happened, why));
             }
         }
     }
 
     /// Asks each known address at most once, until a leader answers. Fails with `NotDone`,
     /// `Unknown` or `Refused`.
-    pub(super) async fn ask(&self, wish: &Wish, deadline: Instant) -> Result<(), Error> {
+    pub(super) async fn ask(&self, change: &MemberChange, deadline: Instant) -> Result<(), Error> {
         // Even the last attempt gets the time for a commit.
         let wait = || deadline.since(self.link.env.now()).clamp(TURN / 4, TURN);
         let raft = self.status().raft;
@@ -53,7 +53,7 @@ impl Roster {
         let mut search = Search::default();
         let mut reply = None;
         if raft.role == Role::Leader {
-            reply = Some(self.fulfil(wish, wait()).await);
+            reply = Some(self.fulfil(change, wait()).await);
         }
         loop {
             match reply.take() {
@@ -74,9 +74,9 @@ impl Roster {
                 return Err(search.into_error());
             };
             if asked.insert(address.clone()) {
-                let (wish, wait) = (wish.clone(), wait());
+                let (change, wait) = (change.clone(), wait());
                 let wait_ms = wait.as_millis() as u64;
-                let content = Content::Wish { wish, wait_ms };
+                let content = Content::Change { change, wait_ms };
                 match self.call(&address, content, wait + TRAVEL).await {
                     Ok(answer) => reply = Some(answer),
                     Err(error) => search.note(error),
@@ -92,8 +92,8 @@ impl Roster {
         patience: Duration,
     ) -> Result<Reply, CallError> {
         let cluster = self.status().raft.cluster.map(|id| id.0);
-        let letter = Letter { cluster, content };
-        let answer = self.link.ask(address, Topic::Members, &letter, patience);
+        let envelope = Envelope { cluster, content };
+        let answer = self.link.ask(address, Topic::Members, &envelope, patience);
         answer.await
     }
 
@@ -134,10 +134,6 @@ impl Search {
         if !failures.is_empty() {
             why = format!("{why} ({failures})");
         }
-        if self.is_unknown {
-            Error::Unknown(why)
-        } else {
-            Error::NotDone(why)
-        }
+        Error::unfinished(self.is_unknown, why)
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_raft_node::{DiskState, Index, Message, NodeId, NodeStatus, Transport};
 use quorate_transport::{Received, Refused, Transmit};
 
-use super::wish::Wish;
+use super::requests::MemberChange;
 use super::{PAUSE, Roster};
 use crate::Error;
 
@@ -72,7 +72,7 @@ impl Roster {
         // A member with data never adds itself: it may have been removed.
         if is_empty(node) {
             let address = address.to_owned();
-            let add = Wish::Add {
+            let add = MemberChange::Add {
                 id,
                 address,
                 disk,
@@ -81,7 +81,7 @@ impl Roster {
             self.ask(&add, deadline).await?;
             gate.open();
         }
-        let promote = Wish::Promote { id, disk, replaces };
+        let promote = MemberChange::Promote { id, disk, replaces };
         self.ask(&promote, deadline).await?;
         tracing::info!(id = id.0, "this member has joined the cluster, and votes");
         Ok(())

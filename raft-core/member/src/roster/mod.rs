@@ -3,10 +3,10 @@
 mod ask;
 pub mod handle;
 mod join;
+mod requests;
 pub mod steps;
 #[cfg(test)]
 mod tests;
-mod wish;
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -18,8 +18,8 @@ use quorate_raft_node::{
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
 pub(crate) use self::join::Gate;
+use self::requests::MemberChange;
 use self::steps::Obstacle;
-use self::wish::Wish;
 use crate::Error;
 use crate::address::host_and_port;
 use crate::calls::Link;
@@ -116,7 +116,7 @@ impl Roster {
         let deadline = self.link.env.now().saturating_add(self.link.timeout);
         let Some((id, address)) = add else {
             return match remove {
-                Some(id) => self.insist(&Wish::Remove(id), deadline).await,
+                Some(id) => self.insist(&MemberChange::Remove(id), deadline).await,
                 None => Ok(()),
             };
         };
@@ -137,7 +137,7 @@ impl Roster {
             invite(&self.link, (id, &address), members, deadline).await?;
         }
         let (disk, replaces) = (None, remove);
-        let add = Wish::Add {
+        let add = MemberChange::Add {
             id,
             address: address.clone(),
             disk,
@@ -148,7 +148,7 @@ impl Roster {
             if is_group {
                 await_state(&self.link, (id, &address), deadline).await?;
             }
-            self.insist(&Wish::Promote { id, disk, replaces }, deadline)
+            self.insist(&MemberChange::Promote { id, disk, replaces }, deadline)
                 .await
         };
         match promote.await {

@@ -176,7 +176,7 @@ async fn a_replacement_stays_a_learner_until_it_takes_the_place_and_does_so_once
     // The first start ends when the member is added, and the second when it has caught up.
     let seat = Seat::joining(4, &seats[0], Some(3));
     let (first, _) = seat.open().await;
-    let add = Wish::Add {
+    let add = MemberChange::Add {
         id: seat.id,
         address: seat.address.to_string(),
         disk: first.status().disk.map(|(disk, _)| disk.0),
@@ -301,17 +301,17 @@ async fn the_certificate_of_a_client_changes_no_members() {
         calls: Arc::new(TcpCalls::with_tls(CLUSTER, certify("client")).unwrap()),
         ..second.link.clone()
     };
-    let content = wish::Content::Wish {
-        wish: Wish::Remove(NodeId(2)),
+    let content = requests::Content::Change {
+        change: MemberChange::Remove(NodeId(2)),
         wait_ms: 1_000,
     };
-    let letter = wish::Letter {
+    let envelope = requests::Envelope {
         cluster: None,
         content,
     };
     let topic = crate::calls::Topic::Members;
     let answer = client
-        .ask::<_, wish::Reply>(&seat.join[0], topic, &letter, PATIENCE)
+        .ask::<_, requests::Reply>(&seat.join[0], topic, &envelope, PATIENCE)
         .await;
     let why = answer.err().unwrap().to_string();
     assert!(why.contains("need the certificate of a node"), "{why}");

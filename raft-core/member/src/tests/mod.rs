@@ -1,7 +1,7 @@
 //! The parts of a member. Only [`running`] starts nodes.
 
-mod book;
 mod changes;
+mod control;
 mod formats;
 mod notes;
 mod running;
@@ -16,8 +16,8 @@ use quorate_test_kit::PATIENCE;
 use serde::{Deserialize, Serialize};
 
 use crate::answer::{Answer, Outcome};
-use crate::book::Book;
 use crate::calls::{Boxed, Calls, Link};
+use crate::control::ControlState;
 use crate::entry::{Command, Entry, Numbered, Session, Ticket};
 use crate::{App, StoreError};
 
@@ -36,16 +36,16 @@ impl App for Counter {
     }
 }
 
-/// A book whose commands respond with the number of commands that have run.
+/// A control state whose commands respond with the number of commands that have run.
 struct Ledger {
-    book: Book,
+    control: ControlState,
     runs: u64,
 }
 
 impl Ledger {
     fn new() -> Self {
-        let book = Book::new();
-        Self { book, runs: 0 }
+        let control = ControlState::new();
+        Self { control, runs: 0 }
     }
 
     fn apply(&mut self, entry: &Entry) -> Answer {
@@ -53,7 +53,7 @@ impl Ledger {
             self.runs += 1;
             Ok(Outcome::of(&self.runs))
         };
-        self.book.apply(entry, run).unwrap()
+        self.control.apply(entry, run).unwrap()
     }
 
     fn open(&mut self, key: u64) -> Session {

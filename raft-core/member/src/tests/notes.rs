@@ -1,16 +1,16 @@
-//! The book of a state on disk.
+//! The control state of a state on disk.
 
 use std::time::Duration;
 
 use super::*;
 use crate::entry::SessionLimits;
-use crate::notes::Notes;
+use crate::notes::NoteLog;
 use crate::{Index, NodeId, Term, codec};
 
 /// Saves one note for each entry.
 pub(super) struct Disk {
     pub(super) ledger: Ledger,
-    notes: Notes,
+    notes: NoteLog,
     pub(super) saved: Vec<Vec<u8>>,
 }
 
@@ -18,7 +18,7 @@ impl Disk {
     pub(super) fn new() -> Self {
         Self {
             ledger: Ledger::new(),
-            notes: Notes::default(),
+            notes: NoteLog::default(),
             saved: Vec::new(),
         }
     }
@@ -31,7 +31,7 @@ impl Disk {
         self.notes.add(head, ran.as_ref());
         self.notes.applied.term = Term(1);
         self.notes.applied.index = Index(self.notes.applied.index.0 + 1);
-        let committed = self.notes.commit(&self.ledger.book, false, |note| {
+        let committed = self.notes.commit(&self.ledger.control, false, |note| {
             self.saved.truncate(note.number as usize);
             self.saved.push(note.bytes.to_vec());
             Ok(())
@@ -41,11 +41,11 @@ impl Disk {
     }
 
     fn restart(&mut self) {
-        let (notes, book) = Notes::read(self.saved.clone()).unwrap();
-        let bytes = |book: &Book| codec::write_own(Vec::new(), book);
-        assert_eq!(bytes(&book), bytes(&self.ledger.book));
+        let (notes, control) = NoteLog::read(self.saved.clone()).unwrap();
+        let bytes = |control: &ControlState| codec::write_own(Vec::new(), control);
+        assert_eq!(bytes(&control), bytes(&self.ledger.control));
         assert_eq!(notes.applied, self.notes.applied);
-        (self.notes, self.ledger.book) = (notes, book);
+        (self.notes, self.ledger.control) = (notes, control);
     }
 }
 
@@ -96,7 +96,7 @@ fn missing_or_reordered_notes_are_an_error_that_names_the_rule() {
         (&[0, 1, 1], "note 2: it has the number 1"),
     ] {
         let saved = order.iter().map(|at: &usize| disk.saved[*at].clone());
-        let why = Notes::read(saved.collect()).err().unwrap().to_string();
+        let why = NoteLog::read(saved.collect()).err().unwrap().to_string();
         assert!(why.contains(expected), "{why}");
         assert!(why.contains("`Stored::notes` must return all"), "{why}");
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::Error;
-use crate::book::WINDOW;
+use crate::control::WINDOW;
 use crate::writer::{MAX_OPEN_WRITES, Missed, Route, Writer, read_response};
 
 /// What happens to an attempt of a write.

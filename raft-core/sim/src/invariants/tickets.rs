@@ -7,8 +7,8 @@ use quorate_clocks::NodeId;
 
 use super::{Invariant, Step};
 use crate::by_node::ByNode;
+use crate::cluster::leader;
 use crate::record::{Seen, Ticket};
-use crate::simulation::leader;
 
 #[derive(Clone, Default)]
 pub(crate) struct Tickets {

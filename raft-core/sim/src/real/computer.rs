@@ -1,4 +1,4 @@
-//! One life of a process, as its program and its driver see it.
+//! One incarnation of a process, as its program and its driver see it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -10,10 +10,10 @@ use quorate_raft_log::files::{Fate, FileSystem, Operation, Simulated};
 use quorate_raft_node::env::{Env, Limits, Schedule, Stop, Task, Timer};
 use quorate_sim::{Fault, Faults, Life};
 
-use super::fuse::Fuse;
+use super::file_faults::FileFaults;
 use super::lock;
 use super::processor::{Owner, Processor};
-use super::room::{SharedRoom, Wish};
+use super::shared::{Request, Shared};
 use super::threads::Threads;
 
 /// The calendar at the origin of a node's clock.
@@ -22,13 +22,13 @@ const EPOCH: WallTime = WallTime::from_millis(1_800_000_000_000);
 /// A process that polls its tasks so often without waiting for anything never stops.
 const MAX_POLLS: u32 = 300_000;
 
-/// One life of a process on a simulated computer. Clones are the same.
+/// One incarnation of a process on a simulated computer. Clones are the same.
 #[derive(Clone)]
 pub struct Computer(Arc<Inner>);
 
 struct Inner {
     life: Life,
-    room: SharedRoom,
+    shared: Shared,
     processor: Arc<Processor>,
     disk: Simulated,
     files: Arc<dyn FileSystem>,
@@ -42,16 +42,17 @@ struct Inner {
 }
 
 impl Computer {
-    pub(super) fn new(life: Life, disk: Simulated, limits: Limits, room: SharedRoom) -> Self {
+    pub(super) fn new(life: Life, disk: Simulated, limits: Limits, shared: Shared) -> Self {
         let mut seeds = SplitMix64::new(life.seed);
         let has_failed_io = Arc::<AtomicBool>::default();
         let failed = Arc::clone(&has_failed_io);
-        let mut fuse = Fuse::new(life.id, seeds.next_u64(), Arc::clone(&room), failed);
+        let mut file_faults =
+            FileFaults::new(life.id, seeds.next_u64(), Arc::clone(&shared), failed);
         Self(Arc::new(Inner {
             life,
-            room,
+            shared,
             processor: Arc::new(Processor::new(seeds.next_u64())),
-            files: disk.start(move |operation, path| fuse.judge(operation, path)),
+            files: disk.start(move |operation, path| file_faults.judge(operation, path)),
             disk,
             limits,
             wall: Mutex::new(EPOCH),
@@ -113,33 +114,33 @@ impl Computer {
 
     /// The true time, for checks.
     pub fn true_now(&self) -> Instant {
-        lock(&self.0.room).now
+        lock(&self.0.shared).now
     }
 
     /// The faults of the plan, or none after they have ended.
     pub fn faults(&self) -> Faults {
-        lock(&self.0.room).plan.faults
+        lock(&self.0.shared).plan.faults
     }
 
     /// Whether the faults have ended.
     pub fn is_calm(&self) -> bool {
-        lock(&self.0.room).is_calm
+        lock(&self.0.shared).is_calm
     }
 
     /// Whether clients and operators may begin something: before the faults end, and within
     /// [`Plan::operations`](crate::Plan). Here a turn is a millisecond.
     pub fn may_act(&self) -> bool {
-        let room = lock(&self.0.room);
-        let (first, last) = room.plan.operations;
-        !room.is_calm && (first..=last).contains(&(room.now.as_nanos() / 1_000_000))
+        let shared = lock(&self.0.shared);
+        let (first, last) = shared.plan.operations;
+        !shared.is_calm && (first..=last).contains(&(shared.now.as_nanos() / 1_000_000))
     }
 
-    /// Whether a file operation of this life was made to fail.
+    /// Whether a file operation of this incarnation was made to fail.
     pub fn has_failed_io(&self) -> bool {
         self.0.has_failed_io.load(Ordering::Relaxed)
     }
 
-    /// Whether the disk had little room at some time in this life.
+    /// Whether the disk had little room at some time in this incarnation.
     pub fn was_full(&self) -> bool {
         self.0.was_full.load(Ordering::Relaxed)
     }
@@ -154,18 +155,18 @@ impl Computer {
     /// a colon.
     pub fn fail(&self, what: impl Into<String>) {
         if !self.is_dead() {
-            lock(&self.0.room).fail(what.into());
+            lock(&self.0.shared).fail(what.into());
         }
     }
 
     /// Counts a rare path for the [`Report`](super::Report).
     pub fn count(&self, path: &'static str) {
-        lock(&self.0.room).count(path);
+        lock(&self.0.shared).count(path);
     }
 
     /// Adds words to the ladder and the trace, if they are recorded.
     pub fn note(&self, words: impl FnOnce() -> String) {
-        lock(&self.0.room).note(self.id(), words);
+        lock(&self.0.shared).note(self.id(), words);
     }
 
     /// Drops the tasks of the drivers, as the end of a runtime does. Their threads and the tasks of
@@ -178,37 +179,37 @@ impl Computer {
     pub fn exit(&self) {
         if !self.is_dead() {
             self.0.disk.kill();
-            self.wish(Wish::Restart(self.id()));
+            self.request(Request::Restart(self.id()));
         }
     }
 
     /// Leaves only this many bytes free on the disk for a while, if the plan has full disks.
     pub fn fill_disk(&self, free_bytes: u64) {
         if self.faults().has(Fault::FullDisks) {
-            self.wish(Wish::Fill(self.id(), free_bytes));
+            self.request(Request::Fill(self.id(), free_bytes));
         }
     }
 
     /// Lets the next file operation of this kind die or fail, if the plan has crashes or failing
     /// syncs then.
     pub fn doom(&self, operation: Operation, fate: Fate) {
-        lock(&self.0.room)
+        lock(&self.0.shared)
             .doomed
             .insert((self.id(), operation), fate);
     }
 
     /// Starts a new computer with an empty disk. Does nothing if the id was used before.
     pub fn add(&self, id: NodeId) {
-        self.wish(Wish::Add(id));
+        self.request(Request::Add(id));
     }
 
     /// Removes a computer for good.
     pub fn retire(&self, id: NodeId) {
-        self.wish(Wish::Retire(id));
+        self.request(Request::Retire(id));
     }
 
-    fn wish(&self, wish: Wish) {
-        lock(&self.0.room).wishes.push(wish);
+    fn request(&self, request: Request) {
+        lock(&self.0.shared).requests.push(request);
     }
 
     pub(super) fn processor(&self) -> &Processor {
@@ -223,7 +224,8 @@ impl Computer {
         mem::take(&mut lock(&self.0.wait))
     }
 
-    /// Sets the time of the node's clock. The monotonic clock of a process begins with its life.
+    /// Sets the time of the node's clock. The monotonic clock of a process begins with its
+    /// incarnation.
     pub(super) fn advance(&self, now: Instant) {
         *lock(&self.0.wall) = EPOCH.saturating_add(now.since(Instant::ORIGIN));
         let alive = now.since(self.0.life.now);

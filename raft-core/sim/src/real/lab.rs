@@ -12,7 +12,7 @@ use quorate_sim::{Codec, Failure, Fault, Faults, Ladder, Life, Span, World};
 use quorate_transport::Machine;
 
 use super::computer::drawn_limits;
-use super::room::{Room, SharedRoom, Wish};
+use super::shared::{LabState, Request, Shared};
 use super::wiring::Wiring;
 use super::{Computer, Program, Report, lock};
 use crate::simulation::{moments, panicked};
@@ -36,7 +36,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 pub struct Lab<P: Program> {
     world: World<Wiring<P>>,
     outside: Computer,
-    room: SharedRoom,
+    shared: Shared,
     plan: Plan,
     random: SplitMix64,
     /// By time and number.
@@ -56,12 +56,12 @@ impl<P: Program> Lab<P> {
     /// Starts the founders. The faults begin at once.
     pub fn new(seed: u64, plan: &Plan, program: P) -> Self {
         let mut random = SplitMix64::new(seed);
-        let room = Arc::new(Mutex::new(Room::new(*plan)));
+        let shared = Arc::new(Mutex::new(LabState::new(*plan)));
         let mut limits = drawn_limits(&mut random);
         program.fit(&mut limits);
         let wiring = Wiring {
             program,
-            room: Arc::clone(&room),
+            shared: Arc::clone(&shared),
             limits,
             disks: BTreeMap::new(),
             codec: Codec::new(MAX_MESSAGE_BYTES),
@@ -75,9 +75,9 @@ impl<P: Program> Lab<P> {
             variant: 0,
         };
         let mut lab = Self {
-            outside: Computer::new(life, Simulated::new(0), wiring.limits, Arc::clone(&room)),
+            outside: Computer::new(life, Simulated::new(0), wiring.limits, Arc::clone(&shared)),
             world: World::new(wiring, seed, faults, (1..=plan.nodes).map(NodeId)),
-            room,
+            shared,
             plan: *plan,
             random,
             chores: BTreeMap::new(),
@@ -102,13 +102,13 @@ impl<P: Program> Lab<P> {
             faults: Box::new(self.plan.faults),
             ..failure
         })?;
-        let room = lock(&self.room);
+        let shared = lock(&self.shared);
         let outcome = Outcome {
             stats: *self.world.stats(),
-            trace_hash: self.world.trace_hash() ^ room.hash,
+            trace_hash: self.world.trace_hash() ^ shared.hash,
             ..Outcome::default()
         };
-        let paths = room.paths.clone();
+        let paths = shared.paths.clone();
         Ok(Report { outcome, paths })
     }
 
@@ -130,7 +130,7 @@ impl<P: Program> Lab<P> {
             let until = due.fold(end, Instant::min).max(self.world.now());
             let step_at = self.world.next_at().filter(|at| *at <= until);
             let now = step_at.unwrap_or(until);
-            lock(&self.room).now = now;
+            lock(&self.shared).now = now;
             if step_at.is_some() {
                 self.world.run_one()?;
             } else {
@@ -195,10 +195,10 @@ impl<P: Program> Lab<P> {
     pub fn calm(&mut self) {
         self.chores.clear();
         self.free_disk();
-        let mut room = lock(&self.room);
-        room.is_calm = true;
-        room.plan.faults = Faults::NONE;
-        drop(room);
+        let mut shared = lock(&self.shared);
+        shared.is_calm = true;
+        shared.plan.faults = Faults::NONE;
+        drop(shared);
         self.world.calm();
     }
 
@@ -216,8 +216,9 @@ impl<P: Program> Lab<P> {
     /// Lets the process die in its next operation of this kind on a path with this word, also after
     /// [`calm`](Self::calm). Each trap waits until the one before it has sprung.
     pub fn set_trap(&mut self, id: NodeId, operation: Operation, word: &'static str) {
-        let mut room = lock(&self.room);
-        room.traps
+        let mut shared = lock(&self.shared);
+        shared
+            .traps
             .entry(id)
             .or_default()
             .push_back((operation, word));
@@ -256,7 +257,7 @@ impl<P: Program> Lab<P> {
 
     /// Records enough events from now on for a [`ladder`](Self::ladder) of this many rows.
     pub fn record_ladder(&mut self, rows: usize) {
-        lock(&self.room).notes = Some(Vec::new());
+        lock(&self.shared).notes = Some(Vec::new());
         self.world.record_ladder(moments(rows));
     }
 
@@ -268,12 +269,12 @@ impl<P: Program> Lab<P> {
 
     /// Records all messages, file operations and notes from now on, for [`trace`](Self::trace).
     pub fn record_trace(&mut self) {
-        lock(&self.room).lines = Some(Vec::new());
+        lock(&self.shared).lines = Some(Vec::new());
     }
 
     /// Takes the recorded events, one per line.
     pub fn trace(&mut self) -> Vec<String> {
-        lock(&self.room).lines.take().unwrap_or_default()
+        lock(&self.shared).lines.take().unwrap_or_default()
     }
 
     /// Runs the outside, and the tasks that another computer has woken. The world knows nothing of
@@ -290,26 +291,26 @@ impl<P: Program> Lab<P> {
 
     /// Does what the last step has asked for.
     fn attend(&mut self) -> Result<(), Failure> {
-        let mut room = lock(&self.room);
-        let (wishes, failure) = (mem::take(&mut room.wishes), room.failure.take());
-        let notes = room.notes.as_mut().map(mem::take);
-        drop(room);
+        let mut shared = lock(&self.shared);
+        let (requests, failure) = (mem::take(&mut shared.requests), shared.failure.take());
+        let notes = shared.notes.as_mut().map(mem::take);
+        drop(shared);
         for note in notes.into_iter().flatten() {
             self.world.note(|| note);
         }
         if let Some(what) = failure {
             return Err(self.failure(what));
         }
-        for wish in wishes {
-            match wish {
-                Wish::Restart(id) => {
+        for request in requests {
+            match request {
+                Request::Restart(id) => {
                     self.world.crash(id);
                     let most = if self.random.below(4) == 0 { 2_000 } else { 50 };
                     self.plan_chore(Span::millis(1, most), Chore::Restart(id));
                 }
-                Wish::Fill(id, free_bytes) => self.fill_disk(id, free_bytes),
-                Wish::Add(id) => self.world.join(id),
-                Wish::Retire(id) => self.world.leave(id),
+                Request::Fill(id, free_bytes) => self.fill_disk(id, free_bytes),
+                Request::Add(id) => self.world.join(id),
+                Request::Retire(id) => self.world.leave(id),
             }
         }
         if let Some(running) = self.full.and_then(|id| self.world.machine(id)) {
@@ -351,7 +352,7 @@ impl<P: Program> Lab<P> {
         self.full = Some(id);
         if let Some(disk) = self.disk(id) {
             disk.set_capacity(disk.used_bytes() + free_bytes);
-            lock(&self.room).count("a disk is full");
+            lock(&self.shared).count("a disk is full");
         }
     }
 

@@ -19,12 +19,12 @@
 
 mod calls;
 mod computer;
-mod fuse;
+mod file_faults;
 mod lab;
 mod network;
 mod processor;
 mod report;
-mod room;
+mod shared;
 mod threads;
 mod wiring;
 

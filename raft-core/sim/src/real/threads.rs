@@ -31,7 +31,7 @@ struct Queue {
 impl Threads {
     pub(super) fn start(computer: &Computer, threads: usize) -> Self {
         let queue = Arc::<Mutex<Queue>>::default();
-        // Some pools are slow for a whole life, and the others are not.
+        // Some pools are slow for a whole incarnation, and the others are not.
         let stall_ppm = [0, 1_000, 1_000, 30_000][computer.below(4) as usize];
         for _ in 0..threads {
             let thread = Thread {

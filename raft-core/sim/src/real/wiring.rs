@@ -11,12 +11,12 @@ use quorate_raft_node::env::Limits;
 use quorate_sim::{Codec, Damage, Harm, Life, Process, Recovery};
 use quorate_transport::{FRAME_HEADER_BYTES, Machine, Receipt, Transmit, Wire, Write};
 
-use super::room::SharedRoom;
+use super::shared::Shared;
 use super::{Computer, Network, Program, lock};
 
 pub(super) struct Wiring<P> {
     pub(super) program: P,
-    pub(super) room: SharedRoom,
+    pub(super) shared: Shared,
     pub(super) limits: Limits,
     pub(super) disks: BTreeMap<NodeId, Simulated>,
     pub(super) codec: Codec,
@@ -30,12 +30,12 @@ impl<P: Program> Process for Wiring<P> {
         let disk = self.disks.entry(life.id);
         let disk = disk.or_insert_with(|| Simulated::new(life.seed));
         if life.incarnation.0 > 1 && life.seed & 1 == 1 {
-            let mut room = lock(&self.room);
-            room.count("the power fails");
-            room.note(life.id, || "the power has failed".to_owned());
+            let mut shared = lock(&self.shared);
+            shared.count("the power fails");
+            shared.note(life.id, || "the power has failed".to_owned());
             disk.lose_power();
         }
-        let computer = Computer::new(life, disk.clone(), self.limits, Arc::clone(&self.room));
+        let computer = Computer::new(life, disk.clone(), self.limits, Arc::clone(&self.shared));
         computer.advance(life.now);
         let network = Network::new(computer.clone());
         self.program.start(computer.clone(), network.clone());
@@ -58,13 +58,13 @@ impl<P: Program> Process for Wiring<P> {
     }
 
     fn carry(&mut self, from: NodeId, to: NodeId, message: P::Message) -> Option<P::Message> {
-        let mut room = lock(&self.room);
-        room.record(from, || {
+        let mut shared = lock(&self.shared);
+        shared.record(from, || {
             format!("to {to}: {}", self.program.label(&message))
         });
         let arrived = self.codec.carry(&message, P::Message::VERSION);
         arrived
-            .map_err(|what| room.fail(format!("codec: {what}")))
+            .map_err(|what| shared.fail(format!("codec: {what}")))
             .ok()
     }
 

@@ -28,7 +28,7 @@ pub(super) struct Book {
     /// The newest command that a linearizable operation has seen.
     pub(super) seen: Index,
     last_number: u64,
-    /// The directories of open states, with the computer and its life.
+    /// The directories of open states, with the computer and its incarnation.
     pub(super) open_states: BTreeSet<(NodeId, u64, PathBuf)>,
     pub(super) members: BTreeMap<NodeId, Member>,
     /// The newest membership that is known to be committed.
@@ -76,7 +76,7 @@ pub(super) struct Member {
     pub(super) is_being_deleted: bool,
     /// Its futures that have not ended.
     pub(super) waiting: BTreeMap<u64, &'static str>,
-    /// Its status in this life, once the faults have ended.
+    /// Its status in this incarnation, once the faults have ended.
     pub(super) status: Option<NodeStatus>,
 }
 
@@ -191,7 +191,7 @@ impl Book {
     }
 }
 
-/// The place of one group on one computer, in one life.
+/// The place of one group on one computer, in one incarnation.
 #[derive(Clone)]
 pub(super) struct Seat {
     pub(super) computer: Computer,

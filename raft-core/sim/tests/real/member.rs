@@ -245,7 +245,7 @@ pub(super) fn judge(seat: &Seat, kind: &str, cause: Cause, error: &dyn Display) 
     End::Failed
 }
 
-/// In some lives, leaves room for a snapshot from the leader and little else.
+/// In some incarnations, leaves room for a snapshot from the leader and little else.
 pub(super) fn squeeze_disk(seat: &Seat) {
     let computer = &seat.computer;
     if computer.below(3) == 0 {

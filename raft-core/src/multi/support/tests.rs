@@ -206,7 +206,7 @@ impl World {
             return parcel;
         };
         let Beats {
-            life,
+            incarnation,
             support_round,
             support_reply,
             ..
@@ -230,8 +230,8 @@ impl World {
                 }
             }
             Plant::ForgetsEpochs => {
-                // The life and the epoch stay the same.
-                *life = from.0;
+                // The incarnation and the epoch stay the same.
+                *incarnation = from.0;
                 let (now, one) = (self.now, &mut self.nodes[to.0 as usize]);
                 if let Some(supports) = support_reply {
                     supports.epoch = one.peers.get(from, now).requested.epoch;

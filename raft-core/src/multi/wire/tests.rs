@@ -76,9 +76,9 @@ fn parcel() -> impl Strategy<Value = Parcel> {
     );
     let support = (prop::option::of(asks()), prop::option::of(supports()));
     let beats = (any::<u64>(), any::<bool>(), lists, support).prop_map(
-        |(life, is_watching, (heartbeats, replies, wakes), (asks, supports))| {
+        |(incarnation, is_watching, (heartbeats, replies, wakes), (asks, supports))| {
             Parcel::Beats(Box::new(Beats {
-                life,
+                incarnation,
                 is_watching,
                 heartbeats,
                 replies,
@@ -184,7 +184,7 @@ fn golden_bytes() {
         withdrawn: vec![GroupId(4)],
     };
     let beats = Parcel::Beats(Box::new(Beats {
-        life: 0x1122_3344_5566_7788,
+        incarnation: 0x1122_3344_5566_7788,
         is_watching: true,
         heartbeats: vec![heartbeat(8, 1_000), marked],
         replies: vec![reply],
@@ -194,7 +194,7 @@ fn golden_bytes() {
     }));
     assert_eq!(beats.kind(), 64);
     let golden: &[u8] = &[
-        0x88, 0x77, 0x66, 0x55, 0x44, 0x33, 0x22, 0x11, // the life
+        0x88, 0x77, 0x66, 0x55, 0x44, 0x33, 0x22, 0x11, // the incarnation
         7, 2, 1,
         2, // watching, a round, an answer to one; two heartbeats, an answer, two wakes
         1, 16, 10, 0xd0, 0x0f, 0xd8, 0x04, // asks; group 8, term 5, commit 1,000, round 300

@@ -68,7 +68,7 @@ struct Machine {
     may_end: bool,
     has_ended: bool,
     node: Option<Node<Commands>>,
-    /// The ids that it has shown, in all its lives.
+    /// The ids that it has shown, in all its incarnations.
     ids: BTreeSet<ClusterId>,
 }
 

@@ -28,7 +28,7 @@ Each row is a bug of the Raft core and the invariant that fails when the bug is 
 faults on three to five nodes, with clients and operators, and the seeds count from 0. The same seed passes without the bug.
 
 *No progress* is a cluster that does not recover after all faults have ended. *Panic* is a member that refuses to start from
-what is on its disk. The numbers B-01 to B-79 are those of the tests in `raft-core/tests/known_bugs`.
+what is on its disk. Most bugs also have a test with the same source in `raft-core/tests/known_bugs`.
 
 | bug | known as | what is wrong | caught by | within seeds |
 |---|---|---|---|--:|

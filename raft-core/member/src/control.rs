@@ -1,8 +1,8 @@
 //! Decides which commands run. This is the part of the replicated state that belongs to this crate.
 //!
 //! The sessions are those of Ongaro, "Consensus: bridging theory and practice", 2014, section 6.3.
-//! A book depends only on the entries, so a change of its rules or constants needs a new kind of
-//! [entry](crate::entry).
+//! A control state depends only on the entries, so a change of its rules or constants needs a new
+//! kind of [entry](crate::entry).
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(crate) const MAX_WRITERS: usize = 16_384;
 const MAX_WRITER_RESPONSE_BYTES: usize = 4 << 10;
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct Book {
+pub(crate) struct ControlState {
     #[serde(deserialize_with = "read_sessions", serialize_with = "write_sessions")]
     sessions: ClientSessions,
     /// The key of each session, by its id.
@@ -44,7 +44,7 @@ struct Writer {
     outcome: Outcome,
 }
 
-impl Book {
+impl ControlState {
     pub(crate) fn new() -> Self {
         Self {
             sessions: ClientSessions::new(all_limits(SessionLimits::default())),

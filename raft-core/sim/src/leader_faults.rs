@@ -1,8 +1,8 @@
 //! Faults that target the leader. The faults of the schedule hit any node.
 //!
 //! Most Raft bugs need a leader that loses its majority while entries are in flight, and again soon
-//! after (Raft figure 8), or an old leader that still answers reads. That is rare by chance. The
-//! hunter only uses kinds of faults that the run has anyway, and its frequency follows from the
+//! after (Raft figure 8), or an old leader that still answers reads. That is rare by chance. This
+//! module only uses kinds of faults that the run has anyway, and its frequency follows from the
 //! seed.
 
 use core::time::Duration;
@@ -13,10 +13,10 @@ use quorate_sim::{Draws, Fault, Knob, World};
 
 use crate::Plan;
 use crate::client::Client;
-use crate::cluster::Cluster;
-use crate::simulation::leader;
+use crate::cluster::{Cluster, leader};
 
-const HUNTER: Knob = Knob::named("hunter");
+/// The name is part of every draw, so another name would change all runs.
+const KNOB: Knob = Knob::named("hunter");
 
 /// A step that follows a fault.
 #[derive(Clone, Copy)]
@@ -30,7 +30,7 @@ enum Then {
 }
 
 #[derive(Clone)]
-pub(crate) struct Hunter {
+pub(crate) struct LeaderFaults {
     operated: bool,
     has_leases: bool,
     /// All current nodes.
@@ -38,7 +38,7 @@ pub(crate) struct Hunter {
     then: Vec<(Instant, Then)>,
 }
 
-impl Hunter {
+impl LeaderFaults {
     pub(crate) fn new(plan: &Plan) -> Self {
         Self {
             operated: plan.operated,
@@ -58,16 +58,16 @@ impl Hunter {
             self.continue_with(world, what);
         }
         let draws = world.draws();
-        let number = |what: u64, end: u64| draws.below(HUNTER, what, what, turn, end);
+        let number = |what: u64, end: u64| draws.below(KNOB, what, what, turn, end);
         // The average number of turns between two faults. 0 is never.
-        let every = [0, 6, 15, 50][draws.below(HUNTER, 0, 0, 0, 4) as usize];
+        let every = [0, 6, 15, 50][draws.below(KNOB, 0, 0, 0, 4) as usize];
         let leader = leader(world);
         let is_busy = leader
             .and_then(|id| world.machine(id))
             .is_some_and(|raft| raft.transferring().is_some() || raft.membership().is_joint());
         let every = if is_busy { every.min(4) } else { every };
         if every > 0 {
-            self.linger(world, |id| draws.chance(HUNTER, 14, id.0, turn, 300_000));
+            self.linger(world, |id| draws.chance(KNOB, 14, id.0, turn, 300_000));
         }
         if every == 0 || number(1, every) > 0 {
             return;
@@ -177,22 +177,22 @@ impl Hunter {
         victim: NodeId,
         lasts: Duration,
     ) {
-        let joins = |id: NodeId| draws.chance(HUNTER, 10, id.0, turn, 250_000);
+        let joins = |id: NodeId| draws.chance(KNOB, 10, id.0, turn, 250_000);
         let (with, without): (Vec<NodeId>, Vec<NodeId>) = self
             .ids
             .iter()
             .partition(|id| **id == victim || joins(**id));
-        let hears_and_is_heard = match draws.below(HUNTER, 11, 11, turn, 6) {
+        let hears_and_is_heard = match draws.below(KNOB, 11, 11, turn, 6) {
             0 => (true, false),
             1 => (false, true),
             _ => (false, false),
         };
         self.cut(world, &with, hears_and_is_heard, lasts);
-        let restarts = draws.below(HUNTER, 12, 12, turn, 6);
+        let restarts = draws.below(KNOB, 12, 12, turn, 6);
         if restarts < 2 && world.faults().has(Fault::Crashes) {
             let side = if restarts == 0 { with } else { without };
             for id in side {
-                let after = draws.below(HUNTER, 13, id.0, turn, 40);
+                let after = draws.below(KNOB, 13, id.0, turn, 40);
                 self.restart(world, id, Duration::from_millis(after));
             }
         }

@@ -19,7 +19,7 @@ pub(super) const TURN: Duration = Duration::from_secs(2);
 
 /// The body of a call with [`Topic::Members`](crate::calls::Topic::Members).
 #[derive(Deserialize, Serialize)]
-pub(super) struct Letter {
+pub(super) struct Envelope {
     /// The caller's cluster, if it knows the id. An address can lead to another cluster with the
     /// same name.
     pub(super) cluster: Option<u128>,
@@ -28,15 +28,20 @@ pub(super) struct Letter {
 
 #[derive(Deserialize, Serialize)]
 pub(super) enum Content {
-    /// For the leader, which may work on the wish for this long.
-    Wish { wish: Wish, wait_ms: u64 },
+    /// For the leader, which may work on the change for this long.
+    #[serde(rename = "Wish")]
+    Change {
+        #[serde(rename = "wish")]
+        change: MemberChange,
+        wait_ms: u64,
+    },
     /// A member that takes part with this id on another disk refuses it.
     Probe { id: NodeId, disk: u128 },
 }
 
 /// `disk` is that of `id`. Only a member that joins by itself knows it.
 #[derive(Clone, Deserialize, Serialize)]
-pub(super) enum Wish {
+pub(super) enum MemberChange {
     /// Adds a learner. If it replaces its own id, the member on the old disk is removed first.
     Add {
         id: NodeId,
@@ -68,18 +73,18 @@ pub(super) enum Reply {
 impl Roster {
     /// Answers a call about members.
     pub(crate) async fn answer(&self, request: &Request) -> Result<Bytes, CallError> {
-        let letter: Letter = request.body()?;
+        let envelope: Envelope = request.body()?;
         let node = self.status();
-        if let (Some(ours), Some(theirs)) = (node.raft.cluster, letter.cluster)
+        if let (Some(ours), Some(theirs)) = (node.raft.cluster, envelope.cluster)
             && ours.0 != theirs
         {
             let why = format!("this member belongs to another cluster, {ours}");
             return Err(CallError::NotSent(why));
         }
-        reply(&match letter.content {
-            Content::Wish { wish, wait_ms } => {
+        reply(&match envelope.content {
+            Content::Change { change, wait_ms } => {
                 let wait = TURN.min(Duration::from_millis(wait_ms));
-                self.fulfil(&wish, wait).await
+                self.fulfil(&change, wait).await
             }
             Content::Probe { id, disk } => {
                 let is_other = node.disk.is_some_and(|(own, _)| own.0 != disk);
@@ -92,7 +97,7 @@ impl Roster {
         })
     }
 
-    pub(super) async fn fulfil(&self, wish: &Wish, wait: Duration) -> Reply {
+    pub(super) async fn fulfil(&self, change: &MemberChange, wait: Duration) -> Reply {
         let deadline = self.link.env.now().saturating_add(wait);
         let raft = self.status().raft;
         if raft.role != Role::Leader {
@@ -102,8 +107,8 @@ impl Roster {
         if catch_up(&*self.node, &*self.link.env, wait).await.is_err() {
             return Reply::Later("no majority has confirmed the leader".to_owned());
         }
-        match *wish {
-            Wish::Add {
+        match *change {
+            MemberChange::Add {
                 id,
                 ref address,
                 disk,
@@ -121,11 +126,11 @@ impl Roster {
                 let plan = |raft: &Status| add(raft, id, address, disk, replaces);
                 self.follow(deadline, plan).await
             }
-            Wish::Promote { id, disk, replaces } => {
+            MemberChange::Promote { id, disk, replaces } => {
                 let plan = |raft: &Status| promote(raft, id, disk, replaces);
                 self.follow(deadline, plan).await
             }
-            Wish::Remove(id) => self.follow(deadline, |raft| steps::remove(raft, id)).await,
+            MemberChange::Remove(id) => self.follow(deadline, |raft| steps::remove(raft, id)).await,
         }
     }
 

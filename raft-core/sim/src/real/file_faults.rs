@@ -9,9 +9,9 @@ use quorate_raft_log::files::{Fate, Operation};
 use quorate_sim::Fault;
 
 use super::lock;
-use super::room::{Room, SharedRoom, Wish};
+use super::shared::{LabState, Request, Shared};
 
-/// Most operations are writes to the end of the log. So many fuses count only the operations on
+/// Most operations are writes to the end of the log. So many processes count only the operations on
 /// paths with one of these words.
 const AIMS: [&str; 8] = [
     "snapshots",
@@ -24,9 +24,9 @@ const AIMS: [&str; 8] = [
     "removed",
 ];
 
-pub(super) struct Fuse {
+pub(super) struct FileFaults {
     id: NodeId,
-    room: SharedRoom,
+    shared: Shared,
     random: SplitMix64,
     aim: &'static str,
     /// The process dies in the operation after this many that change something. `None` is never.
@@ -34,14 +34,9 @@ pub(super) struct Fuse {
     has_failed: Arc<AtomicBool>,
 }
 
-impl Fuse {
+impl FileFaults {
     /// `has_failed` is set when an operation fails.
-    pub(super) fn new(
-        id: NodeId,
-        seed: u64,
-        room: SharedRoom,
-        has_failed: Arc<AtomicBool>,
-    ) -> Self {
+    pub(super) fn new(id: NodeId, seed: u64, shared: Shared, has_failed: Arc<AtomicBool>) -> Self {
         let mut random = SplitMix64::new(seed);
         let aim = AIMS[random.below(AIMS.len() as u64) as usize];
         let (aim, left) = match random.below(8) {
@@ -53,7 +48,7 @@ impl Fuse {
         };
         Self {
             id,
-            room,
+            shared,
             random,
             aim,
             left,
@@ -62,25 +57,25 @@ impl Fuse {
     }
 
     pub(super) fn judge(&mut self, operation: Operation, path: &Path) -> Fate {
-        let mut room = lock(&self.room);
+        let mut shared = lock(&self.shared);
         let name = path.to_str().unwrap_or_default();
-        room.mix(&[self.id.0 as u8, operation as u8]);
-        room.mix(name.as_bytes());
-        room.record(self.id, || format!("{operation:?} {name}"));
-        if let Some(traps) = room.traps.get_mut(&self.id)
+        shared.mix(&[self.id.0 as u8, operation as u8]);
+        shared.mix(name.as_bytes());
+        shared.record(self.id, || format!("{operation:?} {name}"));
+        if let Some(traps) = shared.traps.get_mut(&self.id)
             && traps
                 .front()
                 .is_some_and(|(of, word)| *of == operation && name.contains(word))
         {
             traps.pop_front();
-            return die(&mut room, self.id, "dies in a trap", name);
+            return die(&mut shared, self.id, "dies in a trap", name);
         }
-        let doom = room.doomed.remove(&(self.id, operation));
-        let faults = &room.plan.faults;
+        let doom = shared.doomed.remove(&(self.id, operation));
+        let faults = &shared.plan.faults;
         let is_aimed_at = name.contains(self.aim);
         if let Some(death) = death(operation).filter(|_| faults.has(Fault::Crashes)) {
             if doom == Some(Fate::Dies) || is_aimed_at && self.left == Some(0) {
-                return die(&mut room, self.id, death, name);
+                return die(&mut shared, self.id, death, name);
             }
             self.left = self.left.map(|left| left - u64::from(is_aimed_at));
         }
@@ -91,8 +86,8 @@ impl Fuse {
         };
         let ppm = u64::from(faults.failing_sync_ppm) * weight;
         if ppm > 0 && (doom == Some(Fate::Fails) || self.random.below(1_000_000) < ppm) {
-            room.count("a file operation fails");
-            room.note(self.id, || format!("{operation:?} fails: {name}"));
+            shared.count("a file operation fails");
+            shared.note(self.id, || format!("{operation:?} fails: {name}"));
             self.has_failed.store(true, Ordering::Relaxed);
             return Fate::Fails;
         }
@@ -100,10 +95,10 @@ impl Fuse {
     }
 }
 
-fn die(room: &mut Room, id: NodeId, death: &'static str, path: &str) -> Fate {
-    room.count(death);
-    room.note(id, || format!("{death}: {path}"));
-    room.wishes.push(Wish::Restart(id));
+fn die(shared: &mut LabState, id: NodeId, death: &'static str, path: &str) -> Fate {
+    shared.count(death);
+    shared.note(id, || format!("{death}: {path}"));
+    shared.requests.push(Request::Restart(id));
     Fate::Dies
 }
 

@@ -13,7 +13,7 @@ use crate::lock;
 const MAX_WAITING: usize = 1_024;
 
 #[derive(Default)]
-pub(super) struct News {
+pub(super) struct Events {
     state: Mutex<State>,
     pushed: Notify,
 }
@@ -30,7 +30,7 @@ struct State {
     told: BTreeSet<GroupId>,
 }
 
-impl News {
+impl Events {
     pub(super) fn changed(&self, id: GroupId) {
         let mut state = lock(&self.state);
         state.present.insert(id);
@@ -84,17 +84,17 @@ mod tests {
 
     #[test]
     fn only_groups_that_came_and_went_unseen_are_forgotten() {
-        let (news, [seen, stays]) = (News::default(), [0, 1].map(GroupId));
-        news.changed(seen);
-        assert_eq!(news.pop(), Some(seen));
+        let (events, [seen, stays]) = (Events::default(), [0, 1].map(GroupId));
+        events.changed(seen);
+        assert_eq!(events.pop(), Some(seen));
         for id in (2..5_000).map(GroupId) {
-            news.changed(id);
-            news.deleted(id);
+            events.changed(id);
+            events.deleted(id);
         }
-        news.deleted(seen);
-        news.changed(stays);
-        news.changed(stays);
-        let events = Vec::from_iter(std::iter::from_fn(|| news.pop()));
-        assert_eq!(events[MAX_WAITING..], [seen, stays]);
+        events.deleted(seen);
+        events.changed(stays);
+        events.changed(stays);
+        let popped = Vec::from_iter(std::iter::from_fn(|| events.pop()));
+        assert_eq!(popped[MAX_WAITING..], [seen, stays]);
     }
 }

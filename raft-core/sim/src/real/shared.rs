@@ -8,10 +8,10 @@ use quorate_raft_log::files::{Fate, Operation};
 
 use crate::Plan;
 
-pub(super) type SharedRoom = Arc<Mutex<Room>>;
+pub(super) type Shared = Arc<Mutex<LabState>>;
 
 #[derive(Debug)]
-pub(super) struct Room {
+pub(super) struct LabState {
     /// Its faults are those of the current phase.
     pub(super) plan: Plan,
     /// The true time.
@@ -22,7 +22,7 @@ pub(super) struct Room {
     pub(super) paths: BTreeMap<&'static str, u64>,
     /// A hash of the events that the world does not see.
     pub(super) hash: u64,
-    pub(super) wishes: Vec<Wish>,
+    pub(super) requests: Vec<Request>,
     /// See [`Computer::doom`](super::Computer::doom).
     pub(super) doomed: BTreeMap<(NodeId, Operation), Fate>,
     /// See [`Lab::set_trap`](super::Lab::set_trap).
@@ -35,7 +35,7 @@ pub(super) struct Room {
 
 /// What a computer asks of its lab.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Wish {
+pub(super) enum Request {
     /// The process has died or exited.
     Restart(NodeId),
     /// Leave this many bytes free on a disk.
@@ -44,7 +44,7 @@ pub(super) enum Wish {
     Retire(NodeId),
 }
 
-impl Room {
+impl LabState {
     pub(super) const fn new(plan: Plan) -> Self {
         Self {
             plan,
@@ -53,7 +53,7 @@ impl Room {
             failure: None,
             paths: BTreeMap::new(),
             hash: 0,
-            wishes: Vec::new(),
+            requests: Vec::new(),
             doomed: BTreeMap::new(),
             traps: BTreeMap::new(),
             notes: None,

@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// The body of a call with [`Topic::Groups`]. `host` is the id that the caller expects at the
 /// address.
 #[derive(Deserialize, Serialize)]
-pub(super) enum Ask {
+pub(super) enum HostRequest {
     /// Keeps an unused id for `founder`, whose first state has this
     /// [`App::VERSION`](crate::App::VERSION).
     Reserve {
@@ -54,18 +54,20 @@ impl<A: Stored> Table<A> {
     pub(super) async fn answer(
         self: &Arc<Self>,
         id: GroupId,
-        ask: Ask,
+        ask: HostRequest,
     ) -> Result<Bytes, CallError> {
         let me = self.host.id();
         let done = match ask {
-            Ask::Standing { of } => return reply(&self.standing_of(id, of).await),
-            Ask::Reserve { host, .. } | Ask::Invite { host, .. } if host != me => Err(
-                Error::Refused(format!("this is {me}, not {host}. Correct the address")),
-            ),
-            Ask::Reserve {
+            HostRequest::Standing { of } => return reply(&self.standing_of(id, of).await),
+            HostRequest::Reserve { host, .. } | HostRequest::Invite { host, .. } if host != me => {
+                Err(Error::Refused(format!(
+                    "this is {me}, not {host}. Correct the address"
+                )))
+            }
+            HostRequest::Reserve {
                 founder, version, ..
             } => self.reserve(id, founder, version).await,
-            Ask::Invite { addresses, .. } => self.accept(id, &addresses).await,
+            HostRequest::Invite { addresses, .. } => self.accept(id, &addresses).await,
         };
         match done {
             Ok(()) => reply(&()),
@@ -81,7 +83,7 @@ impl<A: Stored> Table<A> {
 pub(super) async fn insist(
     link: &Link,
     address: &str,
-    ask: impl Fn() -> Ask,
+    ask: impl Fn() -> HostRequest,
     deadline: Instant,
 ) -> Result<(), Error> {
     loop {

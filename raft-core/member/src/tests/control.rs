@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::*;
 use crate::NodeId;
 use crate::answer::Failure;
-use crate::book::MAX_WRITERS;
+use crate::control::MAX_WRITERS;
 use crate::entry::SessionLimits;
 
 fn failure(failure: Failure) -> Answer {
@@ -45,7 +45,7 @@ fn only_ticks_end_a_session_and_not_the_calendar_of_a_leader() {
     ledger.apply(&tick(59));
     assert_eq!(ledger.write(session, 1, plain()), response(2));
     ledger.apply(&tick(61));
-    assert!(!ledger.book.has_sessions());
+    assert!(!ledger.control.has_sessions());
     assert_eq!(ledger.write(session, 1, plain()), Answer::NoSession);
 }
 
@@ -116,7 +116,7 @@ fn a_large_response_reaches_its_call_but_is_not_kept_for_its_writer() {
     let mut ledger = Ledger::new();
     let (session, large) = (ledger.open(1), Outcome::of(&"x".repeat(4 << 10)));
     let first = write(session, 0, numbered(1, 1, 0));
-    let answer = ledger.book.apply(&first, |_| Ok(large.clone())).unwrap();
+    let answer = ledger.control.apply(&first, |_| Ok(large.clone())).unwrap();
     assert_eq!(answer, Answer::Settled(large));
     assert_eq!(ledger.apply(&first), answer);
     let repeated = ledger.write(session, 1, numbered(1, 1, 0));

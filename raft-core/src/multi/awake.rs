@@ -1,0 +1,80 @@
+//! What a node keeps for an awake member, besides its [`Raft`].
+
+use alloc::boxed::Box;
+use core::time::Duration;
+
+use quorate_clocks::{Instant, TimerId};
+
+use super::{NOWHERE, Place};
+use crate::Raft;
+
+/// A member that can handle everything.
+#[derive(Clone, Debug)]
+pub(super) struct Awake {
+    /// In a box of its own, so that a loan moves only a pointer.
+    pub(super) raft: Box<Raft>,
+    /// May fire too early.
+    pub(super) timer: Option<(TimerId, Instant)>,
+    /// Its position in `MultiRaft::led`.
+    pub(super) led_at: Place,
+    /// When the group was last used.
+    pub(super) used_at: Instant,
+    pub(super) sleep_request: SleepRequest,
+}
+
+/// How far the members of a group have agreed to sleep.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(super) enum SleepRequest {
+    None,
+    /// This leader asked its followers at `at`, in the heartbeats of `round`. Bit n of `agreed`
+    /// stands for its nth peer.
+    Sent {
+        round: u64,
+        agreed: u64,
+        at: Instant,
+    },
+    /// This follower agrees in its reply to `round`.
+    Accepted {
+        round: u64,
+    },
+}
+
+impl Awake {
+    pub(super) fn new(raft: Box<Raft>, used_at: Instant) -> Box<Self> {
+        Box::new(Self {
+            raft,
+            timer: None,
+            led_at: NOWHERE,
+            used_at,
+            sleep_request: SleepRequest::None,
+        })
+    }
+
+    /// Keeps the group awake for some time.
+    pub(super) fn note_use(&mut self, now: Instant) {
+        self.used_at = now;
+        self.sleep_request = SleepRequest::None;
+    }
+}
+
+/// Maximum number of naps of a member in a heartbeat interval. Further ones would cost more than
+/// the heartbeat of an awake member.
+pub(super) const MAX_NAPS: u8 = 12;
+
+/// Counts the naps of a member in the current heartbeat interval.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Naps {
+    /// The low bits of the number of the interval.
+    interval: u8,
+    pub(super) count: u8,
+}
+
+impl Naps {
+    pub(super) fn has_more(&mut self, now: Instant, heartbeat_interval: Duration) -> bool {
+        let interval = (now.as_nanos() / (heartbeat_interval.as_nanos() as u64).max(1)) as u8;
+        if self.interval != interval {
+            *self = Self { interval, count: 0 };
+        }
+        self.count < MAX_NAPS
+    }
+}
