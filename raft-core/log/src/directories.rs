@@ -4,8 +4,18 @@ use std::io;
 use std::path::Path;
 
 use crate::OpenError;
-use crate::disk::LOCK;
 use crate::files::{FileSystem, Kind};
+
+/// The name of the lock file.
+pub(crate) const LOCK: &str = "lock";
+
+impl dyn FileSystem {
+    /// Creates a directory and its parents if they do not exist, and makes them durable. An error
+    /// names the path.
+    pub fn establish(&self, path: &Path) -> io::Result<()> {
+        establish(self, path).map_err(io::Error::other)
+    }
+}
 
 /// Creates the directory and its parents if they do not exist, and makes them durable. Synced files
 /// are lost if a directory above them is not durable.

@@ -7,10 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::OpenError;
-use crate::directories::{self, failed};
+use crate::directories::{self, LOCK, failed};
 use crate::files::{FileSystem, Mode, OpenFile};
-
-pub(crate) const LOCK: &str = "lock";
+use crate::format::UNFINISHED_SUFFIX;
 
 /// A directory of the file system, locked for this process.
 #[derive(Debug)]
@@ -42,7 +41,6 @@ impl LockedDirectory {
         }
     }
 
-    /// The path of a file.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
@@ -63,7 +61,13 @@ impl LockedDirectory {
         self.files.open(&self.path(name), Mode::Create)
     }
 
-    /// Replaces an existing file.
+    /// Replaces a file durably. A crash leaves the old or the new content.
+    pub(crate) fn replace(&self, name: &str, content: &[u8]) -> io::Result<()> {
+        let temporary = format!("{name}{UNFINISHED_SUFFIX}");
+        self.files.replace(&self.path, &temporary, name, content)
+    }
+
+    /// Overwrites `to` if it exists.
     pub(crate) fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.files.rename(&self.path(from), &self.path(to))
     }

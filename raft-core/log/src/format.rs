@@ -163,7 +163,7 @@ impl RecordHeader {
     }
 }
 
-const SEGMENT_PREFIX: &str = "segment-";
+pub(crate) const SEGMENT_PREFIX: &str = "segment-";
 const SEGMENT_SUFFIX: &str = ".log";
 const SPARE_PREFIX: &str = "spare-";
 pub(crate) const UNFINISHED_SUFFIX: &str = ".tmp";
@@ -189,17 +189,6 @@ pub(crate) fn spare_name(number: u64) -> String {
 
 pub(crate) fn is_spare(name: &str) -> bool {
     name.starts_with(SPARE_PREFIX) && name.ends_with(SEGMENT_SUFFIX)
-}
-
-/// Whether a crash left this file of the log unfinished.
-pub(crate) fn is_unfinished(name: &str) -> bool {
-    let prefixes = [
-        SEGMENT_PREFIX,
-        crate::snapshot::PREFIX,
-        crate::owner::FILE.name,
-        crate::own_disk::FILE.name,
-    ];
-    name.ends_with(UNFINISHED_SUFFIX) && prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
 #[cfg(test)]

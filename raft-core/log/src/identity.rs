@@ -13,9 +13,8 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_clocks::NodeId;
 use quorate_raft_core::wire::{decode_membership, encode_membership};
-use quorate_raft_core::{DiskRecord, Membership};
+use quorate_raft_core::{DiskId, DiskRecord, Membership};
 
-use crate::own_disk::{new_disk, version_for};
 use crate::owner::{Owner, founders};
 use crate::{ClaimError, LogStore, StoreError};
 
@@ -76,6 +75,20 @@ impl Identity {
             left => Err(format!("the identity of the log has {left} bytes after its end").into()),
         }
     }
+}
+
+/// The oldest version of an [`Identity`], and of the file `disk`, that can contain the record.
+pub(crate) fn version_for(record: Option<&DiskRecord>) -> u8 {
+    if record.is_some_and(|record| record.cluster().is_some()) {
+        2
+    } else {
+        1
+    }
+}
+
+/// A random id.
+pub(crate) fn new_disk(random: impl Fn() -> u64) -> DiskId {
+    DiskId(u128::from(random()) << 64 | u128::from(random()))
 }
 
 /// The member of a log. The same rules hold for every store.

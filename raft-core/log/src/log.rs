@@ -18,15 +18,12 @@ use crate::owner::Owner;
 use crate::record::Draft;
 use crate::recovered::recovered;
 use crate::recovery::recover;
-use crate::segment::{Active, Opening, Segment, ZERO_STEP_BYTES, begin};
+use crate::segment::{Active, MAX_SPARES, Opening, Segment, ZERO_STEP_BYTES, begin};
 use crate::snapshot::{self, Origin};
 use crate::{
     LogOptions, LogStats, OpenError, PreparedSnapshot, ReadError, SnapshotFile, SnapshotWriter,
     WriteError,
 };
-
-/// Maximum number of purged segments to reuse. Writing to one is faster than extending a new file.
-pub(crate) const MAX_SPARES: usize = 4;
 
 /// A larger buffer is freed after a sync.
 const KEPT_BUFFER_BYTES: usize = 4 << 20;
@@ -426,11 +423,7 @@ impl Log {
 
     fn segment(&self) -> Segment {
         debug_assert!(!self.segments.is_empty());
-        self.segments.back().copied().unwrap_or(Segment {
-            number: 0,
-            salt: 0,
-            end: 0,
-        })
+        self.segments.back().copied().unwrap_or_default()
     }
 
     fn snapshot_index(&self) -> Index {
@@ -441,10 +434,7 @@ impl Log {
     /// Checks that a write continues the log. Returns the position before its first entry.
     fn check(&self, persist: &Persist) -> Result<Position, WriteError> {
         let refuse = |(after, found, what)| WriteError::OutOfOrder { after, found, what };
-        let newest = Position {
-            index: self.snapshot_index(),
-            ..self.buffered_snapshot.or(self.snapshot).unwrap_or_default()
-        };
+        let newest = self.buffered_snapshot.or(self.snapshot).unwrap_or_default();
         if let Some(taken) = &persist.snapshot {
             let position = taken.position;
             if position.index <= newest.index {

@@ -8,10 +8,10 @@
 //! Version 2 has the id of the cluster. A record without one is written as version 1, so that older
 //! programs can open the directory until all members are upgraded.
 
-use quorate_raft_core::{DiskId, DiskRecord, Position};
+use quorate_raft_core::{DiskRecord, Position};
 
 use crate::disk::LockedDirectory;
-use crate::identity::Identity;
+use crate::identity::{Identity, new_disk, version_for};
 use crate::owner::Owner;
 use crate::small_file::{BadFile, SmallFile};
 use crate::{Log, WriteError};
@@ -21,15 +21,6 @@ pub(crate) const FILE: SmallFile = SmallFile {
     magic: *b"QRTDISK\n",
     version: 2,
 };
-
-/// The oldest version of this file, and of an [`Identity`], that can have the record.
-pub(crate) fn version_for(record: Option<&DiskRecord>) -> u8 {
-    if record.is_some_and(|record| record.cluster().is_some()) {
-        2
-    } else {
-        1
-    }
-}
 
 pub(crate) fn read(disk: &LockedDirectory) -> Result<DiskRecord, BadFile> {
     let (_, mut content) = FILE.read(disk)?;
@@ -44,8 +35,8 @@ pub(crate) fn read(disk: &LockedDirectory) -> Result<DiskRecord, BadFile> {
 
 impl Log {
     /// Returns the record of this disk, for [`Raft::identify`](quorate_raft_core::Raft::identify).
-    /// The first call on a directory makes a random [`DiskId`] and saves it. Call it before
-    /// [`claim`](Self::claim).
+    /// The first call on a directory makes a random [`DiskId`](quorate_raft_core::DiskId) and saves
+    /// it. Call it before [`claim`](Self::claim).
     ///
     /// A directory of a version without records belongs to a member, so its disk is admitted. A
     /// directory that had a record and lacks it was restored from a backup, so its disk counts as
@@ -116,9 +107,4 @@ impl Log {
             None => self.last() != Position::ZERO || self.hard_state().vote.is_some(),
         }
     }
-}
-
-/// A random id.
-pub(crate) fn new_disk(random: impl Fn() -> u64) -> DiskId {
-    DiskId(u128::from(random()) << 64 | u128::from(random()))
 }

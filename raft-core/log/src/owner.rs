@@ -30,6 +30,9 @@ pub(crate) const FILE: SmallFile = SmallFile {
 
 const WITH_DISK_RECORD: u32 = 2;
 
+/// The owner of every shared log, so that no single member starts on one.
+pub(crate) const SHARED_LOG: NodeId = NodeId(u64::MAX);
+
 /// The member that a log belongs to, and the founders of its cluster.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Owner {
@@ -140,7 +143,7 @@ pub(crate) fn founders(
 }
 
 fn owner_name(id: NodeId) -> String {
-    if id == crate::shared::OWNER {
+    if id == SHARED_LOG {
         "the shared log of many groups".to_owned()
     } else {
         id.to_string()

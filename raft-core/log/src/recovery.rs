@@ -9,19 +9,18 @@ use quorate_raft_core::{DiskRecord, Entries, HardState, Index, Position, Snapsho
 use crate::disk::LockedDirectory;
 use crate::files::OpenFile;
 use crate::format::{
-    BadSegment, SEGMENT_HEADER_BYTES, SegmentHeader, VERSION, is_spare, is_unfinished,
-    segment_name, segment_number,
+    BadSegment, SEGMENT_HEADER_BYTES, SEGMENT_PREFIX, SegmentHeader, UNFINISHED_SUFFIX, VERSION,
+    is_spare, segment_name, segment_number,
 };
 use crate::index::LogIndex;
-use crate::log::MAX_SPARES;
 use crate::owner::{self, Owner};
 use crate::record::Record;
 use crate::replay::Replay;
 use crate::scan::{Found, Scanner};
-use crate::segment::{Active, Opening, Segment, begin};
+use crate::segment::{Active, MAX_SPARES, Opening, Segment, begin};
 use crate::small_file::{BadFile, SmallFile};
 use crate::snapshot::{self, BadSnapshot, Origin};
-use crate::{LogOptions, OpenError, own_disk};
+use crate::{LogOptions, OpenError, directories, own_disk};
 
 #[derive(Debug)]
 pub(crate) struct Recovery {
@@ -51,36 +50,27 @@ pub(crate) fn recover(
         .names()
         .map_err(reader.failed("list the directory", ""))?;
     let headers = reader.segment_headers(&names)?;
-    if headers.is_empty() {
-        return reader.begin(&names, options, span_bytes);
-    }
     let mut replay = Replay::new(options.tail_bytes, span_bytes);
     let mut segments = VecDeque::new();
     let mut last = None;
     for (at, header) in headers.iter().enumerate() {
         let until = headers.get(at + 1).map(|next| next.first_sequence);
-        let (segment, end) = reader.replay_segment(*header, until, &mut replay)?;
-        segments.push_back(segment);
-        last = Some(end);
+        let replayed = reader.replay_segment(*header, until, &mut replay)?;
+        segments.push_back(replayed.segment);
+        last = Some(replayed);
     }
-    let snapshots = reader.snapshots(&names, &replay.index, segments.back())?;
+    let Some(last) = last else {
+        return reader.begin(&names, options, span_bytes);
+    };
+    let snapshots = reader.snapshots(&names, &replay.index, last.segment)?;
     let intact = replay.index.last().index;
     let owner = reader.small_file(&names, owner::FILE, Owner::read, intact)?;
     let disk_record = reader.small_file(&names, own_disk::FILE, own_disk::read, intact)?;
-    let Some(LastSegment {
-        file,
-        batch_at,
-        torn,
-        room,
-    }) = last
-    else {
-        return reader.begin(&names, options, span_bytes);
-    };
     // There is no damage. Only from here on, files are changed.
-    let end = segments.back().map_or(0, |segment| segment.end);
-    let name = segment_name(segments.back().map_or(0, |segment| segment.number));
-    debug_assert!(batch_at < end && end <= room);
-    rewrite(&*file, batch_at, end)
+    let (file, room, end) = (last.file, last.room, last.segment.end);
+    let name = segment_name(last.segment.number);
+    debug_assert!(last.batch_at < end && end <= room);
+    rewrite(&*file, last.batch_at, end)
         .and_then(|()| erase(&*file, end, room))
         .and_then(|()| file.sync())
         .map_err(reader.failed("rewrite the end of", &name))?;
@@ -120,9 +110,20 @@ pub(crate) fn recover(
         spares: spares.into_iter().cloned().collect(),
         snapshot: snapshots.newest,
         snapshots: snapshots.kept,
-        torn_bytes: torn,
+        torn_bytes: last.torn,
         damaged_snapshots: snapshots.damaged,
     })
+}
+
+/// Whether a crash left this file of the log unfinished.
+pub(crate) fn is_unfinished(name: &str) -> bool {
+    let prefixes = [
+        SEGMENT_PREFIX,
+        snapshot::PREFIX,
+        owner::FILE.name,
+        own_disk::FILE.name,
+    ];
+    name.ends_with(UNFINISHED_SUFFIX) && prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
 const PIECE_BYTES: usize = 64 << 10;
@@ -164,8 +165,9 @@ fn in_pieces(
     Ok(())
 }
 
-/// The end of the last segment.
-struct LastSegment {
+/// A segment whose records have been replayed.
+struct Replayed {
+    segment: Segment,
     file: Box<dyn OpenFile>,
     /// Offset of the last batch.
     batch_at: u64,
@@ -175,6 +177,7 @@ struct LastSegment {
     room: u64,
 }
 
+#[derive(Default)]
 struct Snapshots {
     newest: Option<Snapshot>,
     kept: Vec<Position>,
@@ -189,10 +192,14 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn failed(&self, doing: &'static str, name: &str) -> impl Fn(io::Error) -> OpenError + use<> {
         let path = self.disk.path(name);
-        move |source| OpenError::Io {
-            doing,
-            path: path.clone(),
-            source,
+        move |source| directories::failed(doing, &path)(source)
+    }
+
+    fn unknown_version(&self, name: &str, version: u32, newest: u32) -> OpenError {
+        OpenError::UnknownVersion {
+            path: self.disk.path(name),
+            version,
+            newest,
         }
     }
 
@@ -275,11 +282,9 @@ impl Reader<'_> {
         match read(self.disk) {
             Ok(content) => Ok(Some(content)),
             Err(BadFile::Io(source)) => Err(self.failed("read", file.name)(source)),
-            Err(BadFile::Version(version)) => Err(OpenError::UnknownVersion {
-                path: self.disk.path(file.name),
-                version,
-                newest: file.version,
-            }),
+            Err(BadFile::Version(version)) => {
+                Err(self.unknown_version(file.name, version, file.version))
+            }
             Err(BadFile::Damaged(what)) => Err(self.corrupt(file.name, 0, what, intact)),
         }
     }
@@ -325,11 +330,7 @@ impl Reader<'_> {
             Err(BadSegment::Damaged) => {
                 corrupt("the header does not match its checksum".to_owned())
             }
-            Err(BadSegment::Version(version)) => Err(OpenError::UnknownVersion {
-                path: self.disk.path(&name),
-                version,
-                newest: VERSION,
-            }),
+            Err(BadSegment::Version(version)) => Err(self.unknown_version(&name, version, VERSION)),
         }
     }
 
@@ -340,7 +341,7 @@ impl Reader<'_> {
         header: SegmentHeader,
         until: Option<u64>,
         replay: &mut Replay,
-    ) -> Result<(Segment, LastSegment), OpenError> {
+    ) -> Result<Replayed, OpenError> {
         let name = segment_name(header.number);
         let failed = self.failed("read", &name);
         let file = self.disk.open(&name).map_err(self.failed("open", &name))?;
@@ -386,13 +387,13 @@ impl Reader<'_> {
             salt: header.salt,
             end: offset,
         };
-        let last = LastSegment {
+        Ok(Replayed {
+            segment,
             file,
             batch_at,
             torn,
             room,
-        };
-        Ok((segment, last))
+        })
     }
 
     /// Returns the number of torn bytes at the end of the last segment, or an error if the bytes
@@ -439,19 +440,14 @@ impl Reader<'_> {
         &self,
         names: &[String],
         index: &LogIndex,
-        last: Option<&Segment>,
+        last: Segment,
     ) -> Result<Snapshots, OpenError> {
         let mut positions: Vec<Position> = names
             .iter()
             .filter_map(|name| snapshot::position(name))
             .collect();
         positions.sort_unstable_by_key(|position| (position.index, position.term));
-        let mut found = Snapshots {
-            newest: None,
-            kept: Vec::new(),
-            obsolete: Vec::new(),
-            damaged: Vec::new(),
-        };
+        let mut found = Snapshots::default();
         let mut missing = "there is no snapshot".to_owned();
         for &position in positions.iter().rev() {
             if position.index > index.last().index {
@@ -469,11 +465,7 @@ impl Reader<'_> {
                 }
                 Err(BadSnapshot::Io(source)) => return Err(self.failed("read", &name)(source)),
                 Err(BadSnapshot::Version(version)) => {
-                    return Err(OpenError::UnknownVersion {
-                        path: self.disk.path(&name),
-                        version,
-                        newest: VERSION,
-                    });
+                    return Err(self.unknown_version(&name, version, VERSION));
                 }
                 Err(BadSnapshot::Damaged { offset, what }) => {
                     missing = format!("{name} is damaged at byte {offset}: {what}");
@@ -500,24 +492,22 @@ impl Reader<'_> {
         &self,
         position: Position,
         index: &LogIndex,
-        last: Option<&Segment>,
+        last: Segment,
     ) -> Result<(), OpenError> {
         match snapshot::origin(self.disk, position) {
             Ok(Origin::Own) => {
-                let (number, end) = last.map_or((1, 0), |last| (last.number, last.end));
                 let what = format!(
                     "the log ends here, but a snapshot proves that entries up to {position} were durable"
                 );
-                Err(self.corrupt(&segment_name(number), end, what, index.last().index))
+                let name = segment_name(last.number);
+                Err(self.corrupt(&name, last.end, what, index.last().index))
             }
             Err(BadSnapshot::Io(source)) => {
                 Err(self.failed("read", &snapshot::name(position))(source))
             }
-            Err(BadSnapshot::Version(version)) => Err(OpenError::UnknownVersion {
-                path: self.disk.path(&snapshot::name(position)),
-                version,
-                newest: VERSION,
-            }),
+            Err(BadSnapshot::Version(version)) => {
+                Err(self.unknown_version(&snapshot::name(position), version, VERSION))
+            }
             // A damaged snapshot proves nothing.
             Ok(Origin::Installed) | Err(BadSnapshot::Damaged { .. }) => Ok(()),
         }

@@ -10,11 +10,14 @@ use crate::files::OpenFile;
 use crate::format::{SEGMENT_HEADER_BYTES, SegmentHeader, UNFINISHED_SUFFIX, segment_name};
 use crate::record::Draft;
 
+/// Maximum number of purged segments to reuse. Writing to one is faster than extending a new file.
+pub(crate) const MAX_SPARES: usize = 4;
+
 /// The file grows in steps of at most this many bytes, which are filled with zeros. A sync is
 /// faster if the length of the file has not changed.
 pub(crate) const ZERO_STEP_BYTES: u64 = 256 << 10;
 
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Segment {
     pub(crate) number: u64,
     pub(crate) salt: u64,

@@ -13,7 +13,6 @@ use std::io;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::disk::LockedDirectory;
-use crate::format::UNFINISHED_SUFFIX;
 
 /// Maximum size of a file. Even 1,024 members in nested groups need less.
 const MAX_BYTES: u64 = 1 << 20;
@@ -35,7 +34,7 @@ pub(crate) enum BadFile {
 }
 
 impl SmallFile {
-    /// Writes a temporary file and renames it, so that a crash leaves the old or the new file.
+    /// The file is durable when this returns. A crash leaves the old or the new content.
     pub(crate) fn write(
         self,
         disk: &LockedDirectory,
@@ -45,12 +44,7 @@ impl SmallFile {
         bytes.put_u32_le(self.version);
         content(&mut bytes);
         bytes.put_u32_le(crc32fast::hash(&bytes));
-        let unfinished = format!("{}{UNFINISHED_SUFFIX}", self.name);
-        let file = disk.create(&unfinished)?;
-        file.write_all_at(&bytes, 0)?;
-        file.sync()?;
-        disk.rename(&unfinished, self.name)?;
-        disk.sync_names()
+        disk.replace(self.name, &bytes)
     }
 
     /// Returns the version and the content.
@@ -59,7 +53,7 @@ impl SmallFile {
         let len = file.size().map_err(BadFile::Io)?;
         let mut bytes = vec![0; usize::try_from(len.min(MAX_BYTES)).unwrap_or(0)];
         file.read_exact_at(&mut bytes, 0).map_err(BadFile::Io)?;
-        let damaged = |what: String| BadFile::Damaged(what);
+        let damaged = BadFile::Damaged;
         let mut version = bytes
             .strip_prefix(&self.magic)
             .filter(|rest| rest.len() >= 8)

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use quorate_clocks::Instant;
 use quorate_raft_core::{Entries, EntryRef, Index, Position, Snapshot};
 use smallvec::SmallVec;
-use tokio::sync::oneshot;
 
 use crate::batch::command;
+use crate::command::Reply;
 use crate::inbox::Inbox;
 use crate::read::ReadWork;
 use crate::replicated::Running;
@@ -20,9 +20,7 @@ use crate::report::ApplyReport;
 use crate::snapshots::{Folder, SaveWhat};
 use crate::staleness::{Evidence, Proof};
 use crate::work::{Reported, Work};
-use crate::{Applied, Batch, Fault, ProposeFailed, ReadAt, ReadLevel, Replicated};
-
-pub(crate) type Reply<R> = oneshot::Sender<Result<Applied<R>, ProposeFailed>>;
+use crate::{Applied, Batch, Fault, ReadAt, ReadLevel, Replicated};
 
 pub(crate) enum ApplyJob<S: Replicated> {
     /// The entries, and the callers of those that have one, in their order.
@@ -239,7 +237,8 @@ impl<S: Replicated> Apply<S> {
         self.evidence.note(read.proof, self.state.applied().index);
         let now = self.now();
         if read.until.is_some_and(|until| now >= until) {
-            self.inbox.report(ApplyReport::LeaseOver(read.work));
+            self.inbox
+                .report(ApplyReport::LeaseExpiredBefore(read.work));
             return;
         }
         let at = ReadAt {
@@ -249,7 +248,7 @@ impl<S: Replicated> Apply<S> {
         };
         let answer = read.work.run(self.state.view(), at);
         if read.until.is_some_and(|until| self.now() >= until) {
-            self.inbox.report(ApplyReport::LeaseOverAfter(answer));
+            self.inbox.report(ApplyReport::LeaseExpiredDuring(answer));
         } else {
             answer(Ok(()));
         }

@@ -2,13 +2,22 @@
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Explanation, Membership, MembershipChange, Term};
+use quorate_raft_core::{Explanation, Membership, MembershipChange, Position, Recovery, Term};
 use tokio::sync::oneshot;
 
-use crate::apply::Reply;
-use crate::driver::{ChangeReply, HandoverReply, RecoverReply};
 use crate::read::ReadWork;
-use crate::{NodeStatus, ReadLevel, Replicated, TransferFailed};
+use crate::{
+    Applied, ChangeFailed, NodeStatus, ProposeFailed, ReadLevel, RecoverFailed, Replicated,
+    TransferFailed,
+};
+
+pub(crate) type Reply<R> = oneshot::Sender<Result<Applied<R>, ProposeFailed>>;
+pub(crate) type ChangeReply = oneshot::Sender<Result<Position, ChangeFailed>>;
+pub(crate) type HandoverReply = oneshot::Sender<Result<NodeId, TransferFailed>>;
+/// Receives the recovery, and a receiver for the result of its membership.
+pub(crate) type RecoverReply = oneshot::Sender<
+    Result<(Recovery, oneshot::Receiver<Result<Position, ChangeFailed>>), RecoverFailed>,
+>;
 
 pub(crate) enum Command<S: Replicated> {
     Propose {
@@ -41,7 +50,9 @@ pub(crate) enum Command<S: Replicated> {
         command: Option<Bytes>,
         reply: RecoverReply,
     },
-    Transfer {
+    /// Transfers the leadership. Private names call that a handover, and keep "transfer" for
+    /// snapshots.
+    Handover {
         /// `None` for the voter that can lead soonest.
         to: Option<NodeId>,
         reply: HandoverReply,

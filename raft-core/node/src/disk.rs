@@ -84,7 +84,7 @@ pub(crate) enum DiskReport {
         snapshot: Option<Box<Snapshot>>,
     },
     /// The newest snapshot is damaged.
-    SnapshotDecayed {
+    SnapshotDamaged {
         to: NodeId,
     },
     /// The disk is too full for a snapshot.
@@ -393,7 +393,7 @@ impl InUse<'_> {
             // The state in memory still has its content, so replace the file now.
             Err(fault) if is_corrupt(&fault) => {
                 tracing::error!(error = %fault, "a snapshot is damaged, and will be replaced. Check the disk");
-                Ok(DiskReport::SnapshotDecayed { to })
+                Ok(DiskReport::SnapshotDamaged { to })
             }
             Err(fault) => Err(fault),
         }

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::path::Path;
-use std::sync::Arc;
 
 use quorate_raft_core::{Entry, Payload, Position, Snapshot};
 
@@ -236,7 +235,7 @@ impl<D: DurableStateMachine> OnDisk<D> {
 
     fn sync(&mut self) -> Result<(), Fault> {
         self.unsynced_bytes = 0;
-        self.state.sync().map_err(failed("sync"))
+        self.state.sync().map_err(Fault::of_state("sync"))
     }
 }
 
@@ -254,7 +253,10 @@ impl<D: DurableStateMachine> Running for OnDisk<D> {
     }
 
     fn apply(&mut self, batch: Batch<'_>) -> Result<(usize, Vec<Self::Response>), Fault> {
-        let responses = self.state.apply(batch).map_err(failed("apply commands"))?;
+        let responses = self
+            .state
+            .apply(batch)
+            .map_err(Fault::of_state("apply commands"))?;
         self.applied = batch.last();
         self.unsynced_bytes += batch
             .commands()
@@ -281,17 +283,10 @@ impl<D: DurableStateMachine> Running for OnDisk<D> {
 
     fn restore(&mut self, folder: &Folder, snapshot: &Snapshot) -> Result<(), Fault> {
         self.replace(folder, snapshot)
-            .map_err(failed("open a snapshot"))
+            .map_err(Fault::of_state("open a snapshot"))
     }
 
     fn digest(&self) -> Option<u64> {
         self.state.digest()
-    }
-}
-
-pub(crate) fn failed(doing: &'static str) -> impl FnOnce(StoreError) -> Fault {
-    move |error| Fault::State {
-        doing,
-        error: Arc::new(error),
     }
 }

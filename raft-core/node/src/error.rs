@@ -576,6 +576,13 @@ impl Fault {
         }
     }
 
+    pub(crate) fn of_state(doing: &'static str) -> impl FnOnce(StoreError) -> Self {
+        move |error| Self::State {
+            doing,
+            error: Arc::new(error),
+        }
+    }
+
     #[doc(hidden)]
     pub fn panicked(thread: &'static str, panic: &(dyn Any + Send)) -> Self {
         let message = panic.downcast_ref::<&str>().map(ToString::to_string);

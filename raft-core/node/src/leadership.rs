@@ -29,7 +29,7 @@ impl<S: Replicated> Node<S> {
         &self,
         to: NodeId,
     ) -> impl Future<Output = Result<NodeId, TransferFailed>> + Send + use<S> {
-        self.transfer(Some(to))
+        self.request_handover(Some(to))
     }
 
     /// Like [`transfer_leadership`](Self::transfer_leadership), but chooses the voter that can lead
@@ -40,17 +40,17 @@ impl<S: Replicated> Node<S> {
     pub fn hand_over(
         &self,
     ) -> impl Future<Output = Result<NodeId, TransferFailed>> + Send + use<S> {
-        self.transfer(None)
+        self.request_handover(None)
     }
 
-    fn transfer(
+    fn request_handover(
         &self,
         to: Option<NodeId>,
     ) -> impl Future<Output = Result<NodeId, TransferFailed>> + Send + use<S> {
         let inbox = self.inbox();
         async move {
             let (reply, answer) = oneshot::channel();
-            let queued = inbox.send(Command::Transfer { to, reply }).await;
+            let queued = inbox.send(Command::Handover { to, reply }).await;
             queued.map_err(|_| TransferFailed::Stopped)?;
             answer.await.unwrap_or(Err(TransferFailed::Stopped))
         }

@@ -245,7 +245,6 @@ mod membership;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod node;
-mod open;
 mod options;
 mod published;
 mod read;

@@ -72,6 +72,9 @@ impl Recorder {
 }
 
 /// Replaces a file. If that fails, for example on a full disk, an older one stays.
+///
+/// Unlike `FileSystem::replace`, this does not sync: the node is failing, often because of its
+/// disk, and no guarantee depends on the file.
 fn replace(files: &dyn FileSystem, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut new = path.as_os_str().to_owned();
     new.push(".new");

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use quorate_raft_core::{Index, Position, Snapshot};
 
-use crate::durable::failed;
 use crate::env::Env;
 use crate::snapshots::{Folder, SaveWhat, first_after};
 use crate::{Batch, Fault, StartError, StateMachine, StoreError};
@@ -114,7 +113,7 @@ impl<S: StateMachine> Running for Volatile<S> {
         let batch = batch.first(self.at_once);
         let begin = self.env.now();
         let responses = self.state.try_apply_batch(batch);
-        let responses = responses.map_err(failed("apply commands"))?;
+        let responses = responses.map_err(Fault::of_state("apply commands"))?;
         if self.env.now().since(begin) < BATCH_TIME {
             self.at_once = self.at_once.saturating_mul(2);
         } else {

@@ -33,9 +33,9 @@ pub(crate) enum ApplyReport<V> {
         digest: u64,
     },
     /// The lease expired before the closure ran.
-    LeaseOver(Box<dyn ReadWork<V>>),
+    LeaseExpiredBefore(Box<dyn ReadWork<V>>),
     /// The lease expired while the closure ran.
-    LeaseOverAfter(Answer),
+    LeaseExpiredDuring(Answer),
     /// The last report.
     Failed(Fault),
 }

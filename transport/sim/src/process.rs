@@ -118,7 +118,7 @@ pub trait Process {
     }
 }
 
-/// A start of a node. Each restart begins a new life.
+/// One incarnation of a node: the time from a start to the next crash.
 ///
 /// ```
 /// use quorate_clocks::{Incarnation, Instant, NodeId};
@@ -134,12 +134,12 @@ pub struct Life {
     pub id: NodeId,
     /// Counts the starts of this node, from 1.
     pub incarnation: Incarnation,
-    /// A seed for the random numbers of the machine. It differs for each life.
+    /// A seed for the random numbers of the machine. It differs for each incarnation.
     pub seed: u64,
     /// The time of the node's own clock.
     pub now: Instant,
     /// Selects the version and settings of the node, to simulate a rolling upgrade. Always 0 unless
     /// [`Faults::is_mixed`](crate::Faults::is_mixed) is set; then it is a random number for each
-    /// life.
+    /// incarnation.
     pub variant: u64,
 }

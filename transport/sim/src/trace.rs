@@ -48,7 +48,7 @@ pub(crate) enum Happening<M> {
 impl<M: Debug> fmt::Display for Happening<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Started(id, life) => write!(f, "{id} starts, life {life}"),
+            Self::Started(id, incarnation) => write!(f, "{id} starts, life {incarnation}"),
             Self::Delivered { from, to, message } => write!(f, "{to} <- {from} {message:?}"),
             Self::Timeout(id) => write!(f, "{id} timeout"),
             Self::Written(id, receipt) => write!(f, "{id} has write {} on disk", receipt.0),

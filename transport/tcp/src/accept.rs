@@ -18,13 +18,13 @@ use tracing::{debug, info, warn};
 
 use crate::caller::Caller;
 use crate::calls::CallHello;
+use crate::counters::count;
 use crate::handshake::{HandshakeError, read_hello};
 use crate::inbox::{Arrivals, Arrived};
-use crate::peers::Known;
+use crate::peer::Known;
 use crate::registry::{Admission, NotAdmitted};
 use crate::setup::{Setup, closed, has_one_thread};
 use crate::socket;
-use crate::stats::count;
 use crate::stream::Stream;
 
 /// The pause when the system cannot accept connections, for example without free file descriptors.
@@ -143,7 +143,7 @@ impl<M: Wire> Inbound<M> {
         let mut stream = setup.security.accept(stream).await?;
         let bytes = read_hello(&mut stream).await?;
         if let Some(hello) = CallHello::decode(&bytes) {
-            setup.reception.admit(setup, stream, hello).await?;
+            setup.call_listener.admit(setup, stream, hello).await?;
             return Ok(None);
         }
         let hello = Hello::decode(&bytes)?;

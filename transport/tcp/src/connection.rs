@@ -13,10 +13,10 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::counters::{Counters, count};
 use crate::outbox::{Batch, Outbox};
 use crate::presence::Restarts;
 use crate::setup::{Setup, closed, has_one_thread};
-use crate::stats::{Counters, count};
 use crate::stream::Stream;
 
 /// A connection that passed the handshake.

@@ -7,20 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_transport::{Backoff, LaneGroup};
-use tokio::net::TcpStream;
-#[cfg(not(test))]
-use tokio::net::lookup_host;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use crate::connection::{Connection, End};
+use crate::counters::count;
 use crate::handshake::HandshakeError;
 use crate::peer::Peer;
 use crate::setup::{Setup, closed};
 use crate::socket;
-use crate::stats::count;
-#[cfg(test)]
-use tests::lookup_host;
 
 /// Keeps a connection to one peer, for the lanes of one group.
 pub(crate) struct Dialer {
@@ -54,12 +50,12 @@ impl Dialer {
             biased;
             // This drops the connection.
             () = peer.dismissed() => {}
-            () = self.dial() => {}
+            () = self.dial(look_up) => {}
         }
     }
 
-    /// Connects again and again, until the transport closes.
-    async fn dial(&mut self) {
+    /// Connects again and again, until the transport closes. `look_up` resolves `host:port`.
+    async fn dial<F: Future<Output = Resolved>>(&mut self, look_up: fn(String) -> F) {
         let (peer, group) = (self.peer.id, self.group);
         let presence = &self.peer.caller.presence;
         let mut closing = self.setup.closing.clone();
@@ -71,7 +67,7 @@ impl Dialer {
             let connected = tokio::select! {
                 biased;
                 () = closed(&mut closing) => return,
-                connected = self.connect() => connected,
+                connected = self.connect(look_up) => connected,
             };
             match connected {
                 Ok(connection) => {
@@ -123,12 +119,16 @@ impl Dialer {
         }
     }
 
-    async fn connect(&self) -> Result<Connection, HandshakeError> {
+    async fn connect<F: Future<Output = Resolved>>(
+        &self,
+        look_up: fn(String) -> F,
+    ) -> Result<Connection, HandshakeError> {
         let (setup, peer) = (&self.setup, self.peer.id);
         let attempt = async {
             // The host may have moved since the last attempt.
             let (address, attempts) = self.peer.address_for(self.backoff.attempts());
-            let stream = open(address, attempts, setup.write_timeout).await?;
+            let addresses = look_up(address.to_owned()).await?;
+            let stream = open(addresses, attempts, setup.write_timeout).await?;
             let mut stream = setup.security.dial(stream, peer).await?;
             let (version, incarnation) = setup
                 .identity
@@ -146,14 +146,19 @@ impl Dialer {
     }
 }
 
-/// Looks up `address`, and connects to it.
+type Resolved = Result<Vec<SocketAddr>, HandshakeError>;
+
+pub(crate) async fn look_up(address: String) -> Resolved {
+    let found = lookup_host(address).await;
+    Ok(found.map_err(HandshakeError::Io)?.collect())
+}
+
+/// Connects to one of `addresses`, and sets the options of the socket.
 pub(crate) async fn open(
-    address: &str,
+    addresses: Vec<SocketAddr>,
     attempts: u32,
     write_timeout: Duration,
 ) -> Result<TcpStream, HandshakeError> {
-    let found = lookup_host(address).await;
-    let addresses = found.map_err(HandshakeError::Io)?.collect();
     let stream = reach(addresses, attempts)
         .await
         .map_err(HandshakeError::Io)?;
@@ -174,7 +179,6 @@ async fn reach(mut addresses: Vec<SocketAddr>, attempts: u32) -> io::Result<TcpS
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
-    use std::vec;
 
     use quorate_clocks::NodeId;
     use quorate_transport::{HELLO_BYTES, Hello};
@@ -187,16 +191,6 @@ mod tests {
     thread_local! {
         /// Where the host `moving` is.
         static MOVING: Cell<Option<SocketAddr>> = const { Cell::new(None) };
-    }
-
-    /// Like the function of tokio, but it also knows the host `moving`.
-    pub(super) async fn lookup_host(host: &str) -> io::Result<vec::IntoIter<SocketAddr>> {
-        let found: Vec<_> = if host == "moving:1" {
-            MOVING.get().into_iter().collect()
-        } else {
-            tokio::net::lookup_host(host).await?.collect()
-        };
-        Ok(found.into_iter())
     }
 
     #[tokio::test]
@@ -213,7 +207,8 @@ mod tests {
             }
             close.send_replace(true);
         };
-        tokio::join!(dialer.dial(), moves);
+        let look_up = |_| std::future::ready(Ok(MOVING.get().into_iter().collect()));
+        tokio::join!(dialer.dial(look_up), moves);
     }
 
     /// For example a host whose IPv6 address is not reachable.
@@ -261,7 +256,7 @@ mod tests {
             let _connection = listener.accept().await.unwrap();
             close.send_replace(true);
         };
-        tokio::join!(dialer.dial(), answer);
+        tokio::join!(dialer.dial(look_up), answer);
         dialer.backoff.attempts()
     }
 

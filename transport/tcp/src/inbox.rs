@@ -8,7 +8,7 @@ use quorate_clocks::NodeId;
 use quorate_transport::Received;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use crate::stats::{Counters, count};
+use crate::counters::{Counters, count};
 
 /// The most messages to queue at once. Waking the other task costs about as much as a few small
 /// messages.

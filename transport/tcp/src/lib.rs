@@ -22,6 +22,7 @@ mod accept;
 mod caller;
 mod calls;
 mod connection;
+mod counters;
 mod dial;
 mod handshake;
 mod inbox;
@@ -46,10 +47,11 @@ mod transport;
 mod twin;
 
 pub use calls::{CallError, Origin, TcpCalls};
+pub use counters::TcpCounts;
 pub use options::{BindError, TcpOptions};
 pub use peers::{PeerError, TcpPeers};
 pub use peers_file::PeersFileError;
-pub use stats::{TcpCounts, TcpStats};
+pub use stats::TcpStats;
 #[cfg(feature = "tls")]
 pub use tls::{Certificates, TlsError, TlsOptions};
 pub use transport::TcpTransport;

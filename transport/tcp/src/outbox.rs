@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Buf;
 use quorate_transport::{Lane, Pieces, Refused, Transmit, Wire};
 
-use crate::stats::{Counters, count};
+use crate::counters::{Counters, count};
 
 /// A batch with this many bytes is full. An urgent frame waits for at most one batch that is being
 /// written.

@@ -1,5 +1,6 @@
 //! The state of one peer.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_clocks::NodeId;
@@ -9,6 +10,9 @@ use tokio::sync::watch;
 use crate::caller::Caller;
 use crate::outbox::Outbox;
 use crate::setup::Setup;
+
+/// A snapshot of the peers, for lookups without a lock.
+pub(crate) type Known = Arc<BTreeMap<NodeId, Arc<Peer>>>;
 
 /// The state that all connections with one peer share. It lasts until the peer is removed or gets
 /// another address.

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tracing::{debug, error};
 
 use crate::dial::Dialer;
-use crate::peer::Peer;
+use crate::peer::{Known, Peer};
 use crate::peers_file::PeersFile;
 use crate::setup::Setup;
 
@@ -24,9 +24,6 @@ pub(crate) const MAX_PEERS: usize = 4_096;
 
 /// More than the longest host name with a port.
 const MAX_ADDRESS_BYTES: usize = 300;
-
-/// A snapshot of the peers, for lookups without a lock.
-pub(crate) type Known = Arc<BTreeMap<NodeId, Arc<Peer>>>;
 
 /// Adds, moves and removes peers while the transport works. Cheap to clone.
 ///

@@ -100,6 +100,9 @@ impl PeersFile {
     }
 
     /// Replaces the file atomically: after a crash, it has either the old or the new content.
+    ///
+    /// `FileSystem::replace` of `quorate-raft-log` has the same steps, but a transport must not
+    /// depend on the Raft log.
     fn write(&self) -> io::Result<()> {
         let mut text = format!("{TITLE}\n");
         for (peer, address) in &self.changes {

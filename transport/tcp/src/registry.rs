@@ -150,7 +150,7 @@ mod tests {
 
     use super::*;
 
-    fn lives(admission: &mut Admission) -> bool {
+    fn is_open(admission: &mut Admission) -> bool {
         admission.ended.try_recv() == Err(TryRecvError::Empty)
     }
 
@@ -161,19 +161,19 @@ mod tests {
         let mut first = admit(LaneGroup::Prompt);
         let mut bulk = admit(LaneGroup::Bulk);
         let mut second = admit(LaneGroup::Prompt);
-        assert!(!lives(&mut first) && lives(&mut bulk) && lives(&mut second));
+        assert!(!is_open(&mut first) && is_open(&mut bulk) && is_open(&mut second));
         // The end of a replaced connection does not end its successor.
         drop(first);
-        assert!(lives(&mut second));
+        assert!(is_open(&mut second));
     }
 
     #[test]
-    fn a_newer_life_ends_the_older_one_which_cannot_come_back() {
+    fn a_newer_incarnation_ends_the_older_one_which_cannot_come_back() {
         let registry = Arc::new(Registry::default());
-        let admit = |life, group| registry.admit(Incarnation(life), group);
+        let admit = |incarnation, group| registry.admit(Incarnation(incarnation), group);
         let mut old = admit(1, LaneGroup::Bulk).ok().unwrap();
         let new = admit(2, LaneGroup::Prompt).ok().unwrap();
-        assert!(!lives(&mut old));
+        assert!(!is_open(&mut old));
         drop(new);
         let known = Incarnation(2);
         let refused = admit(1, LaneGroup::Prompt).err();
@@ -184,23 +184,26 @@ mod tests {
     #[test]
     fn the_process_at_the_address_of_the_peer_is_the_right_one() {
         let registry = Arc::new(Registry::default());
-        let admit = |life| registry.admit(Incarnation(life), LaneGroup::Prompt);
+        let admit = |incarnation| registry.admit(Incarnation(incarnation), LaneGroup::Prompt);
         let mut new = admit(1).ok().unwrap();
         let mut removed = admit(7).ok().unwrap();
-        assert!(!lives(&mut new) && lives(&mut removed));
+        assert!(!is_open(&mut new) && is_open(&mut removed));
         registry.answered(Incarnation(1));
-        assert!(!lives(&mut removed));
+        assert!(!is_open(&mut removed));
         let known = Incarnation(1);
         assert_eq!(admit(7).err(), Some(NotAdmitted::Elsewhere { known }));
         assert_eq!(admit(8).err(), Some(NotAdmitted::Elsewhere { known }));
         let mut new = admit(1).ok().unwrap();
         registry.answered(Incarnation(1));
-        assert!(lives(&mut new));
+        assert!(is_open(&mut new));
 
         // The right process can restart, and reach any incarnation.
-        for life in 2..9 {
-            registry.answered(Incarnation(life));
-            assert!(lives(&mut admit(life).ok().unwrap()), "{life}");
+        for incarnation in 2..9 {
+            registry.answered(Incarnation(incarnation));
+            assert!(
+                is_open(&mut admit(incarnation).ok().unwrap()),
+                "{incarnation}"
+            );
         }
     }
 
@@ -210,7 +213,7 @@ mod tests {
         let admit = || registry.admit(Incarnation(1), LaneGroup::Bulk);
         let mut admission = admit().ok().unwrap();
         registry.close();
-        assert!(!lives(&mut admission));
+        assert!(!is_open(&mut admission));
         assert_eq!(admit().err(), Some(NotAdmitted::Removed));
     }
 }

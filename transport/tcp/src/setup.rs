@@ -7,10 +7,10 @@ use quorate_clocks::NodeId;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::watch;
 
-use crate::calls::Reception;
+use crate::calls::CallListener;
+use crate::counters::Counters;
 use crate::handshake::Identity;
 use crate::security::Security;
-use crate::stats::Counters;
 use crate::strangers::Strangers;
 
 /// The identity of the node, and settings from [`TcpOptions`](crate::TcpOptions).
@@ -21,7 +21,7 @@ pub(crate) struct Setup {
     pub(crate) closing: watch::Receiver<bool>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) strangers: Strangers,
-    pub(crate) reception: Reception,
+    pub(crate) call_listener: CallListener,
     pub(crate) max_frame_bytes: usize,
     pub(crate) queue_frames: usize,
     pub(crate) receive_bytes: usize,
@@ -64,7 +64,7 @@ impl Setup {
             closing,
             counters: Arc::default(),
             strangers: Strangers::default(),
-            reception: Reception::default(),
+            call_listener: CallListener::default(),
             max_frame_bytes: 1,
             queue_frames: 1,
             receive_bytes: 1,

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use crate::caller::Caller;
 use crate::handshake::HandshakeError;
-use crate::peers::Known;
+use crate::peer::Known;
 
 /// More than join a cluster at once.
 const MAX_STRANGERS: usize = 64;

@@ -18,15 +18,14 @@ use tokio::time::{Sleep, sleep};
 use tracing::warn;
 
 use crate::accept::{Acceptor, Inbound};
-use crate::calls::{Limits, Reception};
+use crate::calls::{CallListener, Limits};
+use crate::counters::count;
 use crate::handshake::Identity;
 use crate::inbox::{Inbox, inbox};
-use crate::peer::Peer;
-use crate::peers::Known;
+use crate::peer::{Known, Peer};
 use crate::peers_file::PeersFile;
 use crate::security::Security;
 use crate::setup::Setup;
-use crate::stats::count;
 use crate::strangers::Strangers;
 #[cfg(feature = "tls")]
 use crate::tls::{Certificates, Current};
@@ -139,7 +138,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             closing: watch_closing,
             counters: Arc::default(),
             strangers: Strangers::default(),
-            reception: Reception::default(),
+            call_listener: CallListener::default(),
             max_frame_bytes,
             queue_frames,
             receive_bytes,

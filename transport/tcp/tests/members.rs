@@ -305,10 +305,10 @@ async fn a_protocol_can_hear_of_each_new_connection() {
     let two = Puppet::new(ports.listener(2));
     let message = note(2, Lane::Urgent, 7);
     let stats = one.stats();
-    for life in 1..=2 {
-        let _both = (two.accept(life).await, two.accept(life).await);
+    for incarnation in 1..=2 {
+        let _both = (two.accept(incarnation).await, two.accept(incarnation).await);
         until("new connections", || {
-            stats.counts().connections_opened == 2 * life
+            stats.counts().connections_opened == 2 * incarnation
         })
         .await;
         connected(&one, &[2]).await;

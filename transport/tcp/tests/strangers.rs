@@ -275,7 +275,7 @@ async fn a_bad_frame_closes_its_connection_only() {
 }
 
 #[tokio::test]
-async fn a_new_life_of_a_peer_replaces_the_old_one_and_a_ghost_is_refused() {
+async fn a_new_incarnation_of_a_peer_replaces_the_old_one_and_a_ghost_is_refused() {
     let mut ports = Ports::new(2);
     let one = ports.node(1).await;
     let address = one.local_addr();
@@ -307,7 +307,7 @@ async fn a_new_life_of_a_peer_replaces_the_old_one_and_a_ghost_is_refused() {
 /// A crashed host does not close its connections, so they look alive. The first hello after its
 /// restart replaces them.
 #[tokio::test]
-async fn a_new_life_of_a_peer_is_dialed_at_once() {
+async fn a_new_incarnation_of_a_peer_is_dialed_at_once() {
     let mut ports = Ports::new(2);
     let peer = Puppet::new(ports.listener(2));
     let mut options = ports.options(1);

@@ -38,11 +38,26 @@ pub trait FileSystem: Debug + Send + Sync {
     fn random(&self) -> u64;
 }
 
-impl dyn FileSystem {
-    /// Creates a directory and its parents if they do not exist, and makes them durable. An error
-    /// names the path.
-    pub fn establish(&self, path: &Path) -> io::Result<()> {
-        crate::directories::establish(self, path).map_err(io::Error::other)
+impl dyn FileSystem + '_ {
+    /// Replaces the file `name` in `directory` durably, through the file `temporary` beside it. A
+    /// crash or an error leaves the old or the new content.
+    pub fn replace(
+        &self,
+        directory: &Path,
+        temporary: &str,
+        name: &str,
+        content: &[u8],
+    ) -> io::Result<()> {
+        let temporary = directory.join(temporary);
+        let file = self.open(&temporary, Mode::Create)?;
+        file.write_all_at(content, 0)?;
+        // The rename can reach the disk before unsynced content does. A crash would then leave a
+        // torn file under the final name (Pillai and others, OSDI 2014).
+        file.sync()?;
+        drop(file);
+        self.rename(&temporary, &directory.join(name))?;
+        // Until this sync, a crash can bring the old file back.
+        self.sync_directory(directory)
     }
 }
 

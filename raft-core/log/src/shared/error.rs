@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use bytes::TryGetError;
 use quorate_clocks::NodeId;
+use quorate_raft_core::Index;
 use quorate_raft_core::multi::GroupId;
 use thiserror::Error;
 
 use super::HEADS_VERSION;
-use super::content::Place;
 use crate::{ClaimError, OpenError, ReadError, WriteError};
 
 /// The log is intact, but its content is not that of a shared log.
@@ -19,9 +19,9 @@ pub(super) enum Malformed {
     #[error(
         "entry {0} is not of a shared log. The directory may contain the log of a single member: open it with `Log`"
     )]
-    NoFrame(Place),
+    NoFrame(Index),
     #[error("the shared log lacks entry {0}")]
-    MissingEntry(Place),
+    MissingEntry(Index),
     #[error(
         "the shared log has version {0}, and this program reads up to version {HEADS_VERSION}. Start the program that wrote it"
     )]

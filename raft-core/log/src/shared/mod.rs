@@ -14,13 +14,13 @@ use std::path::Path;
 use std::sync::{Arc, PoisonError};
 
 use bytes::{Buf, Bytes, BytesMut};
-use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, Membership, Payload, Persist, Position, Term};
 use thiserror::Error;
 
 use crate::disk::LockedDirectory;
 use crate::files::{FileSystem, System};
+use crate::owner::SHARED_LOG;
 use crate::sync::{Mutex, MutexGuard};
 use crate::{Log, LogOptions, OpenError, StoreError};
 use compaction::Compaction;
@@ -79,7 +79,7 @@ struct Shared {
     back: Mutex<Back>,
     /// Held while waiting for `back`. So a thread that compacts cannot take `back` again before the
     /// waiting one.
-    turn: Mutex<()>,
+    back_queue: Mutex<()>,
     disk: Arc<LockedDirectory>,
     max_frame_bytes: usize,
 }
@@ -107,9 +107,6 @@ struct Back {
     /// The frames up to this one are durable.
     synced: Place,
 }
-
-/// The owner of a shared log, so that no single member starts on it.
-pub(crate) const OWNER: NodeId = NodeId(u64::MAX);
 
 /// Frames that are written in one record. To read one of them, the whole record is read and
 /// decoded.
@@ -150,7 +147,7 @@ impl SharedLog {
     }
 
     fn load(mut log: Log) -> Result<Self, LoadError> {
-        log.claim(OWNER, &Membership::default())?;
+        log.claim(SHARED_LOG, &Membership::default())?;
         let mut groups = match log.latest_snapshot()? {
             Some(heads) => decode_heads(heads.data)?,
             None => Slots::default(),
@@ -191,7 +188,7 @@ impl SharedLog {
                 changed_bytes: log.stats().log_bytes,
                 is_compacting: false,
             }),
-            turn: Mutex::new(()),
+            back_queue: Mutex::new(()),
             back: Mutex::new(Back { log, synced: last }),
         })))
     }
@@ -344,7 +341,7 @@ impl Shared {
     }
 
     fn back(&self) -> MutexGuard<'_, Back> {
-        let _turn = self.turn.lock();
+        let _queued = self.back_queue.lock();
         self.back.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

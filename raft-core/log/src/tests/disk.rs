@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use crate::disk::LOCK;
+use crate::directories::LOCK;
 use crate::files::{Fate, FileSystem, Operation, Simulated};
 
 pub(crate) const DIRECTORY: &str = "/simulated";

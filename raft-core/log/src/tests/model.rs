@@ -7,7 +7,7 @@ use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Entry, HardState, Index, Persist, Position};
 
 use super::{TestDisk, all, at, entry, hard_state, open, snapshot};
-use crate::format::is_unfinished;
+use crate::recovery::is_unfinished;
 use crate::{Log, Opened, PreparedSnapshot, WriteError};
 
 #[derive(Clone, Debug)]

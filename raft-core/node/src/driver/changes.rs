@@ -4,19 +4,14 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{
     Entries, Fate, Membership, Payload, Position, Role, Snapshot, Term, TransferError, TransferLoss,
 };
-use tokio::sync::oneshot;
 
-use super::{Driver, RecoverReply};
-use crate::command::MembersRequest;
+use super::Driver;
+use crate::command::{ChangeReply, HandoverReply, MembersRequest, RecoverReply};
 use crate::{ChangeFailed, Replicated, TransferFailed};
 
 /// How many election timeouts a handover waits for the next leader after this node has stepped
 /// down. Each attempt to elect one starts after one to two.
 const MAX_LEADERLESS: u32 = 5;
-
-pub(crate) type ChangeReply = oneshot::Sender<Result<Position, ChangeFailed>>;
-
-pub(crate) type HandoverReply = oneshot::Sender<Result<NodeId, TransferFailed>>;
 
 #[derive(Default)]
 pub(super) struct Changes {

@@ -9,7 +9,7 @@ use quorate_raft_core::{Position, Snapshot};
 use super::Driver;
 use crate::Replicated;
 use crate::apply::ApplyJob;
-use crate::snapshots::{SaveJob, SaveWhat, Shelf, TransferJob};
+use crate::snapshots::{FilesOf, SaveJob, SaveWhat, TransferJob};
 
 #[derive(Default)]
 pub(super) struct Copies {
@@ -42,7 +42,7 @@ impl<S: Replicated> Driver<'_, S> {
         };
         let copies = &mut self.member.transfers(self.common).copies;
         if let Some(copy) = copies.newest.as_ref().filter(continues).cloned() {
-            self.send_files(to, copy, Shelf::Copies);
+            self.send_files(to, copy, FilesOf::Copy);
             return;
         }
         copies.wanted_by.insert(to);
@@ -82,7 +82,7 @@ impl<S: Replicated> Driver<'_, S> {
         copies.newest.clone_from(&copy);
         for to in std::mem::take(&mut copies.wanted_by) {
             match &copy {
-                Some(copy) => self.send_files(to, copy.clone(), Shelf::Copies),
+                Some(copy) => self.send_files(to, copy.clone(), FilesOf::Copy),
                 // The core asks again.
                 None => self.raft.provide_snapshot(to, None, self.now),
             }

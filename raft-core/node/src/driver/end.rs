@@ -121,7 +121,7 @@ impl<S: Replicated> Driver<'_, S> {
                 Command::Recover { reply, .. } => {
                     let _ = reply.send(Err(RecoverFailed::Stopped));
                 }
-                Command::Transfer { reply, .. } => {
+                Command::Handover { reply, .. } => {
                     let _ = reply.send(Err(TransferFailed::Stopped));
                 }
                 Command::Campaign { reply } => {

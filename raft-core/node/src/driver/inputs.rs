@@ -123,7 +123,7 @@ impl<S: Replicated> Driver<'_, S> {
                     command,
                     reply,
                 } => self.recover(lost, command, reply),
-                Command::Transfer { to, reply } => self.hand_over_to(to, reply),
+                Command::Handover { to, reply } => self.hand_over_to(to, reply),
                 // The next replies fail if the caller has dropped the future.
                 Command::Campaign { reply } => {
                     let _ = reply.send(self.campaign());
@@ -169,7 +169,7 @@ impl<S: Replicated> Driver<'_, S> {
                 self.member.snapshots.loading_for.remove(&to);
                 self.send_snapshot(to, snapshot.map(|loaded| *loaded));
             }
-            DiskReport::SnapshotDecayed { to } => {
+            DiskReport::SnapshotDamaged { to } => {
                 self.member.snapshots.loading_for.remove(&to);
                 self.replace_damaged(to);
             }
@@ -220,11 +220,11 @@ impl<S: Replicated> Driver<'_, S> {
                 }
             }
             ApplyReport::Digest { index, digest } => self.tell_digest(index, digest),
-            ApplyReport::LeaseOver(work) => {
+            ApplyReport::LeaseExpiredBefore(work) => {
                 self.member.counters.lease_fallbacks += 1;
                 self.confirm_and_run(work, ReadLevel::Linearizable);
             }
-            ApplyReport::LeaseOverAfter(answer) => {
+            ApplyReport::LeaseExpiredDuring(answer) => {
                 self.member.counters.lease_fallbacks += 1;
                 self.confirm(WaitingRead::Tell(answer));
             }

@@ -39,7 +39,7 @@ impl DiskJobs {
             DiskReport::Freed { .. } => self.frees.close(1),
             DiskReport::Loaded { .. }
             | DiskReport::SnapshotLoaded { .. }
-            | DiskReport::SnapshotDecayed { .. }
+            | DiskReport::SnapshotDamaged { .. }
             | DiskReport::NoRoom
             | DiskReport::Saved { .. }
             | DiskReport::Purged

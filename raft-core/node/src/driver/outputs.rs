@@ -236,7 +236,7 @@ impl<S: Replicated> Driver<'_, S> {
             return;
         }
         // A damaged snapshot is only replaced after the next entry, which may need this follower.
-        if S::Running::IS_DURABLE || self.member.snapshots.has_decayed {
+        if S::Running::IS_DURABLE || self.member.snapshots.is_damaged {
             self.copy_for(to);
         } else if self.member.snapshots.loading_for.insert(to) {
             self.ask_disk(DiskJob::Load(Load::Snapshot { to }));

@@ -10,7 +10,7 @@ use quorate_transport::Transmit;
 
 use super::Driver;
 use super::callers::Callers;
-use crate::apply::Reply;
+use crate::command::Reply;
 use crate::{ProposeFailed, Replicated};
 
 /// The callers whose proposals have no result.

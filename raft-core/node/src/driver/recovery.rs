@@ -3,16 +3,12 @@
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Position, RecoverError, Recovery};
+use quorate_raft_core::{RecoverError, Recovery};
 use tokio::sync::oneshot;
 
 use super::Driver;
-use crate::{ChangeFailed, RecoverFailed, Replicated};
-
-/// Gets the recovery, and a receiver for the result of its membership.
-pub(crate) type RecoverReply = oneshot::Sender<
-    Result<(Recovery, oneshot::Receiver<Result<Position, ChangeFailed>>), RecoverFailed>,
->;
+use crate::command::RecoverReply;
+use crate::{RecoverFailed, Replicated};
 
 impl<S: Replicated> Driver<'_, S> {
     pub(super) fn recover(

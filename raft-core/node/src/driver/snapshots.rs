@@ -32,7 +32,7 @@ pub(super) struct Snapshots {
     /// The size of the last state that this node wrote.
     state_bytes: u64,
     /// Whether the newest snapshot is damaged and must be replaced.
-    pub(super) has_decayed: bool,
+    pub(super) is_damaged: bool,
     due: Due,
     /// Followers for which the newest snapshot is being read.
     pub(super) loading_for: BTreeSet<NodeId>,
@@ -90,7 +90,7 @@ impl Snapshots {
             newest,
             durable: newest,
             state_bytes: 0,
-            has_decayed: false,
+            is_damaged: false,
             due: Due::new(seed),
             loading_for: BTreeSet::new(),
             followers: BTreeSet::new(),
@@ -128,14 +128,14 @@ impl<S: Replicated> Driver<'_, S> {
         let by_bytes = every_bytes > 0 && bytes >= every_bytes;
         // A joining member can have applied entries before it knows any membership, and a snapshot
         // needs one.
-        (by_entries || by_bytes || snapshots.has_decayed)
+        (by_entries || by_bytes || snapshots.is_damaged)
             && self.raft.membership_at(applied).is_some()
     }
 
     pub(super) fn snapshot_when_due(&mut self) {
         if self.is_snapshot_due(self.member.apply.applied) {
             let snapshots = &mut self.member.snapshots;
-            snapshots.has_decayed = false;
+            snapshots.is_damaged = false;
             snapshots.step = Step::Freezing;
             snapshots.due.begin();
             self.member.apply.ask(ApplyJob::Save);

@@ -21,7 +21,7 @@ use super::copies::Copies;
 use super::{Common, Driver, Member};
 use crate::Replicated;
 use crate::replicated::Running;
-use crate::snapshots::{Shelf, Stored, TransferFiles, TransferJob, TransferReport};
+use crate::snapshots::{FilesOf, Stored, TransferFiles, TransferJob, TransferReport};
 use crate::work::Worker;
 
 /// A snapshot that makes no progress for this long gives way to that of another member.
@@ -167,13 +167,13 @@ impl<S: Replicated> Driver<'_, S> {
     pub(super) fn send_snapshot(&mut self, to: NodeId, snapshot: Option<Snapshot>) {
         match snapshot {
             Some(snapshot) if matches!(Stored::decode(&snapshot.data), Ok(Stored::Files(_))) => {
-                self.send_files(to, snapshot, Shelf::Snapshots);
+                self.send_files(to, snapshot, FilesOf::Snapshot);
             }
             small => self.raft.provide_snapshot(to, small, self.now),
         }
     }
 
-    pub(super) fn send_files(&mut self, to: NodeId, snapshot: Snapshot, shelf: Shelf) {
+    pub(super) fn send_files(&mut self, to: NodeId, snapshot: Snapshot, files_of: FilesOf) {
         let Some(slot) = self.common.pools.slots.take(to) else {
             // The core asks again.
             self.raft.provide_snapshot(to, None, self.now);
@@ -188,7 +188,7 @@ impl<S: Replicated> Driver<'_, S> {
         self.transfers().ask(TransferJob::Open {
             to,
             snapshot,
-            shelf,
+            files_of,
         });
     }
 
@@ -523,7 +523,7 @@ impl<S: Replicated> Driver<'_, S> {
     pub(super) fn replace_damaged(&mut self, to: NodeId) {
         self.stop_sending(to);
         self.transfers().copies.forget();
-        self.member.snapshots.has_decayed = !S::Running::IS_DURABLE;
+        self.member.snapshots.is_damaged = !S::Running::IS_DURABLE;
         self.snapshot_when_due();
     }
 }

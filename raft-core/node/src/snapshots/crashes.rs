@@ -15,7 +15,7 @@ use super::incoming::Incoming;
 use super::save::save;
 use super::stored::{StateFile, Stored};
 use super::tests::{AT, NONE, send, state};
-use super::{Folder, Pace, SaveJob, SaveWhat, Shelf};
+use super::{FilesOf, Folder, Pace, SaveJob, SaveWhat};
 use crate::env::{Env, Limits, Schedule, Stop, System, Task, Timer};
 
 /// The system with a simulated disk and small limits.
@@ -170,7 +170,7 @@ fn receive(
 
 fn check_files(folder: &Folder, _: &Simulated, promised: &Promised) {
     let files = promised.record.as_ref().unwrap();
-    folder.open(Shelf::Snapshots, AT, files).unwrap();
+    folder.open(FilesOf::Snapshot, AT, files).unwrap();
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn a_received_snapshot_opens_once_the_log_has_it() {
     let sent = send();
     let work = |folder: &Folder, promised: &mut Promised| {
         receive(folder, promised, &sent)?;
-        folder.open(Shelf::Snapshots, AT, &sent.1).map(drop)
+        folder.open(FilesOf::Snapshot, AT, &sent.1).map(drop)
     };
     crash_everywhere(&work, &check_files);
 }

@@ -30,11 +30,11 @@ pub struct Folder {
     _lock: Option<Arc<dyn Send + Sync>>,
 }
 
-/// Where the files for a follower are.
+/// Whether a folder holds a snapshot that the log names, or a copy of the state for followers.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Shelf {
-    Snapshots,
-    Copies,
+pub(crate) enum FilesOf {
+    Snapshot,
+    Copy,
 }
 
 impl fmt::Debug for Folder {
@@ -87,7 +87,7 @@ impl Folder {
                 ));
             }
         };
-        let opened = self.open(Shelf::Snapshots, snapshot.position, &files)?;
+        let opened = self.open(FilesOf::Snapshot, snapshot.position, &files)?;
         let ([file], [listed]) = (&opened[..], &files[..]) else {
             let what = format!(
                 "it has {} files, but this kind of state has one",
@@ -103,13 +103,13 @@ impl Folder {
     /// Opens and checks the files of a snapshot.
     pub(super) fn open(
         &self,
-        shelf: Shelf,
+        files_of: FilesOf,
         position: Position,
         files: &[StateFile],
     ) -> io::Result<Vec<Box<dyn OpenFile>>> {
-        let folder = match shelf {
-            Shelf::Snapshots => self.unpack(position, files)?,
-            Shelf::Copies => self.copy(position),
+        let folder = match files_of {
+            FilesOf::Snapshot => self.unpack(position, files)?,
+            FilesOf::Copy => self.copy(position),
         };
         let open = |expected: &StateFile| {
             let path = folder.join(&expected.name);
@@ -165,7 +165,7 @@ impl Folder {
         let place = self.states().join(name(position));
         self.files().establish(&self.states())?;
         if !self.exists(&place)? {
-            self.open(Shelf::Snapshots, position, files)?;
+            self.open(FilesOf::Snapshot, position, files)?;
             // In its new place, nobody would finish the unpacking again.
             self.files().sync_directory(&self.of(position))?;
             self.files().rename(&self.of(position), &place)?;
@@ -259,11 +259,11 @@ impl Folder {
     }
 
     /// Removes what was written since [`begin`](Self::begin) or [`begin_copy`](Self::begin_copy).
-    pub(super) fn abandon(&self, shelf: Shelf, position: Position) {
+    pub(super) fn abandon(&self, files_of: FilesOf, position: Position) {
         // If this fails, the next start removes it.
-        let _ = self.remove(&match shelf {
-            Shelf::Snapshots => self.unfinished(position),
-            Shelf::Copies => self.copy(position),
+        let _ = self.remove(&match files_of {
+            FilesOf::Snapshot => self.unfinished(position),
+            FilesOf::Copy => self.copy(position),
         });
     }
 

@@ -16,15 +16,7 @@ use super::Folder;
 use super::folder::check;
 use super::outgoing::{LENGTH_BYTES, read_description};
 use super::source::Source;
-use super::stored::{StateFile, Stored};
-
-/// The file with everything that has arrived. No file of a state has this name. Windows allows no
-/// backslash.
-pub(super) const RECEIVED: &str = if cfg!(windows) {
-    "received.quorate"
-} else {
-    "received\\"
-};
+use super::stored::{RECEIVED, StateFile, Stored};
 
 #[derive(Debug)]
 pub(super) struct Incoming {

@@ -30,7 +30,7 @@ mod transfer;
 
 pub use first::found_log;
 pub(crate) use first::{first_after, save_first};
-pub(crate) use folder::{Folder, Shelf, about};
+pub(crate) use folder::{FilesOf, Folder, about};
 pub use pace::Pace;
 pub(crate) use save::{Save, SaveJob, SaveReport, SaveWhat};
 pub(crate) use slots::TransferSlots;

@@ -20,7 +20,7 @@ use quorate_raft_log::files::OpenFile;
 use quorate_transport::bulk::{Manifest, TransferId};
 
 use super::stored::Stored;
-use super::{Folder, Shelf};
+use super::{FilesOf, Folder};
 
 pub(super) const LENGTH_BYTES: u64 = 4;
 
@@ -35,12 +35,16 @@ pub(super) struct Outgoing {
 impl Outgoing {
     /// Opens and checks the files of a snapshot. They stay open, so a newer snapshot may replace
     /// them.
-    pub(super) fn open(folder: &Folder, shelf: Shelf, snapshot: &Snapshot) -> io::Result<Self> {
+    pub(super) fn open(
+        folder: &Folder,
+        files_of: FilesOf,
+        snapshot: &Snapshot,
+    ) -> io::Result<Self> {
         let stored = Stored::decode(&snapshot.data).map_err(io::Error::other)?;
         let Stored::Files(listed) = stored else {
             return Err(io::Error::other("the state is in the log"));
         };
-        let opened = folder.open(shelf, snapshot.position, &listed)?;
+        let opened = folder.open(files_of, snapshot.position, &listed)?;
         let mut end = 0;
         let ends = listed.iter().map(|file| {
             end += file.bytes;

@@ -12,7 +12,7 @@ use quorate_raft_core::{Membership, Position, Snapshot};
 use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 
 use super::stored::{StateFile, Stored};
-use super::{Folder, Pace, Shelf};
+use super::{FilesOf, Folder, Pace};
 use crate::work::{Reports, Work};
 use crate::{Fault, Frozen, Rest};
 
@@ -86,14 +86,12 @@ impl Work for Save {
         let is_copy = matches!(job.what, SaveWhat::Copy(_));
         let written = catch_unwind(AssertUnwindSafe(|| save(folder, pace, job)));
         if !matches!(written, Ok(Ok(_))) {
-            folder.abandon(
-                if is_copy {
-                    Shelf::Copies
-                } else {
-                    Shelf::Snapshots
-                },
-                position,
-            );
+            let files_of = if is_copy {
+                FilesOf::Copy
+            } else {
+                FilesOf::Snapshot
+            };
+            folder.abandon(files_of, position);
         }
         let report = match written {
             Ok(Ok(snapshot)) if is_copy => SaveReport::Copied(Some(snapshot)),

@@ -2,12 +2,19 @@ use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::codec::{Reader, Truncated};
 use quorate_raft_core::{Index, Position, Term};
 
-use super::incoming::RECEIVED;
 use crate::RestoreError;
 
 const MAGIC: &[u8; 8] = b"QRTSTATE";
 const VERSION: u32 = 1;
 const MAX_NAME_BYTES: usize = 255;
+
+/// The file that collects the bytes of an incoming snapshot. [`is_plain`] refuses this name for the
+/// files of a state. Windows allows no backslash in a name.
+pub(super) const RECEIVED: &str = if cfg!(windows) {
+    "received.quorate"
+} else {
+    "received\\"
+};
 
 /// Where the state of a snapshot is. This is the data of its record in the log.
 ///

@@ -10,10 +10,11 @@ use quorate_raft_core::{Index, Membership, Position, Snapshot, Term};
 use quorate_transport::bulk::Manifest;
 use tempfile::TempDir;
 
-use super::incoming::{Incoming, RECEIVED};
+use super::incoming::Incoming;
 use super::outgoing::Outgoing;
+use super::stored::RECEIVED;
 use super::stored::{StateFile, Stored};
-use super::{Folder, Shelf};
+use super::{FilesOf, Folder};
 use crate::env::System;
 
 pub(super) const AT: Position = Position {
@@ -59,7 +60,7 @@ pub(super) fn send() -> (Bytes, Vec<StateFile>, Manifest) {
         membership: Membership::default(),
         data: Stored::Files(files.clone()).encode(),
     };
-    let outgoing = Outgoing::open(&folder, Shelf::Copies, &snapshot).unwrap();
+    let outgoing = Outgoing::open(&folder, FilesOf::Copy, &snapshot).unwrap();
     let length = u32::try_from(outgoing.manifest.length).unwrap();
     let bytes = outgoing.read(0, length).unwrap();
     (bytes, files, outgoing.manifest)

@@ -13,7 +13,7 @@ use quorate_transport::{Receipt, Write};
 
 use super::incoming::{Incoming, check_room};
 use super::outgoing::Outgoing;
-use super::{Folder, Pace, Shelf};
+use super::{FilesOf, Folder, Pace};
 use crate::work::{Reports, Work};
 
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub(crate) enum TransferJob {
     Open {
         to: NodeId,
         snapshot: Snapshot,
-        shelf: Shelf,
+        files_of: FilesOf,
     },
     Read {
         to: NodeId,
@@ -145,9 +145,9 @@ impl TransferFiles {
             TransferJob::Open {
                 to,
                 snapshot,
-                shelf,
+                files_of,
             } => {
-                let opened = self.noted(Outgoing::open(&self.folder, shelf, &snapshot));
+                let opened = self.noted(Outgoing::open(&self.folder, files_of, &snapshot));
                 let manifest = opened.as_ref().map(|outgoing| outgoing.manifest);
                 self.outgoing.extend(opened.map(|outgoing| (to, outgoing)));
                 self.done.report(TransferReport::Opened { to, manifest });

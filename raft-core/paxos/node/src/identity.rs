@@ -71,13 +71,7 @@ impl Identity {
             .drain(..self.lives.len().saturating_sub(MAX_LIVES));
         let mut numbers = vec![self.disk];
         numbers.extend(self.lives.iter().map(|life| life.0));
-        let unfinished = directory.join("unfinished");
-        let file = files.open(&unfinished, Mode::Create)?;
-        file.write_all_at(&encode(&numbers), 0)?;
-        file.sync()?;
-        drop(file);
-        files.rename(&unfinished, &directory.join(DISK))?;
-        files.sync_directory(directory)
+        files.replace(directory, "unfinished", DISK, &encode(&numbers))
     }
 }
 

@@ -207,17 +207,10 @@ impl Identity {
             "{FIRST_LINE}\nincarnation={}\ncluster={}\n{LAST_LINE}\n",
             self.incarnation.0, self.cluster
         );
-        let path = dir.join(NEW_FILE);
-        let result = (|| {
-            let file = files.open(&path, Mode::Create)?;
-            file.write_all_at(text.as_bytes(), 0)?;
-            file.sync()?;
-            files.rename(&path, &dir.join(FILE))?;
-            files.sync_directory(dir)
-        })();
+        let result = files.replace(dir, NEW_FILE, FILE, text.as_bytes());
         result.map_err(|source| IdentityError::Io {
             verb: "write",
-            path,
+            path: dir.join(NEW_FILE),
             source,
         })
     }

@@ -58,38 +58,38 @@ pub(crate) enum Action<M> {
     /// Checks whether the node's timeout is due.
     Timer {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
     /// The disk completes a sync.
     Synced {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
     /// A node is told that its writes are durable.
     Written {
         node: usize,
-        life: u64,
+        incarnation: u64,
         receipt: Receipt,
     },
     Unreachable {
         node: usize,
-        life: u64,
+        incarnation: u64,
         to: NodeId,
         number: u64,
     },
     Nemesis {
         epoch: u64,
-        turn: Turn,
+        step: FaultStep,
     },
 }
 
 /// One step of the fault schedule.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Turn {
+pub(crate) enum FaultStep {
     Crash,
-    Restart { node: usize, life: u64 },
+    Restart { node: usize, incarnation: u64 },
     Pause,
-    Resume { node: usize, life: u64 },
+    Resume { node: usize, incarnation: u64 },
     Partition,
     Mend { partition: u64 },
     Fill,
@@ -101,8 +101,8 @@ pub(crate) enum Turn {
     Join,
 }
 
-impl Turn {
-    /// Whether the turn begins a fault. The others end one.
+impl FaultStep {
+    /// Whether the step begins a fault. The others end one.
     pub(crate) const fn begins(self) -> bool {
         matches!(
             self,

@@ -93,8 +93,8 @@ impl<P: Process> World<P> {
             node.crash(&mut self.process, 0);
             node.disk = P::Disk::default();
             node.is_gone = true;
-            // Scheduled events of the old life are ignored.
-            node.life += 1;
+            // Scheduled events of the old incarnation are ignored.
+            node.incarnation += 1;
             self.fabric.stats.leaves += 1;
             self.fabric.happened(Happening::Left(id));
             self.touched = Some(id);
@@ -187,7 +187,11 @@ impl<P: Process> World<P> {
         for action in stalled {
             let (from, count) = match &action {
                 Action::Deliver(parcel) => (self.fabric.ids[parcel.from].0, parcel.count()),
-                Action::Written { life, receipt, .. } => (*life, receipt.0),
+                Action::Written {
+                    incarnation,
+                    receipt,
+                    ..
+                } => (*incarnation, receipt.0),
                 _ => (id.0, 0),
             };
             self.fabric

@@ -3,7 +3,7 @@
 use quorate_clocks::NodeId;
 use quorate_transport::{Machine, Receipt};
 
-use super::agenda::{Action, Turn};
+use super::agenda::{Action, FaultStep};
 use super::fabric::Fabric;
 use super::turn::WRITTEN;
 use crate::trace::Happening;
@@ -35,17 +35,20 @@ impl<P: Process> World<P> {
         }
         node.syncing = Some(node.unsynced.len());
         node.syncs += 1;
-        let (id, life, syncs) = (node.id.0, node.life, node.syncs);
+        let (id, incarnation, syncs) = (node.id.0, node.incarnation, node.syncs);
         let span = self.fabric.faults.sync_delay;
         let delay = self.fabric.draws.within(SYNC, id, id, syncs, span);
-        let action = Action::Synced { node: at, life };
+        let action = Action::Synced {
+            node: at,
+            incarnation,
+        };
         let then = self.fabric.now + delay;
         self.fabric.schedule(then, (id, id), syncs, action);
     }
 
-    pub(crate) fn synced(&mut self, at: usize, life: u64) {
+    pub(crate) fn synced(&mut self, at: usize, incarnation: u64) {
         // A crash cancels the sync.
-        if self.nodes[at].life != life || self.nodes[at].syncing.is_none() {
+        if self.nodes[at].incarnation != incarnation || self.nodes[at].syncing.is_none() {
             return;
         }
         if self.sync_fails(at) {
@@ -63,7 +66,7 @@ impl<P: Process> World<P> {
         stats.syncs += 1;
         stats.lying_syncs += u64::from(lies);
         if let Some(receipt) = node.synced(&mut self.process, !lies) {
-            self.written(at, life, receipt);
+            self.written(at, incarnation, receipt);
         }
     }
 
@@ -79,40 +82,43 @@ impl<P: Process> World<P> {
     }
 
     fn fail_sync(&mut self, at: usize) {
-        let (id, life, syncs) = {
+        let (id, incarnation, syncs) = {
             let node = &self.nodes[at];
-            (node.id, node.life, node.syncs)
+            (node.id, node.incarnation, node.syncs)
         };
         self.fabric.stats.failed_syncs += 1;
         self.fabric.happened(Happening::SyncFailed(id));
         self.crash(id);
         let draws = self.fabric.draws;
         let wait = draws.within(AGAIN, id.0, id.0, syncs, RESTART_DELAY);
-        self.schedule_turn(
+        self.schedule_step(
             wait,
             RESTARTS.wrapping_add(id.0),
             syncs,
-            Turn::Restart { node: at, life },
+            FaultStep::Restart {
+                node: at,
+                incarnation,
+            },
         );
     }
 
     /// Tells a node that its writes are durable. A paused node is told when it resumes.
-    pub(crate) fn written(&mut self, at: usize, life: u64, receipt: Receipt) {
+    pub(crate) fn written(&mut self, at: usize, incarnation: u64, receipt: Receipt) {
         let node = &mut self.nodes[at];
-        if node.life != life || node.machine.is_none() {
+        if node.incarnation != incarnation || node.machine.is_none() {
             return;
         }
         if node.paused {
             node.stalled.push(Action::Written {
                 node: at,
-                life,
+                incarnation,
                 receipt,
             });
             return;
         }
         let id = node.id;
         self.fabric.happened(Happening::Written(id, receipt));
-        let order = self.order(at, WRITTEN, NodeId(life), receipt.0);
+        let order = self.order(at, WRITTEN, NodeId(incarnation), receipt.0);
         self.turn(at, order, |machine, now| {
             machine.handle_written(receipt, now);
         });
@@ -127,11 +133,11 @@ impl<P: Process> World<P> {
         let Fabric { draws, faults, .. } = &self.fabric;
         let (draws, faults) = (*draws, *faults);
         let node = &mut self.nodes[at];
-        let life = node.life;
-        let happens = |knob, ppm| draws.chance(knob, id.0, id.0, life, ppm);
+        let incarnation = node.incarnation;
+        let happens = |knob, ppm| draws.chance(knob, id.0, id.0, incarnation, ppm);
         let under_way = node.unsynced.len();
         let kept = if happens(KEEP, faults.keep_unsynced_ppm) {
-            draws.below(KEPT, id.0, id.0, life, under_way as u64 + 1) as usize
+            draws.below(KEPT, id.0, id.0, incarnation, under_way as u64 + 1) as usize
         } else {
             0
         };
@@ -171,7 +177,7 @@ impl<P: Process> World<P> {
     fn harm_at(&mut self, at: usize, harm: Harm<'_, WriteOf<P>>) -> Recovery {
         let node = &mut self.nodes[at];
         let id = node.id;
-        let seed = self.fabric.draws.bits(DAMAGE, id.0, id.0, node.life);
+        let seed = self.fabric.draws.bits(DAMAGE, id.0, id.0, node.incarnation);
         let recovery = self
             .process
             .harm(id, &mut node.disk, harm, Damage::new(seed));

@@ -10,7 +10,6 @@ use core::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 
 use super::agenda::{Action, Agenda, DELIVER, Flaw, Parcel};
-use super::turn::{DELIVERED, ORDERS};
 use crate::clock::scaled;
 use crate::draws::Series;
 use crate::ladder::story::{Loss, Moment, Story};
@@ -26,6 +25,9 @@ const HINT: Knob = Knob::named("hint");
 const CORRUPT: Knob = Knob::named("corrupt");
 const MISDELIVER: Knob = Knob::named("misdeliver");
 const ASTRAY: Knob = Knob::named("misdelivered to");
+const DELIVERED: Knob = Knob::named("order of polls: delivered");
+/// The number of orders in which a turn can poll writes, messages and events.
+pub(crate) const ORDERS: u64 = 6;
 /// The delays of a message and of its duplicate.
 const DELAYS: [Knob; 2] = [Knob::named("delay"), Knob::named("second delay")];
 

@@ -137,20 +137,20 @@ impl<P: Process> World<P> {
         self.touched = None;
         match action {
             Action::Deliver(parcel) => self.deliver(parcel),
-            Action::Timer { node, life } => self.timer(node, life),
-            Action::Synced { node, life } => self.synced(node, life),
+            Action::Timer { node, incarnation } => self.timer(node, incarnation),
+            Action::Synced { node, incarnation } => self.synced(node, incarnation),
             Action::Written {
                 node,
-                life,
+                incarnation,
                 receipt,
-            } => self.written(node, life, receipt),
+            } => self.written(node, incarnation, receipt),
             Action::Unreachable {
                 node,
-                life,
+                incarnation,
                 to,
                 number,
             } => {
-                if self.nodes[node].life == life && self.nodes[node].is_running() {
+                if self.nodes[node].incarnation == incarnation && self.nodes[node].is_running() {
                     self.fabric.stats.hints += 1;
                     let id = self.nodes[node].id;
                     self.fabric.happened(Happening::Unreachable(id, to));
@@ -160,7 +160,7 @@ impl<P: Process> World<P> {
                     });
                 }
             }
-            Action::Nemesis { epoch, turn } => self.nemesis_turn(epoch, turn),
+            Action::Nemesis { epoch, step } => self.nemesis_step(epoch, step),
         }
         if self.fabric.agenda.is_overfull() {
             self.broken = Some(
@@ -359,23 +359,24 @@ impl<P: Process> World<P> {
     pub(crate) fn start_at(&mut self, at: usize) {
         let Fabric { draws, faults, .. } = &self.fabric;
         let node = &mut self.nodes[at];
-        node.life += 1;
+        node.incarnation += 1;
         let variant = if faults.is_mixed {
-            draws.bits(VARIANT, node.id.0, 0, node.life)
+            draws.bits(VARIANT, node.id.0, 0, node.incarnation)
         } else {
             0
         };
         self.fabric.stats.mixed_lives += u64::from(variant > 0);
-        let life = Life {
+        let start = Life {
             id: node.id,
-            incarnation: Incarnation(node.life),
-            seed: self.fabric.draws.bits(SEED, node.id.0, 0, node.life),
+            incarnation: Incarnation(node.incarnation),
+            seed: self.fabric.draws.bits(SEED, node.id.0, 0, node.incarnation),
             now: node.clock.at(self.fabric.now),
             variant,
         };
-        node.machine = Some(self.process.start(life, &node.disk));
-        self.fabric.happened(Happening::Started(life.id, node.life));
-        let order = self.order(at, STARTED, life.id, life.incarnation.0);
+        node.machine = Some(self.process.start(start, &node.disk));
+        self.fabric
+            .happened(Happening::Started(start.id, node.incarnation));
+        let order = self.order(at, STARTED, start.id, start.incarnation.0);
         self.turn(at, order, |_, _| ());
     }
 }

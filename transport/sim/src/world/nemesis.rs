@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use quorate_clocks::NodeId;
 
-use super::agenda::{Action, Turn};
+use super::agenda::{Action, FaultStep};
 use crate::trace::Happening;
 use crate::{Knob, Process, Schedule, Span, World};
 
@@ -14,7 +14,7 @@ const VICTIM: Knob = Knob::named("nemesis: victim");
 const BY: Knob = Knob::named("clock step: by");
 const BACK: Knob = Knob::named("clock step: back");
 
-/// The kinds of turns. The numbers are part of the random decisions: see [`Draws`](crate::Draws).
+/// The kinds of steps. The numbers are part of the random decisions: see [`Draws`](crate::Draws).
 const CRASH: u64 = 0;
 const PAUSE: u64 = 1;
 const PARTITION: u64 = 2;
@@ -30,12 +30,12 @@ const MAX_NODES: usize = 1_000;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Nemesis {
-    /// The current epochs of turns that begin a fault, and of turns that end one. Turns of an
+    /// The current epochs of steps that begin a fault, and of steps that end one. Turns of an
     /// earlier epoch are ignored.
     begins: u64,
     ends: u64,
-    /// The number of past turns of each kind.
-    turns: [u64; 10],
+    /// The number of past steps of each kind.
+    steps: [u64; 10],
 }
 
 impl Nemesis {
@@ -44,8 +44,8 @@ impl Nemesis {
         self.ends += 1;
     }
 
-    const fn epoch_of(&self, turn: Turn) -> u64 {
-        if turn.begins() {
+    const fn epoch_of(&self, step: FaultStep) -> u64 {
+        if step.begins() {
             self.begins
         } else {
             self.ends
@@ -55,16 +55,16 @@ impl Nemesis {
 
 impl<P: Process> World<P> {
     pub(crate) fn begin_nemesis(&mut self) {
-        for (kind, turn) in [
-            (CRASH, Turn::Crash),
-            (PAUSE, Turn::Pause),
-            (PARTITION, Turn::Partition),
-            (FILL, Turn::Fill),
-            (STEP, Turn::Step),
-            (FREEZE, Turn::Freeze),
-            (CHURN, Turn::Leave),
+        for (kind, step) in [
+            (CRASH, FaultStep::Crash),
+            (PAUSE, FaultStep::Pause),
+            (PARTITION, FaultStep::Partition),
+            (FILL, FaultStep::Fill),
+            (STEP, FaultStep::Step),
+            (FREEZE, FaultStep::Freeze),
+            (CHURN, FaultStep::Leave),
         ] {
-            self.schedule_next(kind, turn);
+            self.schedule_next(kind, step);
         }
     }
 
@@ -74,91 +74,105 @@ impl<P: Process> World<P> {
         self.begin_nemesis();
     }
 
-    pub(crate) fn nemesis_turn(&mut self, epoch: u64, turn: Turn) {
-        if epoch != self.nemesis.epoch_of(turn) {
+    pub(crate) fn nemesis_step(&mut self, epoch: u64, step: FaultStep) {
+        if epoch != self.nemesis.epoch_of(step) {
             return;
         }
-        match turn {
-            Turn::Crash => {
-                let (count, victim) = self.begin(CRASH, turn);
+        match step {
+            FaultStep::Crash => {
+                let (count, victim) = self.begin(CRASH, step);
                 let Some(at) = victim else { return };
                 if self.nodes[at].machine.is_some() && self.may_end(at) {
-                    let (id, life) = (self.nodes[at].id, self.nodes[at].life);
+                    let (id, incarnation) = (self.nodes[at].id, self.nodes[at].incarnation);
                     self.crash(id);
-                    self.schedule_end(CRASH, count, Turn::Restart { node: at, life });
+                    self.schedule_end(
+                        CRASH,
+                        count,
+                        FaultStep::Restart {
+                            node: at,
+                            incarnation,
+                        },
+                    );
                 }
             }
-            Turn::Restart { node, life } => {
-                if self.nodes[node].life == life {
+            FaultStep::Restart { node, incarnation } => {
+                if self.nodes[node].incarnation == incarnation {
                     self.restart(self.nodes[node].id);
                 }
             }
-            Turn::Pause => {
-                let (count, victim) = self.begin(PAUSE, turn);
+            FaultStep::Pause => {
+                let (count, victim) = self.begin(PAUSE, step);
                 let Some(at) = victim else { return };
                 if self.nodes[at].is_running() {
-                    let (id, life) = (self.nodes[at].id, self.nodes[at].life);
+                    let (id, incarnation) = (self.nodes[at].id, self.nodes[at].incarnation);
                     self.pause(id);
-                    self.schedule_end(PAUSE, count, Turn::Resume { node: at, life });
+                    self.schedule_end(
+                        PAUSE,
+                        count,
+                        FaultStep::Resume {
+                            node: at,
+                            incarnation,
+                        },
+                    );
                 }
             }
-            Turn::Resume { node, life } => {
-                if self.nodes[node].life == life {
+            FaultStep::Resume { node, incarnation } => {
+                if self.nodes[node].incarnation == incarnation {
                     self.resume(self.nodes[node].id);
                 }
             }
-            Turn::Partition => {
-                let (count, _) = self.begin(PARTITION, turn);
+            FaultStep::Partition => {
+                let (count, _) = self.begin(PARTITION, step);
                 let links = self.shape(count);
                 if !links.is_empty() {
                     let partition = self.fabric.cut(links);
-                    self.schedule_end(PARTITION, count, Turn::Mend { partition });
+                    self.schedule_end(PARTITION, count, FaultStep::Mend { partition });
                 }
             }
-            Turn::Mend { partition } => self.fabric.mend(partition),
-            Turn::Fill => {
-                let (count, victim) = self.begin(FILL, turn);
+            FaultStep::Mend { partition } => self.fabric.mend(partition),
+            FaultStep::Fill => {
+                let (count, victim) = self.begin(FILL, step);
                 let Some(at) = victim else { return };
                 if !self.nodes[at].is_full && self.may_end(at) {
                     self.set_full(at, true);
-                    self.schedule_end(FILL, count, Turn::Empty { node: at });
+                    self.schedule_end(FILL, count, FaultStep::Empty { node: at });
                 }
             }
-            Turn::Empty { node } => self.set_full(node, false),
-            Turn::Step => {
-                let (count, victim) = self.begin(STEP, turn);
+            FaultStep::Empty { node } => self.set_full(node, false),
+            FaultStep::Step => {
+                let (count, victim) = self.begin(STEP, step);
                 let Some(at) = victim else { return };
                 self.step_clock(at, count);
             }
-            Turn::Freeze => {
-                let (count, victim) = self.begin(FREEZE, turn);
+            FaultStep::Freeze => {
+                let (count, victim) = self.begin(FREEZE, step);
                 let Some(at) = victim else { return };
                 if self.nodes[at].clock_before_freeze.is_none() {
                     self.freeze_clock(self.nodes[at].id);
-                    self.schedule_end(FREEZE, count, Turn::Thaw { node: at });
+                    self.schedule_end(FREEZE, count, FaultStep::Thaw { node: at });
                 }
             }
-            Turn::Thaw { node } => self.thaw_clock(self.nodes[node].id),
-            Turn::Leave => {
-                let (count, victim) = self.begin(CHURN, turn);
+            FaultStep::Thaw { node } => self.thaw_clock(self.nodes[node].id),
+            FaultStep::Leave => {
+                let (count, victim) = self.begin(CHURN, step);
                 let Some(at) = victim else { return };
                 if self.fabric.ids.len() < MAX_NODES {
                     self.leave(self.nodes[at].id);
-                    self.schedule_end(CHURN, count, Turn::Join);
+                    self.schedule_end(CHURN, count, FaultStep::Join);
                 }
             }
-            Turn::Join => {
+            FaultStep::Join => {
                 let last = self.fabric.ids.iter().max().map_or(0, |id| id.0);
                 self.join(NodeId(last.saturating_add(1)));
             }
         }
     }
 
-    /// Counts the turn, schedules the next one of its kind, and picks a node for this one.
-    fn begin(&mut self, kind: u64, turn: Turn) -> (u64, Option<usize>) {
-        self.nemesis.turns[kind as usize] += 1;
-        self.schedule_next(kind, turn);
-        let count = self.nemesis.turns[kind as usize];
+    /// Counts the step, schedules the next one of its kind, and picks a node for this one.
+    fn begin(&mut self, kind: u64, step: FaultStep) -> (u64, Option<usize>) {
+        self.nemesis.steps[kind as usize] += 1;
+        self.schedule_next(kind, step);
+        let count = self.nemesis.steps[kind as usize];
         (count, self.victim(kind, count))
     }
 
@@ -200,7 +214,7 @@ impl<P: Process> World<P> {
         self.set_clock(id, running.set(now, shown));
     }
 
-    /// The time between two turns of a kind. `None` if the fault is off.
+    /// The time between two steps of a kind. `None` if the fault is off.
     fn every(&self, kind: u64) -> Option<Span> {
         match kind {
             STEP => self.fabric.faults.clock_steps.map(|steps| steps.every),
@@ -221,30 +235,30 @@ impl<P: Process> World<P> {
         }
     }
 
-    fn schedule_next(&mut self, kind: u64, turn: Turn) {
+    fn schedule_next(&mut self, kind: u64, step: FaultStep) {
         if self.places().next().is_none() {
             return;
         }
         if let Some(span) = self.every(kind) {
-            let count = self.nemesis.turns[kind as usize];
+            let count = self.nemesis.steps[kind as usize];
             let wait = self.fabric.draws.within(EVERY, kind, kind, count, span);
-            // Without a pause, all turns would happen at the same instant, without end.
+            // Without a pause, all steps would happen at the same instant, without end.
             let wait = wait.max(Duration::from_micros(1));
-            self.schedule_turn(wait, kind, count, turn);
+            self.schedule_step(wait, kind, count, step);
         }
     }
 
-    fn schedule_end(&mut self, kind: u64, count: u64, turn: Turn) {
+    fn schedule_end(&mut self, kind: u64, count: u64, step: FaultStep) {
         if let Some(schedule) = self.schedule_of(kind) {
             let span = schedule.lasts;
             let wait = self.fabric.draws.within(LASTS, kind, kind, count, span);
-            self.schedule_turn(wait, ENDS + kind, count, turn);
+            self.schedule_step(wait, ENDS + kind, count, step);
         }
     }
 
-    pub(crate) fn schedule_turn(&mut self, wait: Duration, kind: u64, count: u64, turn: Turn) {
-        let epoch = self.nemesis.epoch_of(turn);
-        let action = Action::Nemesis { epoch, turn };
+    pub(crate) fn schedule_step(&mut self, wait: Duration, kind: u64, count: u64, step: FaultStep) {
+        let epoch = self.nemesis.epoch_of(step);
+        let action = Action::Nemesis { epoch, step };
         let at = self.fabric.now + wait;
         self.fabric.schedule(at, (u64::MAX, kind), count, action);
     }

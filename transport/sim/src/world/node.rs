@@ -20,7 +20,7 @@ pub(crate) struct Node<P: Process> {
     pub(crate) clock: Clock,
     /// `None` when the node is down.
     pub(crate) machine: Option<P::Machine>,
-    pub(crate) life: u64,
+    pub(crate) incarnation: u64,
     pub(crate) paused: bool,
     /// The node was removed.
     pub(crate) is_gone: bool,
@@ -53,7 +53,7 @@ impl<P: Process> Node<P> {
             id,
             clock,
             machine: None,
-            life: 0,
+            incarnation: 0,
             paused: false,
             is_gone: false,
             was_harmed: false,

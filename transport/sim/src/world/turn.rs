@@ -7,13 +7,12 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_transport::Machine;
 
 use super::agenda::Action;
-use super::fabric::Sending;
+use super::fabric::{ORDERS, Sending};
 use crate::trace::Happening;
 use crate::{Knob, Process, World};
 
 /// Knobs for the order of polls, by the cause of the turn.
 pub(crate) const STARTED: Knob = Knob::named("order of polls: started");
-pub(crate) const DELIVERED: Knob = Knob::named("order of polls: delivered");
 const TIMEOUT: Knob = Knob::named("order of polls: timeout");
 pub(crate) const WRITTEN: Knob = Knob::named("order of polls: written");
 pub(crate) const UNREACHABLE: Knob = Knob::named("order of polls: unreachable");
@@ -28,8 +27,6 @@ enum Poll {
     Transmit,
     Event,
 }
-
-pub(crate) const ORDERS: u64 = 6;
 
 /// A driver may poll a machine in any order, so the simulation tries all of them.
 const POLLS: [[Poll; 3]; ORDERS as usize] = [
@@ -171,7 +168,7 @@ impl<P: Process> World<P> {
             let place = (node.id.0, to.0);
             let action = Action::Unreachable {
                 node: at,
-                life: node.life,
+                incarnation: node.incarnation,
                 to,
                 number,
             };
@@ -180,9 +177,9 @@ impl<P: Process> World<P> {
         }
     }
 
-    pub(crate) fn timer(&mut self, at: usize, life: u64) {
+    pub(crate) fn timer(&mut self, at: usize, incarnation: u64) {
         let node = &mut self.nodes[at];
-        if node.life != life || node.timer_at != Some(self.fabric.now) {
+        if node.incarnation != incarnation || node.timer_at != Some(self.fabric.now) {
             return;
         }
         node.timer_at = None;
@@ -221,8 +218,11 @@ impl<P: Process> World<P> {
             return;
         }
         node.timer_at = Some(due);
-        let (id, life) = (node.id.0, node.life);
-        let action = Action::Timer { node: at, life };
+        let (id, incarnation) = (node.id.0, node.incarnation);
+        let action = Action::Timer {
+            node: at,
+            incarnation,
+        };
         self.fabric.schedule(due, (id, id), 0, action);
     }
 }

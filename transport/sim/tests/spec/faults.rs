@@ -272,7 +272,7 @@ fn nodes_leave_for_good_and_others_come() {
 }
 
 #[test]
-fn lives_differ_when_they_are_mixed() {
+fn incarnations_differ_when_they_are_mixed() {
     let variants = |faults| {
         let mut world = world(faults);
         world.crash(A);

@@ -13,9 +13,9 @@ use super::Origin;
 use super::hello::{CallHello, Verdict};
 use super::limits::{Budget, CALL_BYTES, Charge, Limits, MESSAGE_BYTES};
 use super::message::{self, End, Kind, Reader, Writer};
+use crate::counters::count;
 use crate::handshake::{HandshakeError, say};
 use crate::setup::{Setup, closed};
-use crate::stats::count;
 use crate::stream::Stream;
 
 /// How many refusals may wait to be written. After that, the connection is not read.
@@ -23,31 +23,31 @@ const REFUSALS: usize = 256;
 
 /// Passes connections from the transport to the latest call of `serve`.
 #[derive(Default)]
-pub(crate) struct Reception(Mutex<Option<Arc<Server>>>);
+pub(crate) struct CallListener(Mutex<Option<Arc<Server>>>);
 
 struct Server {
-    /// The seats of the rooms limit its length.
-    guests: mpsc::UnboundedSender<Guest>,
-    nodes: Room,
-    clients: Room,
+    /// The quotas of connections limit its length.
+    admitted: mpsc::UnboundedSender<Admitted>,
+    nodes: Quota,
+    clients: Quota,
 }
 
 /// The limits that one kind of callers shares.
-struct Room {
-    seats: Arc<Semaphore>,
+struct Quota {
+    connections: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
 }
 
 /// An admitted connection, which waits for the node's hello.
-struct Guest {
+struct Admitted {
     stream: Stream,
     origin: Origin,
-    /// The bytes of its room.
+    /// From the quota of its kind of callers.
     bytes: Arc<Semaphore>,
-    seat: OwnedSemaphorePermit,
+    permit: OwnedSemaphorePermit,
 }
 
-impl Reception {
+impl CallListener {
     /// Passes the connection on, or tells the caller why not. Fails if the caller is set up
     /// wrongly.
     pub(crate) async fn admit(
@@ -68,14 +68,14 @@ impl Reception {
                 return Err(error);
             }
         };
-        match self.seat(proved.unwrap_or(hello.claim)) {
-            Ok((server, bytes, seat)) => {
+        match self.reserve(proved.unwrap_or(hello.claim)) {
+            Ok((server, bytes, permit)) => {
                 count(&setup.counters.connections_accepted, 1);
-                let _ = server.guests.send(Guest {
+                let _ = server.admitted.send(Admitted {
                     stream,
                     origin: proved.unwrap_or(Origin::Node),
                     bytes,
-                    seat,
+                    permit,
                 });
             }
             // The caller reports it. A warning here could flood the log.
@@ -87,20 +87,22 @@ impl Reception {
         Ok(())
     }
 
-    fn seat(
+    fn reserve(
         &self,
         kind: Origin,
     ) -> Result<(Arc<Server>, Arc<Semaphore>, OwnedSemaphorePermit), Verdict> {
         let server = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let server = server.as_ref().filter(|server| !server.guests.is_closed());
+        let server = server
+            .as_ref()
+            .filter(|server| !server.admitted.is_closed());
         let server = server.ok_or(Verdict::NotServing)?;
-        let room = match kind {
+        let quota = match kind {
             Origin::Node => &server.nodes,
             Origin::Client => &server.clients,
         };
-        let seat = Arc::clone(&room.seats).try_acquire_owned();
-        let seat = seat.or(Err(Verdict::Full))?;
-        Ok((Arc::clone(server), Arc::clone(&room.bytes), seat))
+        let permit = Arc::clone(&quota.connections).try_acquire_owned();
+        let permit = permit.or(Err(Verdict::Full))?;
+        Ok((Arc::clone(server), Arc::clone(&quota.bytes), permit))
     }
 }
 
@@ -114,18 +116,18 @@ where
     F: Future<Output = Bytes> + Send + 'static,
     A: Fn(Origin, Bytes) -> F + Send + Sync + 'static,
 {
-    let room = || Room {
-        seats: Arc::new(Semaphore::new(limits.connections)),
+    let quota = || Quota {
+        connections: Arc::new(Semaphore::new(limits.connections)),
         bytes: Arc::new(Semaphore::new(limits.total_bytes)),
     };
-    let (guests, mut admitted) = mpsc::unbounded_channel();
+    let (admitted, mut waiting) = mpsc::unbounded_channel();
     let server = Server {
-        guests,
-        nodes: room(),
-        clients: room(),
+        admitted,
+        nodes: quota(),
+        clients: quota(),
     };
-    let reception = &setup.reception.0;
-    *reception.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(server));
+    let call_listener = &setup.call_listener.0;
+    *call_listener.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(server));
 
     let hello = CallHello::answer(setup.identity.cluster, Verdict::Accepted);
     let mut closing = setup.closing.clone();
@@ -134,23 +136,23 @@ where
         // Dropping this ends all connections.
         let mut connections = JoinSet::new();
         loop {
-            let guest = tokio::select! {
+            let connection = tokio::select! {
                 biased;
                 () = closed(&mut closing) => None,
                 Some(_) = connections.join_next() => continue,
-                guest = admitted.recv() => guest,
+                connection = waiting.recv() => connection,
             };
-            let Some(guest) = guest else { return };
+            let Some(connection) = connection else { return };
             let answer = Arc::clone(&answer);
             connections.spawn(async move {
-                let Err(end) = guest.run(hello, limits, answer).await;
+                let Err(end) = connection.run(hello, limits, answer).await;
                 debug!("an incoming connection for calls ended: {end}");
             });
         }
     }
 }
 
-impl Guest {
+impl Admitted {
     async fn run<F: Future<Output = Bytes> + Send + 'static>(
         self,
         hello: CallHello,
@@ -161,7 +163,7 @@ impl Guest {
             mut stream,
             origin,
             bytes,
-            seat: _seat,
+            permit: _permit,
         } = self;
         stream.move_to_this_runtime()?;
         // The send buffer is empty, so this does not wait for the caller.
@@ -227,7 +229,7 @@ async fn read_requests<F: Future<Output = ()> + Send + 'static>(
     }
 }
 
-/// The duty to reply to one call. If its task panics, the drop tells the caller.
+/// Sends the reply to one call. If the call's task panics, dropping this tells the caller.
 struct Reply {
     call: u64,
     open: Option<(mpsc::OwnedPermit<Ready>, Charge)>,

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use crate::security::Security;
 use crate::setup::Setup;
 pub(crate) use hello::CallHello;
-pub(crate) use incoming::Reception;
+pub(crate) use incoming::CallListener;
 pub(crate) use limits::Limits;
 use outgoing::{Dialer, Pool};
 

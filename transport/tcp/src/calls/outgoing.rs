@@ -25,11 +25,11 @@ use crate::stream::Stream;
 pub(super) struct Pool {
     dialer: Arc<Dialer>,
     total: Arc<Semaphore>,
-    lines: Mutex<BTreeMap<String, Line>>,
+    connections: Mutex<BTreeMap<String, Connection>>,
 }
 
 /// The handle to the task of one connection.
-struct Line {
+struct Connection {
     /// `budget` limits its length. It is closed once the connection has ended.
     queue: mpsc::UnboundedSender<(Bytes, Waiter)>,
     budget: Budget,
@@ -57,7 +57,7 @@ impl Pool {
         Self {
             total: Arc::new(Semaphore::new(dialer.limits.total_bytes)),
             dialer: Arc::new(dialer),
-            lines: Mutex::default(),
+            connections: Mutex::default(),
         }
     }
 
@@ -88,33 +88,33 @@ impl Pool {
         request: Bytes,
         answer: oneshot::Sender<Result<Bytes, CallError>>,
     ) -> Result<(), &'static str> {
-        let mut lines = lock(&self.lines);
-        let line = match lines.get(address) {
-            Some(line) if !line.queue.is_closed() => line,
+        let mut connections = lock(&self.connections);
+        let connection = match connections.get(address) {
+            Some(connection) if !connection.queue.is_closed() => connection,
             ended => {
-                let attempts = ended.map_or(0, |line| line.attempts.wrapping_add(1));
+                let attempts = ended.map_or(0, |connection| connection.attempts.wrapping_add(1));
                 let most = self.dialer.limits.connections;
-                if lines.len() >= most {
-                    lines.retain(|_, line| !line.queue.is_closed());
+                if connections.len() >= most {
+                    connections.retain(|_, connection| !connection.queue.is_closed());
                 }
-                if lines.len() >= most {
+                if connections.len() >= most {
                     return Err("this process has connections to too many addresses; retry later");
                 }
-                lines.remove(address);
-                let line = self.open(address, attempts);
-                lines.entry(address.to_owned()).or_insert(line)
+                connections.remove(address);
+                let connection = self.open(address, attempts);
+                connections.entry(address.to_owned()).or_insert(connection)
             }
         };
-        let charge = line.budget.charge(request.len());
+        let charge = connection.budget.charge(request.len());
         let charge = charge.ok_or("this process is busy with too many open calls; retry later")?;
-        let queued = line.queue.send((request, Waiter { answer, charge }));
+        let queued = connection.queue.send((request, Waiter { answer, charge }));
         queued.or(Err("the connection has just ended; retry"))
     }
 
-    fn open(&self, address: &str, attempts: u32) -> Line {
+    fn open(&self, address: &str, attempts: u32) -> Connection {
         let (queue, queued) = mpsc::unbounded_channel();
         tokio::spawn(Arc::clone(&self.dialer).run(address.to_owned(), attempts, queued));
-        Line {
+        Connection {
             queue,
             budget: Budget::new(self.dialer.limits.connection_bytes, &self.total),
             attempts,
@@ -192,7 +192,8 @@ impl Dialer {
         address: &str,
         attempts: u32,
     ) -> Result<(Stream, Verdict), HandshakeError> {
-        let stream = dial::open(address, attempts, self.limits.write_timeout).await?;
+        let addresses = dial::look_up(address.to_owned()).await?;
+        let stream = dial::open(addresses, attempts, self.limits.write_timeout).await?;
         let mut stream = self.security.dial_any(stream).await?;
         say(&mut stream, &self.hello.encode()).await?;
         let bytes = read_hello(&mut stream).await?;

@@ -213,8 +213,8 @@ impl Puppet {
     }
 
     /// Accepts the next connection, with that incarnation.
-    pub(crate) async fn accept(&self, life: u64) -> (LaneGroup, TcpStream) {
-        let incarnation = Incarnation(life);
+    pub(crate) async fn accept(&self, incarnation: u64) -> (LaneGroup, TcpStream) {
+        let incarnation = Incarnation(incarnation);
         let answer = |answer| Hello {
             incarnation,
             ..answer
@@ -244,14 +244,14 @@ impl Puppet {
 }
 
 /// A valid hello from node `from` to node `to`.
-pub(crate) fn hello(from: u64, to: u64, life: u64) -> Hello {
+pub(crate) fn hello(from: u64, to: u64, incarnation: u64) -> Hello {
     Hello {
         versions: 1..=1,
         group: LaneGroup::Prompt,
         cluster: CLUSTER,
         node: NodeId(from),
         to: NodeId(to),
-        incarnation: Incarnation(life),
+        incarnation: Incarnation(incarnation),
     }
 }
 

@@ -199,7 +199,8 @@ impl Simulated {
     }
 
     /// Sets the kind of the errors of [`Fate::Fails`]. The default is [`ErrorKind::Other`].
-    pub fn set_error_kind(&self, kind: ErrorKind) {
+    #[cfg(test)]
+    pub(crate) fn set_error_kind(&self, kind: ErrorKind) {
         self.state().error_kind = kind;
     }
 

@@ -125,7 +125,7 @@ impl Machine for Register {
 #[derive(Clone)]
 pub(crate) struct Cluster {
     pub(crate) bug: Bug,
-    /// The largest number that each node reported in any of its lives.
+    /// The largest number that each node reported in any of its incarnations.
     pub(crate) told: BTreeMap<NodeId, u64>,
 }
 
