@@ -44,7 +44,8 @@ pub enum EventKind {
 /// The notation of an [`Event`].
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Notation {
-    /// A log of a Jepsen test of any version, such as `INFO  jepsen.util - 0 :invoke :read nil`, or its `history.txt`.
+    /// A log of a Jepsen test of any version, such as `INFO  jepsen.util - 0 :invoke :read nil`,
+    /// or its `history.txt`.
     Log,
     /// Maps in EDN or JSON.
     Edn,

@@ -4,16 +4,15 @@
 //! only if the checksum in it is right.
 
 use std::io::{self, BufRead, Read};
-use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
 use super::format::{self, Entry, FormatError, Header};
-use super::target::Sink;
+use super::target::{Sink, detached};
 use crate::client::cause;
 
 /// A complete backup, which is written and synced.
@@ -30,16 +29,6 @@ pub(super) enum DownloadError {
         has_written: bool,
     },
     Write(io::Error),
-}
-
-/// Runs blocking work so that the caller can stop waiting for it. The end of a runtime would wait
-/// for `spawn_blocking`.
-pub(super) async fn detached<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> io::Result<T> {
-    let (done, result) = oneshot::channel();
-    thread::Builder::new().spawn(move || drop(done.send(work())))?;
-    result.await.map_err(io::Error::other)
 }
 
 /// `patience` is how long the node may send nothing. Returns the sink, too.

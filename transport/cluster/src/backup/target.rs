@@ -3,11 +3,12 @@
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Seek, Write};
 use std::path::{Path, PathBuf};
+use std::thread;
 
 use quorate_raft_log::files::sync_directory;
 use tempfile::NamedTempFile;
+use tokio::sync::oneshot;
 
-use super::download::detached;
 use super::format::{self, Header};
 use super::is_dash;
 
@@ -32,7 +33,7 @@ pub(super) enum Sink {
 }
 
 impl Target {
-    /// Decides by what `file` is. Follows links.
+    /// Chooses the kind of target by the type of `file`. Follows links.
     pub(super) fn of(file: &Path) -> io::Result<Self> {
         if is_dash(file) || is_stdout(file) {
             return Ok(Self::Stdout);
@@ -46,7 +47,8 @@ impl Target {
         let mut path = file.to_owned();
         for _ in 0..=MAX_LINKS {
             let directory = directory_of(&path).canonicalize()?;
-            // Whoever has opened the descriptor would keep the old file after a rename.
+            // Write in place: after a rename, the owner of the descriptor would still have the old
+            // file.
             if directory.starts_with("/proc") || directory == Path::new("/dev/fd") {
                 return Ok(Self::Stream(path));
             }
@@ -147,4 +149,14 @@ fn is_stdout(path: &Path) -> bool {
 #[cfg(not(unix))]
 fn is_stdout(_: &Path) -> bool {
     false
+}
+
+/// Runs blocking work so that the caller can stop waiting for it. The end of a runtime would wait
+/// for `spawn_blocking`.
+pub(super) async fn detached<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<T> {
+    let (done, result) = oneshot::channel();
+    thread::Builder::new().spawn(move || drop(done.send(work())))?;
+    result.await.map_err(io::Error::other)
 }

@@ -10,8 +10,7 @@ use quorate_consistency::{
     Register, Set, Stack, Strings,
 };
 
-use super::load::{LoadError, events, read};
-use super::transactions;
+use super::load::{LoadError, events, read, read_transactions};
 use crate::cli::{AnyFormat, Model};
 
 /// Adds a hint to the error of a file, if other options can read all of it.
@@ -24,7 +23,7 @@ pub(super) fn hinted(
     let hint = |format| {
         let may_be_transactions = has_model || format != named;
         let has_transactions =
-            may_be_transactions && transactions::read(path, format, &mut Packed::default()).is_ok();
+            may_be_transactions && read_transactions(path, format, &mut Packed::default()).is_ok();
         let models = Model::value_variants().iter();
         let models = models.filter(|model| !has_transactions && reads(**model, path, format));
         let models: Vec<_> = models.map(name).collect();

@@ -5,13 +5,15 @@ use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressBarIter, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 use quorate_consistency::formats::{
-    EventModel, Format, FormatError, Ignored, Notation, read_awdit, read_events_noting,
+    ElleFile, EventModel, Format, FormatError, Ignored, Notation, read_awdit, read_awdit_file,
+    read_elle_packing, read_events_noting, read_plume_file,
 };
+use quorate_consistency::isolation::Packed;
 use quorate_consistency::{
     History, JsonModel, ReadHistoryError, ReadLimits, Times, linearizable, read_history,
+    read_transactions_packing,
 };
 
-use super::hint::hinted;
 use super::length;
 use crate::cli::AnyFormat;
 
@@ -144,19 +146,6 @@ pub(super) fn open(
     Ok((reader, format))
 }
 
-/// Like [`read`], and says which options can read a file that is refused.
-pub(super) fn load<M>(
-    model: &M,
-    events: Option<ReadEvents<M>>,
-    path: &Path,
-    named: Option<AnyFormat>,
-) -> Result<Loaded<M::Input, M::Output>, LoadError>
-where
-    M: JsonModel<Input: Clone, Output: Clone>,
-{
-    read(model, events, path, named).map_err(|error| hinted(error, path, named, true))
-}
-
 /// Reads a history in the named format, or detects the format.
 pub(super) fn read<M>(
     model: &M,
@@ -231,4 +220,37 @@ where
         format: Format::Json,
         is_guessed,
     })
+}
+
+/// Reads transactions in the named format, or detects the format. JSON and EDN leave the actions in
+/// `packed`.
+pub(super) fn read_transactions(
+    path: &Path,
+    named: Option<AnyFormat>,
+    packed: &mut Packed,
+) -> Result<(ElleFile, Format), LoadError> {
+    let (reader, format) = open(path, named)?;
+    let limits = ReadLimits::default();
+    let name = format.describe(reader.buffer());
+    let events = |error| LoadError::Events {
+        format: name,
+        error,
+    };
+    let file = match format {
+        Format::Json => {
+            read_transactions_packing(reader, limits, Some(packed)).map_err(LoadError::Json)
+        }
+        Format::Edn => {
+            read_elle_packing(reader, Notation::Edn, limits, Some(packed)).map_err(events)
+        }
+        Format::JepsenLog => {
+            read_elle_packing(reader, Notation::Log, limits, Some(packed)).map_err(events)
+        }
+        Format::Awdit => read_awdit_file(reader, limits).map_err(events),
+        Format::Plume => read_plume_file(reader, limits).map_err(events),
+    }?;
+    if file.transactions.is_empty() {
+        return Err(LoadError::Empty);
+    }
+    Ok((file, format))
 }

@@ -13,6 +13,7 @@ mod hint;
 mod length;
 mod limits;
 mod load;
+mod outcome;
 mod picture;
 mod report;
 mod run;

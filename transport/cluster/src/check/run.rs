@@ -5,81 +5,23 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use bytes::Bytes;
-use quorate_consistency::isolation::Unusable;
 use quorate_consistency::{
-    CertificateError, Counter, FencedLease, JsonModel, KeyValue, MultiRegister, Mutex,
-    PriorityQueue, Queue, Register, Set, Stack, Strings, Verdict, verify,
+    Counter, FencedLease, JsonModel, KeyValue, MultiRegister, Mutex, PriorityQueue, Queue,
+    Register, Set, Stack, Strings, Verdict, verify,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::decide::Undecided;
 use super::describe::Describe;
+use super::hint::hinted;
 use super::limits::Limits;
-use super::load::{LoadError, ReadEvents, events, load};
+use super::load::{ReadEvents, events, read};
+use super::outcome::{CheckError, Checked, Decided, Found};
 use super::picture;
 use super::report::{Report, report};
 use super::source::is_stdin;
 use super::transactions;
 use crate::cli::{CheckArgs, CheckOptions, Model};
-
-/// The result for one file.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub(super) enum Checked {
-    Holds,
-    Violated,
-    /// The file could not be read, or its picture could not be written.
-    Unreadable,
-    Undecided,
-}
-
-impl Checked {
-    /// The exit code for all files: that of the worst result. A violation is worse than a file
-    /// without a verdict.
-    fn exit_code(all: &[Self]) -> u8 {
-        let any = |checked| all.contains(&checked);
-        if any(Self::Violated) {
-            1
-        } else if any(Self::Unreadable) {
-            2
-        } else if any(Self::Undecided) {
-            3
-        } else {
-            0
-        }
-    }
-}
-
-/// Why a file has no verdict.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum CheckError {
-    #[error("--initial is only for the models register, multi-register and counter")]
-    NoInitial,
-    #[error("--initial is not a 64-bit integer, which --model counter needs")]
-    NoNumber,
-    #[error("{0}")]
-    Load(#[from] LoadError),
-    /// The error, and the lines of its transactions.
-    #[error("{0}{1}")]
-    Unusable(Unusable, String),
-    #[error("undecided: {0}")]
-    Undecided(#[from] Undecided),
-    #[error(
-        "undecided: the checker found an order that is wrong. Please report this history as a bug: {0}"
-    )]
-    Contradiction(#[from] CertificateError),
-}
-
-impl CheckError {
-    const fn checked(&self) -> Checked {
-        match self {
-            Self::Load(_) | Self::Unusable(..) | Self::NoInitial | Self::NoNumber => {
-                Checked::Unreadable
-            }
-            Self::Undecided(_) | Self::Contradiction(_) => Checked::Undecided,
-        }
-    }
-}
 
 /// Checks every file and prints the result of each. Returns exit code 0 if all are linearizable or
 /// keep what is expected, 1 if one does not, 2 if one cannot be read or holds nothing to check, 3
@@ -158,10 +100,6 @@ impl Answer {
     }
 }
 
-/// Takes a verdict as soon as it is known, with the report to print if the remaining work exceeds a
-/// limit.
-pub(super) type Found<'a> = &'a dyn Fn(Checked, Report);
-
 /// Checks a file in this process. `fallback` gets the answer that counts if the process ends before
 /// the check does.
 pub(super) fn answer(args: &CheckOptions, path: &Path, fallback: &dyn Fn(Answer)) -> Answer {
@@ -207,13 +145,6 @@ fn with_verdict(args: &CheckOptions, path: &Path, decided: &Decided) -> Answer {
         error: None,
         checked,
     }
-}
-
-pub(super) struct Decided {
-    pub(super) checked: Checked,
-    pub(super) report: Report,
-    /// False if the picture could not be written.
-    pub(super) is_drawn: bool,
 }
 
 fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Decided, CheckError> {
@@ -277,7 +208,8 @@ where
     M: JsonModel<Input: Clone + Describe, Output: Clone + Describe>,
 {
     let limits = Limits::start(args);
-    let loaded = load(model, events, path, args.format)?;
+    let loaded = read(model, events, path, args.format)
+        .map_err(|error| hinted(error, path, args.format, true))?;
     let decided = limits.decide(model, &loaded.history, |verdict| {
         found(
             Checked::Violated,

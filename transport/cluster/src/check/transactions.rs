@@ -3,11 +3,9 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use quorate_consistency::formats::{
-    ElleFile, Format, Notation, read_awdit_file, read_elle_packing, read_plume_file,
-};
+use quorate_consistency::formats::ElleFile;
 use quorate_consistency::isolation::{Effort, Options, Packed, Unusable};
-use quorate_consistency::{Budget, ReadLimits, Verdict, read_transactions_packing};
+use quorate_consistency::{Budget, Verdict};
 
 use super::bar::Bar;
 use super::examples::examples;
@@ -15,10 +13,10 @@ use super::findings::{report, short_report};
 use super::graph;
 use super::hint::hinted;
 use super::limits::Limits;
-use super::load::{LoadError, open};
+use super::load::read_transactions;
+use super::outcome::{CheckError, Checked, Decided, Found};
 use super::picture::replace;
-use super::run::{CheckError, Checked, Decided, Found};
-use crate::cli::{AnyFormat, CheckOptions};
+use crate::cli::CheckOptions;
 
 pub(super) fn check(
     args: &CheckOptions,
@@ -27,7 +25,7 @@ pub(super) fn check(
 ) -> Result<Decided, CheckError> {
     let limits = Limits::start(args);
     let mut packed = Packed::default();
-    let (mut file, format) = read(path, args.format, &mut packed)
+    let (mut file, format) = read_transactions(path, args.format, &mut packed)
         .map_err(|error| hinted(error, path, args.format, false))?;
     let history = &file.transactions;
     let options = Options {
@@ -107,37 +105,4 @@ fn located(error: Unusable, file: &ElleFile) -> CheckError {
     };
     let places = error.transactions().into_iter().filter_map(place).collect();
     CheckError::Unusable(error, places)
-}
-
-/// Reads transactions in the named format, or detects the format. JSON and EDN leave the actions in
-/// `packed`.
-pub(super) fn read(
-    path: &Path,
-    named: Option<AnyFormat>,
-    packed: &mut Packed,
-) -> Result<(ElleFile, Format), LoadError> {
-    let (reader, format) = open(path, named)?;
-    let limits = ReadLimits::default();
-    let name = format.describe(reader.buffer());
-    let events = |error| LoadError::Events {
-        format: name,
-        error,
-    };
-    let file = match format {
-        Format::Json => {
-            read_transactions_packing(reader, limits, Some(packed)).map_err(LoadError::Json)
-        }
-        Format::Edn => {
-            read_elle_packing(reader, Notation::Edn, limits, Some(packed)).map_err(events)
-        }
-        Format::JepsenLog => {
-            read_elle_packing(reader, Notation::Log, limits, Some(packed)).map_err(events)
-        }
-        Format::Awdit => read_awdit_file(reader, limits).map_err(events),
-        Format::Plume => read_plume_file(reader, limits).map_err(events),
-    }?;
-    if file.transactions.is_empty() {
-        return Err(LoadError::Empty);
-    }
-    Ok((file, format))
 }

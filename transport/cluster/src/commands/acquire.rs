@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::lease::seconds;
 use super::session::once;
 use super::{CommandError, Session};
 use crate::api::{AcquireLease, LeaseGranted, ProblemKind, ReleaseLease};
@@ -19,7 +18,7 @@ const MAX_PAUSE: Duration = Duration::from_millis(500);
 const ATTEMPT: Duration = Duration::from_secs(2);
 
 pub(super) enum NotAcquired {
-    /// Somebody else holds the lease. With the message.
+    /// Somebody else holds the lease. Contains the message for the user.
     Held(String),
     /// With the exit code for the signal.
     Interrupted(u8),
@@ -52,7 +51,7 @@ pub(super) async fn acquire(
     Err(NotAcquired::Interrupted(exit_code(signal)))
 }
 
-/// That of a process that the signal with this number has ended.
+/// The exit code that shells report for a process that this signal has ended.
 pub(super) fn exit_code(signal: i32) -> u8 {
     u8::try_from(128 + signal).unwrap_or(u8::MAX)
 }
@@ -65,7 +64,8 @@ struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// Nodes without queues take the requests for polls.
+    /// Repeats the request until the lease is granted. An older node has no queue, and treats each
+    /// request as a new attempt.
     async fn wait(
         &mut self,
         session: &mut Session,
@@ -145,4 +145,8 @@ fn owner() -> String {
     let user = std::env::var("USER").unwrap_or_else(|_| "somebody".to_owned());
     let machine = rustix::system::uname();
     format!("{user}@{}", machine.nodename().to_string_lossy())
+}
+
+pub(super) fn seconds(millis: u64) -> String {
+    format!("{} s", millis.div_ceil(1_000))
 }

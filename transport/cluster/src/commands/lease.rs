@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use super::acquire::{NotAcquired, acquire};
+use super::acquire::{NotAcquired, acquire, seconds};
 use super::pages::print_pages;
 use super::session::once;
 use super::{CommandError, Session, line, run};
@@ -99,8 +99,4 @@ fn row(lease: &LeaseState) -> [String; 4] {
         seconds(lease.remaining_ms),
         lease.owner.clone(),
     ]
-}
-
-pub(super) fn seconds(millis: u64) -> String {
-    format!("{} s", millis.div_ceil(1_000))
 }

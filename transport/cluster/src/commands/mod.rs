@@ -54,7 +54,7 @@ pub fn completions(args: &CompletionsArgs) -> ExitCode {
 fn finish(command: &str, done: Result<ExitCode, CommandError>) -> ExitCode {
     match done {
         Ok(code) => code,
-        // Whoever reads the output has seen enough, like `head`.
+        // The reader has closed the pipe, as `head` does. That is no error.
         Err(CommandError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {
             ExitCode::SUCCESS
         }

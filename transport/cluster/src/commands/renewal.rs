@@ -36,8 +36,8 @@ impl Renewal {
         }
     }
 
-    /// The time that the job gets to end after its deadline. The lease lasts for a twentieth of its
-    /// time beyond that.
+    /// The time that the job gets to end after its deadline. After that, a twentieth of the time to
+    /// live remains as a margin.
     pub(super) fn grace(&self) -> Duration {
         self.ttl / 5
     }
@@ -122,7 +122,7 @@ impl Renewal {
         self.failure = match outcome {
             Outcome::Ok(renewed) => {
                 // With --hold the lease lasts longer. The job still ends within --ttl if this
-                // process stands still.
+                // process is paused.
                 holder.handle_renewed(
                     ticket,
                     Duration::from_millis(renewed.ttl_ms).min(self.ttl),

@@ -169,7 +169,7 @@ async fn supervise(
     })?;
     let mut is_lost = false;
     loop {
-        // A job that stands still must not keep the lease for ever.
+        // A stopped job must not keep the lease forever, so renewals pause with it.
         is_stopped.store(job.is_stopped(), Ordering::Relaxed);
         tokio::select! {
             end = job.step() => if let Some(end) = end {

@@ -17,7 +17,7 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 /// How long addresses that have never answered may refuse connections, unless the user names a
 /// limit. A node that was just started needs a moment.
 const STARTUP: Duration = Duration::from_secs(2);
-/// The longest time that a node has at first, before the next one is asked.
+/// The first timeout of an attempt. Then the next node is asked.
 const FIRST_ATTEMPT: Duration = Duration::from_secs(3);
 /// The last attempt may take this long. A write that is cut off at once would have an unknown
 /// outcome.
@@ -124,7 +124,7 @@ impl Session {
                     tried.may_have_run = true;
                     Failure::Unavailable(problem)
                 }
-                // A denial says nothing about the earlier attempts.
+                // An earlier attempt may have run, although access is denied to this one.
                 Outcome::Refused(problem) if is_denial(&problem) && tried.may_have_run => {
                     let failure = Failure::Unavailable(Box::new(naming_the_token(*problem)));
                     return Err(CommandError::Unknown { failure });

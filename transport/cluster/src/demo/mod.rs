@@ -37,6 +37,7 @@ mod random;
 mod record;
 mod report;
 mod settle;
+mod span;
 mod tally;
 mod timeline;
 mod verdict;

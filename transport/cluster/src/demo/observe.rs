@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::processes::{Cluster, ProcessError};
+use super::processes::{Cluster, ProcessError, TIME_LIMIT};
 use crate::api::{Faults, Status};
 use crate::client::{Client, Outcome};
 
-/// The time limit for each wait. An election takes at most a second, so a longer wait is an outage.
-pub(super) const TIME_LIMIT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Only nodes that can answer are asked, so a late answer is better than none.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -7,13 +7,16 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
 
 use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
-use super::observe::TIME_LIMIT;
 use super::ports::free_addresses;
+
+/// The time limit for each wait. An election takes at most a second, so a longer wait is an outage.
+pub(super) const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// The exit code of `quorate serve` if the other nodes refuse it.
 const REFUSED: i32 = 7;

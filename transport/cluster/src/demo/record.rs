@@ -8,6 +8,7 @@ use quorate_clocks::SystemClock;
 use quorate_consistency::Level;
 
 use super::plan::{Phase, PhaseCell};
+pub(crate) use super::span::Span;
 use super::tally::{Row, Tally};
 use super::timeline::{Request, Timeline};
 use crate::sync::{Lock, lock};
@@ -18,15 +19,6 @@ pub(super) const MAX_OPERATIONS: usize = 600_000;
 
 /// Stands for a value that is not a number, which no client ever wrote.
 pub(super) const GARBAGE: u64 = u64::MAX;
-
-/// The time of a request, in nanoseconds since the start of the run.
-#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub(crate) struct Span {
-    /// Before the client sent the request.
-    pub(crate) call: u64,
-    /// After the client got the answer or gave up.
-    pub(crate) ret: u64,
-}
 
 /// One operation on a key. Operations that certainly failed are not recorded.
 #[derive(Clone, Debug)]

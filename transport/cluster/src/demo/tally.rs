@@ -6,7 +6,7 @@ use hdrhistogram::Histogram;
 use quorate_consistency::Level;
 
 use super::plan::Phase;
-use super::record::Span;
+use super::span::Span;
 
 /// The longest latency that is measured, in microseconds: a minute.
 const MAX_LATENCY_MICROS: u64 = 60_000_000;

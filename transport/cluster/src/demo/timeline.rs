@@ -1,6 +1,6 @@
 //! Every request of a run with its time, for the pictures.
 
-use super::record::Span;
+use super::span::Span;
 use super::tally::Row;
 
 #[derive(Clone, Debug, Default)]

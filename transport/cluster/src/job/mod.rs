@@ -121,7 +121,7 @@ impl Job {
         self.link.send(&Order::Signal(number));
     }
 
-    /// Whether the command stands still because of a signal.
+    /// Whether a signal has stopped the command.
     pub(crate) fn is_stopped(&self) -> bool {
         self.is_stopped
     }

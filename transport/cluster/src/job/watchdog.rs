@@ -211,7 +211,7 @@ impl Watched {
         })
     }
 
-    /// An earlier deadline leaves the job its whole grace.
+    /// If the deadline moves to an earlier time, the job still gets its whole grace period.
     fn set_deadline(&mut self, deadline: Instant) {
         let now = now();
         if now < self.deadline {
@@ -277,8 +277,8 @@ impl Watched {
     }
 }
 
-/// That of the process, or 128 and the number of the signal that ended it, as shells do. `None` if
-/// it has not ended.
+/// The exit code of the process, or 128 plus the number of the signal that ended it, as shells do.
+/// `None` if it has not ended.
 fn exit_code(status: WaitStatus) -> Option<u8> {
     let code = status
         .exit_status()

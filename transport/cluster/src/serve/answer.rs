@@ -17,7 +17,7 @@ pub(super) type Answered = Result<Response, Failure>;
 pub(super) fn typed(content_type: &'static str, body: impl Into<Body>) -> Response {
     let mut response = Response::new(body.into());
     let headers = response.headers_mut();
-    // As many as most answers have, so that the map does not grow.
+    // Most answers have at most this many headers, so the map does not grow.
     headers.reserve(12);
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     response

@@ -54,24 +54,24 @@ pub(super) struct App {
     pub(super) faults: Option<FaultSwitch>,
     pub(super) metrics: Requests,
     pub(super) tcp: Option<TcpStats>,
-    /// For reads and writes, but not for operators.
+    /// Limits the open reads and writes. The requests of operators need no permit.
     pub(super) requests: Permits,
-    /// For the bytes of bodies that are still arriving. A slow client takes only room for what it
-    /// has sent.
+    /// Limits the bytes of bodies that are still arriving. A slow client takes only room for what
+    /// it has sent.
     pub(super) bodies: Permits,
-    /// For the bytes of lists that clients have not accepted yet.
+    /// Limits the bytes of lists that clients have not accepted yet.
     pub(super) sent: Arc<Semaphore>,
     pub(super) changes: Archive,
     pub(super) watchers: Arc<Semaphore>,
     pub(super) max_watchers: usize,
-    /// For the connections of clients.
+    /// Limits the connections of clients.
     pub(super) connections: Arc<Semaphore>,
     pub(super) max_connections: usize,
     pub(super) page: page::Cache,
     pub(super) wanted_limits: WantedLimits,
     /// Logs once that the limits cannot change yet.
     pub(super) limits_wait: Once,
-    /// For one backup at a time.
+    /// Allows one backup at a time.
     pub(super) backup: Arc<Semaphore>,
 }
 

@@ -208,7 +208,7 @@ impl Changes {
         self.skipped += block.len() - known;
         self.blocks.push_back(Arc::new(block));
         self.newest.drain(..known);
-        // Returns the memory of a burst.
+        // Free the capacity that a burst of changes has left.
         let needed = self.newest.len().max(self.limits.piece);
         if self.newest.capacity() > 8 * needed {
             self.newest.shrink_to(4 * needed);

@@ -147,7 +147,7 @@ async fn attend(
     }
 }
 
-/// Why a client has to leave.
+/// Why the node closes a connection.
 #[derive(Clone, Copy, PartialEq)]
 enum Dismissal {
     MakesRoom,
@@ -210,12 +210,12 @@ struct Waiting {
 
 struct Waiter {
     leave: Arc<Notify>,
-    /// From when on it may have to leave.
+    /// The connection may be closed for a new one from this time on.
     from: Instant,
 }
 
 impl Waiting {
-    /// Removes the first one that may have to leave.
+    /// Removes the connection that has waited longest, if it may be closed.
     fn take_first(&mut self) -> Option<Arc<Notify>> {
         let now = Instant::now();
         let mut clients = self.clients.iter();
@@ -232,7 +232,7 @@ struct Client {
     has_asked: AtomicBool,
     /// Whether it waits for a part of a body.
     is_uploading: AtomicBool,
-    /// Tells it to make room for another one.
+    /// Closes this connection, to make room for a new one.
     leave: Arc<Notify>,
 }
 

@@ -67,7 +67,7 @@ impl Credentials {
         }
     }
 
-    /// Of the certificates in use, whatever their files have meanwhile.
+    /// When the certificates in use expire. Their files may have changed since they were read.
     pub(super) fn expiries(&self) -> Vec<Expiry> {
         let mut all = lock(&self.tls_expiries).clone();
         let of_https = self.https.as_ref().and_then(Https::expiry);

@@ -240,9 +240,9 @@ mod tests {
     #[test]
     fn every_start_is_a_new_incarnation() {
         let dir = tempfile::tempdir().unwrap();
-        for life in 1..4 {
+        for incarnation in 1..4 {
             let identity = start(dir.path(), "c").unwrap();
-            assert_eq!(identity.incarnation, Incarnation(life));
+            assert_eq!(identity.incarnation, Incarnation(incarnation));
         }
     }
 

@@ -20,9 +20,9 @@ use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use super::app::App;
 use crate::sync::{Lock, lock};
 
-/// How much is received and thrown away.
+/// Maximum number of bytes that are received and discarded.
 const MAX_BYTES: usize = 8 << 20;
-/// How long the answer may wait for it.
+/// How long the answer may wait for the rest of the body.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
 /// Delays an answer until the client has sent its whole body.

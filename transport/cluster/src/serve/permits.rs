@@ -40,7 +40,7 @@ impl Permits {
         permit.take(1).then_some(permit)
     }
 
-    /// A permit that can take some later.
+    /// An empty permit, which [`Permit::take`] can enlarge.
     pub(super) fn none(&self) -> Permit<'_> {
         Permit {
             permits: self,

@@ -14,7 +14,7 @@ use super::{Failure, request};
 use crate::api::{LogEntry, ProblemKind, RecoverWithout, Recovery};
 use crate::service::{Command, Operation};
 
-/// The most election timeouts that the survivors take to answer and to vote.
+/// How long the survivors may take to answer and to vote, in election timeouts.
 const SURVEY: u32 = 10;
 
 pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered {

@@ -202,6 +202,8 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         idempotency_key.clone(),
         encoding(&node),
     );
+    // From here on, the command may be in the log. So a timeout must be answered as an unknown
+    // outcome, never as a refusal: only a retry with the same idempotency key is safe.
     let applied = match app.env.timeout(app.request_timeout, proposal).await {
         Ok(Ok(applied)) => applied,
         Ok(Err(failed)) => return Err(not_applied(app, &head, failed)),
@@ -226,6 +228,8 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         Answer::KeysFull { retry_after } => return Err(app.keys_full(retry_after).await),
         Answer::Malformed(error) => return Err(Failure::malformed(error.to_string())),
     };
+    // A command that wrote nothing has still seen the state at its index, so later reads of the
+    // session must not be older.
     let mut session = head.session;
     match outcome.revision() {
         Some(revision) => session.observe_write(SHARD, revision),

@@ -15,11 +15,6 @@ use crate::api::KeyChange;
 /// not delay the log. No answer depends on it: an expired key counts as absent.
 const EXPIRY_STEPS: u64 = 64;
 
-/// Idempotency keys beyond the limit that only deletions may use. Requests for leases may use half
-/// of them.
-// Unit tests use a small reserve, so that random commands use it up.
-const RESERVED_KEYS: u64 = if cfg!(test) { 4 } else { 100_000 };
-
 impl Service {
     /// Applies the command at `index` of the log. Indexes must ascend.
     pub fn apply(&mut self, index: u64, command: &Bytes) -> Answer {
@@ -81,9 +76,9 @@ impl Service {
         let is_fair = self.rules == Rules::Fair;
         let is_of_lease = is_fair && operation.is_of_lease();
         let claim = if is_of_lease {
-            self.claim_with_reserve(request, RESERVED_KEYS / 2)
+            self.claim_with_reserve(request, self.bounds.reserved_keys / 2)
         } else if is_fair && operation.is_delete() {
-            self.claim_with_reserve(request, RESERVED_KEYS)
+            self.claim_with_reserve(request, self.bounds.reserved_keys)
         } else {
             self.keys.claim(self.now, request)
         };

@@ -7,14 +7,7 @@ use quorate_leases::FencingToken;
 
 use super::digest::{Hash, Sum};
 
-/// Must be equal on all replicas.
-// Unit tests use a small limit, so that random commands reach it.
-pub(super) const MAX_ENDED_LEASES: usize = if cfg!(test) { 4 } else { 65_536 };
-
 /// The last token of each lease that has ended and was not granted again.
-///
-/// Forgets the oldest tokens beyond [`MAX_ENDED_LEASES`]. Writes under a forgotten lease are
-/// refused.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub(super) struct EndedLeases {
     by_name: OrdMap<String, FencingToken>,
@@ -34,13 +27,14 @@ impl EndedLeases {
         }
     }
 
-    pub(super) fn insert(&mut self, name: String, token: FencingToken) {
+    /// Forgets the oldest token if there are more than `max`.
+    pub(super) fn insert(&mut self, name: String, token: FencingToken, max: usize) {
         self.remove(&name);
         self.sum
             .replace(None, Some(Hash::of_ended_lease(&name, token)));
         self.by_token.insert((token, name.clone()));
         self.by_name.insert(name, token);
-        if self.by_name.len() > MAX_ENDED_LEASES
+        if self.by_name.len() > max
             && let Some((_, oldest)) = self.by_token.get_min().cloned()
         {
             self.remove(&oldest);

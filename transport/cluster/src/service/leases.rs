@@ -31,7 +31,8 @@ impl Service {
     fn record_end(&mut self, name: String, token: FencingToken) {
         if self.leases.get(self.now, &name).is_none() {
             self.held_leases.remove(&name);
-            self.ended_leases.insert(name, token);
+            self.ended_leases
+                .insert(name, token, self.bounds.ended_leases);
         }
     }
 

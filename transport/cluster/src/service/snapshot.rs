@@ -32,9 +32,11 @@ use quorate_leases::{Fence, FenceSet, FencingToken, LeaseTable, Mode};
 use super::Limits;
 use super::codec::{CodecError, finish, put_bytes, put_text, read_bytes, read_name, read_version};
 use super::digest::Sum;
-use super::ended_leases::{EndedLeases, MAX_ENDED_LEASES};
+use super::ended_leases::EndedLeases;
 use super::fencing::{Space, fence_name};
-use super::state::{Counter, Rules, Service, Value, entry_bytes, fence_limits, key_policy};
+use super::state::{
+    BOUNDS, Bounds, Counter, Rules, Service, Value, entry_bytes, fence_limits, key_policy,
+};
 use crate::api::MAX_VALUE_BYTES;
 
 const VERSION: u8 = 2;
@@ -145,6 +147,10 @@ impl Service {
     ///
     /// [`CodecError`] if the bytes are not the snapshot of a state.
     pub fn restore(bytes: &Bytes) -> Result<Self, CodecError> {
+        Self::restore_within(bytes, BOUNDS)
+    }
+
+    pub(super) fn restore_within(bytes: &Bytes, bounds: Bounds) -> Result<Self, CodecError> {
         let mut reader = Reader::new(bytes);
         let version = read_version(&mut reader, VERSION..=WITH_FAIR_RULES)?;
         let rules = if version == WITH_FAIR_RULES {
@@ -194,18 +200,19 @@ impl Service {
         let leases = read_bytes(&mut reader, "the lease table", usize::MAX)?;
         let keys = read_bytes(&mut reader, "the key store", usize::MAX)?;
         finish(&reader)?;
-        if ended_leases.len() > MAX_ENDED_LEASES {
+        if ended_leases.len() > bounds.ended_leases {
             return Err(CodecError::invalid("there are too many ended leases"));
         }
         let leases = LeaseTable::restore(limits.of_leases(rules), leases)
             .map_err(|error| CodecError::invalid(format!("the lease table: {error}")))?;
         let mut service = Self {
             rules,
+            bounds,
             limits,
             now,
             values: values.into(),
             counters: counters.into(),
-            fences: restore_fences(&pinned_fences, floor, &other_fences)
+            fences: restore_fences(bounds, &pinned_fences, floor, &other_fences)
                 .ok_or_else(|| CodecError::invalid("the fences contradict each other"))?,
             held_leases: leases
                 .leases(now)
@@ -268,11 +275,12 @@ impl Service {
 /// Returns `None` if a name is in both lists, a token is zero, or there are too many unpinned
 /// fences.
 fn restore_fences(
+    bounds: Bounds,
     pinned: &BTreeMap<String, FencingToken>,
     floor: FencingToken,
     others: &BTreeMap<String, FencingToken>,
 ) -> Option<FenceSet> {
-    let mut fences = FenceSet::new(fence_limits());
+    let mut fences = FenceSet::new(fence_limits(bounds));
     for (name, token) in pinned {
         fences.raise_pinned(name, *token, Mode::Exclusive).ok()?;
     }

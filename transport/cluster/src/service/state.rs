@@ -33,8 +33,25 @@ const ENTRY_BYTES: u64 = 64;
 pub const MAX_IDEMPOTENCY_KEYS: u64 = 1_000_000;
 
 /// Maximum number of fences kept for deleted keys.
-// Unit tests use a small limit, so that random commands reach it.
-pub const MAX_GONE_FENCES: usize = if cfg!(test) { 4 } else { 65_536 };
+pub const MAX_GONE_FENCES: usize = 65_536;
+
+/// Limits that must be equal on all replicas, and that no command changes. Unit tests use small
+/// ones, so that random commands reach them.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) struct Bounds {
+    pub(super) gone_fences: u32,
+    /// Writes under a lease that has ended before this many others are refused.
+    pub(super) ended_leases: usize,
+    /// Idempotency keys beyond the limit that only deletions may use. Requests for leases may use
+    /// half of them.
+    pub(super) reserved_keys: u64,
+}
+
+pub(super) const BOUNDS: Bounds = Bounds {
+    gone_fences: MAX_GONE_FENCES as u32,
+    ended_leases: 65_536,
+    reserved_keys: 100_000,
+};
 
 /// How long an attempt to run a command may take. It begins and ends within one command, so any
 /// value works.
@@ -55,6 +72,7 @@ pub(super) enum Rules {
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Service {
     pub(super) rules: Rules,
+    pub(super) bounds: Bounds,
     pub(super) limits: Limits,
     /// The newest stamp that was applied.
     pub(super) now: Instant,
@@ -113,17 +131,22 @@ impl Default for Service {
 impl Service {
     /// The state before the first command.
     pub fn new() -> Self {
+        Self::within(BOUNDS)
+    }
+
+    pub(super) fn within(bounds: Bounds) -> Self {
         let limits = Limits::default();
         let mut keys = KeyStore::new(limits.of_keys());
         // Cannot fail: the policy is a constant that every test uses.
         let _ = keys.set_policy(key_policy());
         Self {
             rules: Rules::Plain,
+            bounds,
             limits,
             now: Instant::ORIGIN,
             values: OrdMap::new(),
             counters: OrdMap::new(),
-            fences: FenceSet::new(fence_limits()),
+            fences: FenceSet::new(fence_limits(bounds)),
             leases: LeaseTable::new(limits.of_leases(Rules::Plain)),
             held_leases: BTreeSet::new(),
             ended_leases: EndedLeases::default(),
@@ -267,9 +290,9 @@ pub(crate) fn millis_up(span: Duration) -> u64 {
     u64::try_from(span.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
-pub(super) fn fence_limits() -> FenceSetLimits {
+pub(super) fn fence_limits(bounds: Bounds) -> FenceSetLimits {
     FenceSetLimits {
-        max_fences: MAX_GONE_FENCES as u32,
+        max_fences: bounds.gone_fences,
         // The name of a fence has one byte more than that of its key.
         max_name_bytes: MAX_NAME_BYTES as u16 + 1,
     }

@@ -33,11 +33,11 @@ async fn a_directory_of_format_1_keeps_everything() {
     let written = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format-1");
     copy(&written, &data);
     // The second start reads what the first has written.
-    for life in 2..4 {
+    for incarnation in 2..4 {
         let node = start(&data, &[]);
         let http = &node.http;
         http.ready().await;
-        assert_eq!(http.status().await.incarnation, life);
+        assert_eq!(http.status().await.incarnation, incarnation);
 
         let list: List<KeyEntry> = http.get("/v1/kv").await.ok().json();
         let keys: Vec<_> = list

@@ -31,10 +31,10 @@ fn failure(mut command: Command) -> (Option<i32>, String) {
 #[tokio::test]
 async fn it_prints_when_it_is_ready_and_stops_on_a_signal() {
     let dir = directory();
-    for (life, signal) in (1..).zip([Signal::TERM, Signal::INT, Signal::KILL]) {
+    for (incarnation, signal) in (1..).zip([Signal::TERM, Signal::INT, Signal::KILL]) {
         let mut node = start(dir.path(), &[]);
         put(&[&node], "1").await;
-        assert_eq!(node.http.status().await.incarnation, life);
+        assert_eq!(node.http.status().await.incarnation, incarnation);
         let ended = node.end(signal);
         assert_eq!(
             ended.success(),

@@ -1,7 +1,7 @@
 //! Draws what each consistency level chose during the partition.
 
 use super::partition::Partition;
-use super::svg::{MARGIN, Sheet};
+use super::sheet::{MARGIN, Sheet};
 
 const ROW: f64 = 44.0;
 const BARS: f64 = 290.0;

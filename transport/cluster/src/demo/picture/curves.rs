@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::svg::{MARGIN, Sheet, WIDTH};
+use super::sheet::{MARGIN, Sheet, WIDTH};
 use crate::demo::report::Report;
 use crate::demo::tally::Row;
 use crate::demo::timeline::{Request, Share, Timeline};

@@ -6,6 +6,7 @@
 //! | `choice` | draws it |
 //! | `curves` | draws availability, latency and staleness over time |
 //! | `violation` | draws the operations that break a promise |
+//! | `sheet` | writes the elements of an SVG |
 //! | `svg` | the SVG with all drawings |
 //! | `page` | the HTML page around it |
 
@@ -13,6 +14,7 @@ mod choice;
 mod curves;
 mod page;
 mod partition;
+mod sheet;
 mod svg;
 mod violation;
 

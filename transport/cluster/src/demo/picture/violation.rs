@@ -1,6 +1,6 @@
 //! Draws the operations that break a promise.
 
-use super::svg::{MARGIN, Sheet, WIDTH};
+use super::sheet::{MARGIN, Sheet, WIDTH};
 use crate::demo::verdict::Witness;
 
 const ROW: f64 = 34.0;

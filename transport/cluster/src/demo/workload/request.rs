@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::session::encode;
 use crate::api::{CounterValue, Deleted, Written};
 use crate::client::{Client, Outcome, WriteOptions};
 
@@ -24,7 +23,7 @@ impl Request for Put<'_> {
 
     async fn send(&self, client: &mut Client) -> Outcome<Written> {
         client
-            .put(self.key, encode(self.value), &self.options)
+            .put(self.key, self.value.to_string(), &self.options)
             .await
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use quorate_clocks::{SplitMix64, SystemClock};
 use quorate_consistency::Level;
 use tokio::time::sleep;
@@ -246,10 +245,6 @@ fn result_of<T: Changed>(outcome: &Outcome<T>) -> Option<Change> {
         Outcome::Unknown(_) => Some(Change::Unknown),
         Outcome::Failed(_) => None,
     }
-}
-
-pub(super) fn encode(value: u64) -> Bytes {
-    Bytes::from(value.to_string())
 }
 
 pub(in crate::demo) fn seen(read: &Read) -> Seen {

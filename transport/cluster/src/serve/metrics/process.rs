@@ -8,7 +8,7 @@ use super::text::Text;
 
 pub(super) fn render(text: &mut Text) {
     if let Ok(open) = fs::read_dir("/dev/fd") {
-        // One of them is open for this list.
+        // Listing the directory opens one descriptor itself.
         let open = open.count().saturating_sub(1);
         text.single("process_open_fds", "gauge", "Open file descriptors.", open);
     }
@@ -22,7 +22,7 @@ pub(super) fn render(text: &mut Text) {
     }
 }
 
-/// Only Linux tells.
+/// `None` on other systems than Linux.
 fn resident_bytes() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status

@@ -28,7 +28,8 @@ pub(in crate::serve) struct Cache(Mutex<Option<Cached>>);
 
 struct Cached {
     made: Instant,
-    /// Whoever has changed them must see it at once.
+    /// The faults in the cached answer. A change of them invalidates the cache, so that the page
+    /// shows it at once.
     faults: Option<Faults>,
     body: Bytes,
 }

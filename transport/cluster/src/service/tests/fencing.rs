@@ -198,7 +198,7 @@ fn a_key_that_is_created_again_keeps_its_fence() {
     }
     let late = log.run(put_under("a", "late", "ann's", ann));
     assert_eq!(late, Outcome::StaleToken { newest: bob });
-    let copy = Service::restore(&log.service.snapshot()).unwrap();
+    let copy = Service::restore_small(&log.service.snapshot()).unwrap();
     assert_eq!(copy, log.service);
 }
 

@@ -120,7 +120,7 @@ fn version_4_of_commands_and_snapshots() {
         owner: "ann".into(),
         ttl_ms: 1_000,
     };
-    let mut service = Service::new();
+    let mut service = Service::small();
     for (operation, expected) in [
         (Operation::Tick, "07"),
         (Operation::RaiseTokens { next: 9 }, "0a 0900000000000000"),
@@ -148,7 +148,7 @@ fn version_4_of_commands_and_snapshots() {
     service.apply(2, &waiter.encode_v4());
     let written = bytes::Bytes::from_static(include_bytes!("snapshot-4"));
     assert_eq!(hex(&service.snapshot()), hex(&written));
-    assert_eq!(Service::restore(&written).unwrap().waiters("l"), 1);
+    assert_eq!(Service::restore_small(&written).unwrap().waiters("l"), 1);
 }
 
 #[test]
@@ -169,12 +169,12 @@ fn limits_in_commands_and_snapshots() {
     assert_eq!(hex(&command.encode_v2()), expected);
     assert_eq!(Command::decode(&command.encode()), Ok(command.clone()));
 
-    let mut service = Service::new();
+    let mut service = Service::small();
     service.apply(1, &command.encode());
     let snapshot = service.snapshot();
     let expected = format!("03 0100000000000000 {fields}").replace(' ', "");
     assert!(hex(&snapshot).starts_with(&expected));
-    assert_eq!(Service::restore(&snapshot).unwrap().limits(), limits);
+    assert_eq!(Service::restore_small(&snapshot).unwrap().limits(), limits);
 }
 
 #[test]
@@ -280,6 +280,6 @@ fn a_snapshot() {
         01000000 010065 0100000000000000"
         .replace(' ', "");
     assert!(snapshot.starts_with(&expected), "{snapshot}");
-    let restored = Service::restore(&log.service.snapshot()).unwrap();
+    let restored = Service::restore_small(&log.service.snapshot()).unwrap();
     assert_eq!(restored, log.service);
 }

@@ -11,7 +11,24 @@ mod queues;
 use bytes::Bytes;
 use quorate_clocks::Instant;
 
-use super::{Answer, Command, Condition, Guard, Operation, Outcome, Service};
+use super::state::Bounds;
+use super::{Answer, CodecError, Command, Condition, Guard, Operation, Outcome, Service};
+
+const SMALL: Bounds = Bounds {
+    gone_fences: 4,
+    ended_leases: 4,
+    reserved_keys: 4,
+};
+
+impl Service {
+    fn small() -> Self {
+        Self::within(SMALL)
+    }
+
+    fn restore_small(bytes: &Bytes) -> Result<Self, CodecError> {
+        Self::restore_within(bytes, SMALL)
+    }
+}
 
 /// Applies commands with ascending indexes and the time `now_ms`.
 struct Harness {
@@ -23,7 +40,7 @@ struct Harness {
 impl Harness {
     fn new() -> Self {
         Self {
-            service: Service::new(),
+            service: Service::small(),
             index: 0,
             now_ms: 0,
         }

@@ -203,7 +203,7 @@ fn keys_that_expire_together_are_removed_in_small_steps() {
         let mut copy = log.service.clone();
         assert_eq!(
             copy.snapshot(),
-            Service::restore(&copy.snapshot()).unwrap().snapshot()
+            Service::restore_small(&copy.snapshot()).unwrap().snapshot()
         );
         let command = Command {
             stamp: copy.now(),

@@ -4,9 +4,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_clocks::Instant;
 
-use super::super::{
-    Answer, Command, Condition, Guard, Limits, MAX_GONE_FENCES, Operation, Outcome, Service,
-};
+use super::super::{Answer, Command, Condition, Guard, Limits, Operation, Outcome, Service};
 
 fn name() -> impl Strategy<Value = String> {
     prop_oneof![4 => "[abc]", 1 => "[a-zé/]{1,12}"]
@@ -201,15 +199,15 @@ proptest! {
         let cut = at.index(commands.len() + 1);
         let (before, after) = commands.split_at(cut);
         let next = cut as u64 + 1;
-        let mut one = Service::new();
+        let mut one = Service::small();
         replay(&mut one, 1, before);
         let snapshot = one.snapshot();
-        let mut other = Service::restore(&snapshot).unwrap();
+        let mut other = Service::restore_small(&snapshot).unwrap();
         prop_assert_eq!(&other, &one);
         prop_assert_eq!(other.snapshot(), snapshot);
         prop_assert_eq!(replay(&mut one, next, after), replay(&mut other, next, after));
         prop_assert_eq!(one.snapshot(), other.snapshot());
-        let restored = Service::restore(&other.snapshot()).unwrap();
+        let restored = Service::restore_small(&other.snapshot()).unwrap();
         prop_assert_eq!(restored.digest(), one.digest());
     }
 
@@ -220,7 +218,7 @@ proptest! {
         prefix in "[abc]?",
         after in "[abc]?",
     ) {
-        let mut service = Service::new();
+        let mut service = Service::small();
         replay(&mut service, 1, &commands);
         let is_listed = |name: &&str| name.starts_with(&prefix) && *name > &after[..];
         let keys: Vec<_> = service.values.keys().map(|key| &key[..]).filter(is_listed).collect();
@@ -235,7 +233,7 @@ proptest! {
     /// A command with a key runs once, however often it is sent.
     #[test]
     fn a_keyed_increment_counts_once(keys in prop::collection::vec(0..8_u8, 1..40)) {
-        let mut service = Service::new();
+        let mut service = Service::small();
         for (index, key) in (1..).zip(&keys) {
             let command = Command {
                 stamp: Instant::from_millis(index),
@@ -257,14 +255,14 @@ proptest! {
         at in any::<prop::sample::Index>(),
     ) {
         let restored_at = at.index(steps.len() + 1);
-        let mut one = Service::new();
-        let mut other = Service::new();
+        let mut one = Service::small();
+        let mut other = Service::small();
         let mut grants = Vec::new();
         let mut seen = std::collections::BTreeMap::new();
         let mut floor = 0;
         for (number, (operation, grant)) in steps.into_iter().enumerate() {
             if number == restored_at {
-                other = Service::restore(&one.snapshot()).unwrap();
+                other = Service::restore_small(&one.snapshot()).unwrap();
                 prop_assert_eq!(&other, &one);
             }
             let index = number as u64 + 1;
@@ -296,10 +294,10 @@ proptest! {
             }
         }
         prop_assert_eq!(one.snapshot(), other.snapshot());
-        let restored = Service::restore(&other.snapshot()).unwrap();
+        let restored = Service::restore_small(&other.snapshot()).unwrap();
         prop_assert_eq!(restored.digest(), one.digest());
         let gone = one.fences.iter().filter(|(name, _)| !one.fences.is_pinned(name));
-        prop_assert!(gone.count() <= MAX_GONE_FENCES);
+        prop_assert!(gone.count() <= one.bounds.gone_fences as usize);
     }
 
     /// The tokens of successful writes to a key never decrease.
@@ -307,7 +305,7 @@ proptest! {
     fn accepted_tokens_of_a_key_never_decrease(
         commands in prop::collection::vec(command(), 0..80),
     ) {
-        let mut service = Service::new();
+        let mut service = Service::small();
         let mut newest = std::collections::BTreeMap::new();
         for (index, command) in (1..).zip(commands) {
             let command = Command { idempotency_key: None, ..command };
@@ -347,7 +345,7 @@ proptest! {
         if let Ok(outcome) = Outcome::decode(&bytes) {
             prop_assert_eq!(outcome.encode(), bytes.clone());
         }
-        if let Ok(service) = Service::restore(&bytes) {
+        if let Ok(service) = Service::restore_small(&bytes) {
             prop_assert_eq!(service.snapshot(), bytes);
         }
     }
@@ -359,15 +357,15 @@ proptest! {
         at in any::<prop::sample::Index>(),
         flip in 1..=255_u8,
     ) {
-        let mut service = Service::new();
+        let mut service = Service::small();
         replay(&mut service, 1, &commands);
         let snapshot = service.snapshot();
         let at = at.index(snapshot.len());
-        prop_assert!(Service::restore(&snapshot.slice(..at)).is_err());
+        prop_assert!(Service::restore_small(&snapshot.slice(..at)).is_err());
         let mut damaged = snapshot.to_vec();
         damaged[at] ^= flip;
         let damaged = Bytes::from(damaged);
-        if let Ok(other) = Service::restore(&damaged) {
+        if let Ok(other) = Service::restore_small(&damaged) {
             prop_assert_eq!(other.snapshot(), damaged);
         }
     }

@@ -29,7 +29,7 @@ impl Harness {
             }
         };
         let answer = self.apply(key, operation);
-        let restored = Service::restore(&self.service.snapshot()).unwrap();
+        let restored = Service::restore_small(&self.service.snapshot()).unwrap();
         assert_eq!(restored, self.service);
         assert_eq!(restored.digest(), self.service.digest());
         let (Answer::Ran(outcome) | Answer::Replayed(outcome)) = answer else {
@@ -116,7 +116,7 @@ fn the_digest_covers_the_rules_and_the_order_of_the_waiters() {
     assert_ne!(digest(["bob", "eve"]), digest(["eve", "bob"]));
     assert_ne!(
         Harness::fair(Limits::default()).service.digest(),
-        Service::new().digest()
+        Service::small().digest()
     );
     // Nodes of different versions compare their digests.
     assert_eq!(digest(["bob", "eve"]), 3_684_084_840_576_909_457);

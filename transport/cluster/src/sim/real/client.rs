@@ -209,7 +209,7 @@ impl Client {
         }
         let request = request.body(Body::from(call.body.clone()));
         let request = request.expect("the calls of the simulation are valid");
-        let Some(door) = self.cluster.door(node) else {
+        let Some(listener) = self.cluster.listener(node) else {
             return Ended::Failed;
         };
         let patience = if computer.is_calm() {
@@ -226,7 +226,7 @@ impl Client {
                 call.method, call.path, call.headers, call.body
             )
         });
-        let mut reply = door.send(request);
+        let mut reply = listener.send(request);
         let answer = match computer.timeout(patience, &mut reply).await {
             Some(Ok(answer)) => answer,
             Some(Err(_)) => return Ended::Unknown,

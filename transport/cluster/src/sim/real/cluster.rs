@@ -41,13 +41,13 @@ pub(super) struct Cluster {
     pub(super) pause: Duration,
     /// Whether leases and the bounds of staleness must hold.
     pub(super) has_steady_clocks: bool,
-    doors: Lock<BTreeMap<NodeId, Door>>,
+    listeners: Lock<BTreeMap<NodeId, Listener>>,
     book: Lock<Book>,
 }
 
 /// A node that accepts requests.
 #[derive(Clone)]
-pub(super) struct Door {
+pub(super) struct Listener {
     pub(super) computer: Computer,
     pub(super) node: Node<Replica>,
     pub(super) router: Router,
@@ -94,7 +94,7 @@ impl Cluster {
             snapshot_every: pick(&mut random, &[4, 10, 20]),
             pause: Duration::from_millis(pick(&mut random, &[200, 400, 800])),
             has_steady_clocks: !unsteady.iter().any(|fault| plan.faults.has(*fault)),
-            doors: Lock::default(),
+            listeners: Lock::default(),
             book: Lock::new(Book::new(plan.nodes)),
         }
     }
@@ -141,25 +141,25 @@ impl Cluster {
         lock(&self.book)
     }
 
-    pub(super) fn listen(&self, door: Door) -> Listening<'_> {
-        let id = door.computer.id();
-        lock(&self.doors).insert(id, door);
+    pub(super) fn listen(&self, listener: Listener) -> Listening<'_> {
+        let id = listener.computer.id();
+        lock(&self.listeners).insert(id, listener);
         Listening(self, id)
     }
 
     /// `None` if the node does not accept requests.
-    pub(super) fn door(&self, id: NodeId) -> Option<Door> {
-        lock(&self.doors).get(&id).cloned()
+    pub(super) fn listener(&self, id: NodeId) -> Option<Listener> {
+        lock(&self.listeners).get(&id).cloned()
     }
 }
 
 impl Drop for Listening<'_> {
     fn drop(&mut self) {
-        lock(&self.0.doors).remove(&self.1);
+        lock(&self.0.listeners).remove(&self.1);
     }
 }
 
-impl Door {
+impl Listener {
     /// Runs a request as a task of the node. Like a closed connection, dropping the result or the
     /// stream drops the request.
     pub(super) fn send(self, request: Request) -> oneshot::Receiver<Answer> {

@@ -13,7 +13,7 @@ use quorate_raft_sim::real::{Computer, Network, Program};
 use tokio::sync::mpsc;
 
 use super::client::{Call, Client, Ended};
-use super::cluster::{Cluster, Door, Order};
+use super::cluster::{Cluster, Listener, Order};
 use crate::api::AddMember;
 use crate::serve::{AnyTransport, Links, Member, Replica, ServeError};
 
@@ -49,7 +49,10 @@ impl Program for Nodes {
     }
 
     fn show(&self, id: NodeId) -> String {
-        let status = self.0.door(id).map(|door| door.node.status().raft);
+        let status = self
+            .0
+            .listener(id)
+            .map(|listener| listener.node.status().raft);
         status.map_or_else(String::new, |raft| format!("{:?} {}", raft.role, raft.term))
     }
 }
@@ -76,7 +79,7 @@ async fn serve(
     cluster.book().started.insert(id);
     let (orders, ordered) = mpsc::unbounded_channel();
     let (running, mut requests) = mpsc::channel(1);
-    let listening = cluster.listen(Door {
+    let listening = cluster.listen(Listener {
         computer: computer.clone(),
         node: member.node().clone(),
         router: member.router(),

@@ -59,12 +59,12 @@ pub(super) async fn run(mut client: Client) {
 }
 
 fn order(client: &Client, id: NodeId, order: Order) {
-    if let Some(door) = client.cluster.door(id) {
+    if let Some(listener) = client.cluster.listener(id) {
         client
             .computer
             .note(|| format!("the operator orders {id}: {order:?}"));
         // It fails if the node is stopping.
-        let _ = door.orders.send(order);
+        let _ = listener.orders.send(order);
     }
 }
 
