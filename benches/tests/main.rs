@@ -6,6 +6,7 @@
 )]
 
 mod allocations;
+mod architecture;
 mod arrows;
 mod packages;
 mod readme;

@@ -8,9 +8,14 @@ use std::path::Path;
 fn the_code_in_the_readme_is_in_the_example() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let readme = fs::read_to_string(root.join("README.md")).unwrap();
-    let example = fs::read_to_string(root.join("raft-core/member/examples/bank.rs")).unwrap();
+    let tested = [
+        "idempotency/tokio/README.md",
+        "raft-core/member/examples/bank.rs",
+    ];
     let mut blocks = 0;
     for block in readme.split("```rust\n").skip(1) {
+        let source = tested[blocks];
+        let example = fs::read_to_string(root.join(source)).unwrap();
         let block = block.split("```").next().unwrap();
         // The indentation may differ.
         let lines = |text: &str| -> Vec<String> {
@@ -19,11 +24,11 @@ fn the_code_in_the_readme_is_in_the_example() {
         let (wanted, found) = (lines(block), lines(&example));
         assert!(
             found.windows(wanted.len()).any(|window| window == wanted),
-            "raft-core/member/examples/bank.rs does not contain this code of README.md:\n{block}"
+            "{source} does not contain this code of README.md:\n{block}"
         );
         blocks += 1;
     }
-    assert!(blocks > 0, "the README shows no code");
+    assert_eq!(blocks, tested.len());
 }
 
 #[test]
