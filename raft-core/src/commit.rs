@@ -14,14 +14,22 @@ impl Raft {
     /// (§5.4.2).
     #[inline(always)]
     pub(crate) fn advance_commit(&mut self) {
+        // Invariant: a committed entry is on the disks of a quorum, so every later leader has it
+        // (§5.4.1). The leader sends entries while its own disk still writes them (thesis §10.2.1).
+        // So it counts its durable index, not the end of its log.
         let own = self.gate.durable_index();
         let Some(index) = self.reached_by_quorum(own, |peer| peer.matched) else {
             return;
         };
+        // Zones are not part of Raft. They can only delay a commit.
         let index = self.held_in_two_zones(index);
+        // A quorum is not enough for an entry of an earlier term: a candidate whose last entry has
+        // a higher term could still win and replace it (§5.4.2, figure 8). All entries from
+        // `term_start` on are of this term.
         if index > self.commit && index >= self.term_start {
             let is_first_of_term = self.commit < self.term_start;
             self.commit_to(index);
+            // `commit_to` makes a leader step down if it commits its own removal.
             if is_first_of_term && self.role == Role::Leader {
                 // Reads have waited until the leader knows what is committed. Also, an earlier
                 // leader may have left a joint membership behind.

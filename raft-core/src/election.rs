@@ -258,9 +258,13 @@ impl Raft {
 impl Raft {
     #[inline(never)]
     pub(crate) fn handle_pre_vote(&mut self, from: NodeId, request: VoteRequest) {
+        // A pre-vote asks "would you vote for me in this term?", and changes no term, vote or timer
+        // here. So a node that cannot win never raises the term and never deposes a leader (thesis
+        // §9.6). A grant promises nothing, and several nodes can get one.
         let granted = request.term > self.hard_state.term
             && self.is_up_to_date(request.last)
             && !self.is_bound_to_a_leader();
+        // A refusal has this node's term, so that a pre-candidate with an old term catches up.
         let term = if granted {
             request.term
         } else {
@@ -276,14 +280,20 @@ impl Raft {
 
     #[inline(never)]
     pub(crate) fn handle_vote(&mut self, from: NodeId, request: VoteRequest) {
-        // A candidate must not depose a leader that this node still hears, so its term is ignored.
-        // The exception is the successor in a leadership transfer: the leader has ended its lease
-        // before.
+        // Invariant: a node votes for at most one candidate in a term, also across restarts. Any
+        // two quorums share a voter, so a term has at most one leader (§5.2).
+        //
+        // Decide first whether a leader binds this node. If so, even the candidate's term is
+        // ignored, because adopting it would depose that leader (thesis §4.2.3). The exception is
+        // the successor in a leadership transfer: the leader has ended its lease before.
         let may_transfer = self.role != Role::Leader || self.transferring() == Some(from);
         let is_bound = self.is_bound_to_a_leader() && !(request.is_transfer && may_transfer);
+        // Adopt a higher term before the checks below: that clears the vote of the old term.
         if request.term > self.hard_state.term && !is_bound {
             self.become_follower(request.term, None, Cause::HigherTerm { from });
         }
+        // The rules of figure 2, RequestVote. A repeated request of the same candidate is granted
+        // again, because the first answer may be lost.
         let granted = request.term == self.hard_state.term
             && request.term > Term::ZERO
             && matches!(self.role, Role::Follower | Role::PreCandidate)
@@ -296,6 +306,8 @@ impl Raft {
                 self.role = Role::Follower;
                 self.change_standing(Cause::Voted { whom: from });
             }
+            // The reply waits for this write. Otherwise a restart could forget a vote that the
+            // candidate has counted.
             if self.hard_state.vote.is_none() {
                 self.set_hard_state(HardState {
                     vote: Some(from),

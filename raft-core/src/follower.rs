@@ -11,6 +11,7 @@ use crate::{
 
 impl Raft {
     pub(crate) fn handle_append(&mut self, from: NodeId, append: Append) {
+        // Check the shape and the term first, so that a bad message changes nothing.
         if !is_well_formed(&append) {
             self.counters.0.dropped_messages += 1;
             return;
@@ -22,9 +23,10 @@ impl Raft {
         if !self.follow(from, append.term) {
             return;
         }
+        // `follow` has reset the election timer, so a slow disk starts no election.
         let is_overloaded = self.gate.waiting_bytes() > self.config.max_uncommitted_bytes;
         if self.restoring.is_some() || is_overloaded {
-            // The leader sends it again.
+            // The leader sends the entries again when it notices that they have no answer.
             self.counters.0.dropped_messages += 1;
             return;
         }
@@ -44,6 +46,8 @@ impl Raft {
             entries,
             ..
         } = append;
+        // Invariant: if two logs have the same term at an index, they are equal up to that index
+        // (§5.3, log matching). This function never removes a committed entry.
         let end = entries
             .last_position()
             .map_or(previous.index, |last| last.index);
@@ -51,6 +55,8 @@ impl Raft {
             // The leader's log contains every committed entry (§5.4, leader completeness).
             return AppendOutcome::Matched { index: self.commit };
         }
+        // The consistency check (figure 2, AppendEntries, rule 2). A committed `previous` needs
+        // none, and may be compacted. The hint lets the leader skip a whole term.
         if previous.index > self.commit && !self.log.holds(previous) {
             let hint = self.log.last_at_most(previous.index.prev(), previous.term);
             return AppendOutcome::Rejected {
@@ -59,9 +65,12 @@ impl Raft {
             };
         }
         entries.give_batches(|batch| self.take_batch(batch));
+        // A membership counts as soon as it is in the log (thesis §4.1). Handle it before
+        // `commit_to`, which may complete the change.
         self.notice_members();
         let matched = end.min(self.log.last().index);
         // Commit only entries that this append has verified (figure 2, AppendEntries, rule 5).
+        // Later entries of this log may come from a deposed leader.
         self.commit_to(commit.min(matched));
         AppendOutcome::Matched { index: matched }
     }
@@ -101,7 +110,13 @@ impl Raft {
         };
         let index = new.first().index;
         if index <= self.log.last().index {
-            // Only a real conflict removes entries. A late, short append must not (§5.3).
+            // The log has an entry of another term at `index`, so it loses all entries from there
+            // on (figure 2, AppendEntries, rule 3). Only such a conflict removes entries: a late,
+            // short append must not remove entries that this node has acknowledged since.
+            //
+            // The gate must forget that the removed entries are durable before it gets the new
+            // ones. The removal has no write of its own: writing the new entries replaces the old
+            // ones.
             self.log.truncate(index);
             self.gate.replace_from(index);
         }
@@ -179,6 +194,8 @@ impl Raft {
     /// Answers an append. An acknowledgement waits until the entries are durable.
     pub(crate) fn reply_to_append(&mut self, to: NodeId, outcome: AppendOutcome) {
         let term = self.hard_state.term;
+        // The leader counts an acknowledgement as a copy on a disk (figure 2, persistent state).
+        // Every other answer only depends on the term.
         if let AppendOutcome::Matched { index } = outcome
             && index > self.gate.durable_index()
         {

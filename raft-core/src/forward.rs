@@ -24,7 +24,7 @@ pub(crate) struct Forwarded {
     wanted: bool,
     /// Each read with its request and its deadline.
     waiting: VecDeque<(ReadTicket, u64, Instant)>,
-    /// `None` until the first one. Most members of many groups never have any.
+    /// `None` until the first forwarded proposal. Most groups of a `MultiRaft` never have one.
     pub(crate) proposals: Option<Box<Requests>>,
 }
 
@@ -34,7 +34,7 @@ crate::saved::saved!(struct Forwarded {
 
 impl Forwarded {
     pub(crate) fn new(seed: u64) -> Self {
-        // Half of the numbers remain to count up.
+        // Clear the top bit, so that counting up cannot overflow.
         Self::resume(SplitMix64::new(!seed).next_u64() >> 1)
     }
 

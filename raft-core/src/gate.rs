@@ -1,4 +1,13 @@
 //! The order between writes and messages: a message leaves only when the data behind it is durable.
+//!
+//! Raft requires a member to save its term, its vote and its entries before it answers (figure 2,
+//! persistent state). The core never waits for the disk, so the answers wait here:
+//!
+//! | message | waits for |
+//! |---|---|
+//! | a request for a vote, a vote, and most other answers | the write of the term and the vote |
+//! | an acknowledgement of entries that are not durable | all writes so far |
+//! | a leader's append or heartbeat | nothing: its term was durable before its election |
 
 #[cfg(test)]
 mod renumber;
@@ -191,6 +200,8 @@ impl Gate {
 
     /// Writes a snapshot that replaces the log. Call it while `log` still has its old entries.
     pub(crate) fn write_snapshot(&mut self, snapshot: Snapshot, log: &Log) -> Receipt {
+        // An open write takes its entries from the log when it is closed. Close it now, before the
+        // snapshot replaces them.
         let write = self.close(log);
         self.sealed.extend(write);
         self.replace_from(Index::ZERO.next());
@@ -203,6 +214,8 @@ impl Gate {
     /// Handles the removal of entries from the log: earlier writes no longer make an entry at
     /// `index` or later durable.
     pub(crate) fn replace_from(&mut self, index: Index) {
+        // Without this, the late confirmation of the old entry at an index would count for the new
+        // entry there, which is not on the disk yet (etcd-raft's "append ABA race").
         let kept = index.prev();
         self.durable_index = self.durable_index.min(kept);
         for write in self.in_flight.iter_mut() {
@@ -295,6 +308,9 @@ impl Gate {
     /// Handles the driver's confirmation that all writes up to `receipt` are durable. Writes that
     /// it has not polled do not count.
     pub(crate) fn written(&mut self, receipt: Receipt) {
+        // Invariant: the disk has the entries of the current log up to `durable_index`. Writes
+        // become durable in their order, and `replace_from` has cut `through` where entries were
+        // replaced. Raising `durable` is all it takes to release the waiting messages.
         let receipt = receipt.min(self.polled);
         if receipt <= self.durable {
             return;
@@ -310,7 +326,7 @@ impl Gate {
     }
 }
 
-// Messages. Beyond `max_messages`, the oldest are dropped.
+// Messages. Beyond `max_messages`, the oldest are dropped. To Raft, that is a loss in the network.
 impl Gate {
     /// Sends a message that depends on no write.
     pub(crate) fn send(&mut self, transmit: Transmit<Message>) {
@@ -328,6 +344,7 @@ impl Gate {
             self.send(transmit);
             return;
         }
+        // Keep the queue sorted by write, so that a poll only has to look at its front.
         if self.gated.back().is_none_or(|(gate, _)| *gate <= after) {
             self.gated.push_back((after, transmit));
         } else {
@@ -346,6 +363,8 @@ impl Gate {
     /// The entries of one write share one acknowledgement.
     #[inline]
     pub(crate) fn acknowledge(&mut self, to: NodeId, term: Term, index: Index) {
+        // Wait for the newest write, not only for that of the entries: the term in the
+        // acknowledgement must be durable too.
         let after = self.everything();
         match self.acks.back_mut() {
             Some(ack) if (ack.after, ack.to, ack.term) == (after, to, term) => {
@@ -377,6 +396,9 @@ impl Gate {
 
     #[inline(always)]
     pub(crate) fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
+        // A message leaves only if its write is durable. The three queues may overtake each other,
+        // because Raft tolerates messages in any order.
+        //
         // Look before taking: messages are large, and each move costs time.
         if !self.ready.is_empty() {
             return self.ready.pop_front();

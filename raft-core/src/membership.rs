@@ -67,9 +67,9 @@ struct Inner {
     learners: Vec<NodeId>,
     /// Sorted.
     witnesses: Vec<NodeId>,
-    /// All of them, sorted.
+    /// All voters and learners, sorted.
     members: Vec<NodeId>,
-    /// Memberships with other records are equal: quorums do not depend on them.
+    /// `==` ignores the records, because quorums do not depend on them.
     records: Uncompared<Records>,
 }
 
@@ -211,8 +211,7 @@ impl Membership {
         &self.inner.voters
     }
 
-    /// Returns true only if no single member can be a quorum. It may return false in some of these
-    /// cases, too.
+    /// True if every quorum certainly has at least two members. False means that this is unknown.
     pub(crate) fn needs_two(&self) -> bool {
         self.inner.voters.needs_two()
     }

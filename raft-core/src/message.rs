@@ -297,14 +297,15 @@ pub struct Introduction {
     /// The disk that the sender knows under the receiver's id.
     pub your_disk: Option<DiskId>,
     pub decision: Admission,
-    /// The committed entry whose membership says so; zero if the sender only heard it.
+    /// Index of the membership behind `decision` and `your_disk`; zero if the sender only learned
+    /// the disk from an introduction.
     pub decided_at: Index,
 }
 
 /// An [`Introduction`] with the id of the sender's cluster.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Greeting {
-    /// All that a node of version 2 gets.
+    /// A node that runs version 2 of the protocol receives only this part.
     pub introduction: Introduction,
     pub(crate) credentials: Credentials,
 }

@@ -137,7 +137,7 @@ pub(crate) struct Proposals {
     cost: usize,
     /// For each term in which this node was the leader, the entry before its first proposal.
     own: VecDeque<Position>,
-    /// `None` until the first one. Most members of many groups never have any.
+    /// `None` until the first relayed proposal. Most groups of a `MultiRaft` never have one.
     pub(crate) relayed: Option<Box<Relayed>>,
 }
 

@@ -305,7 +305,7 @@ impl Raft {
         self.expire_forwarded();
         // First, because a member that is admitted here may be due to stand for election.
         if self.admission.may_be_due(self.now) {
-            // A change of the members may leave somebody to ask.
+            // Record first: a new membership can add nodes that must be asked.
             self.record_news();
             self.ask_peers();
             self.continue_recovery();

@@ -52,11 +52,14 @@ impl Raft {
             });
         }
         let until = self.lease_until();
+        // The voters do not wait for the lease if they elect the successor of a transfer. So there
+        // are no permits during a transfer, or after a successor was told to stand.
         let gives_leases = !self.reads.leases_ended && self.transfer.is_none();
         let is_valid = gives_leases && self.now.max(now) < until;
         // Until an entry of its own term is committed, the leader does not know what is committed
         // (§8).
         if is_valid && self.commit >= self.term_start {
+            // A transfer waits until this time, because the caller may still be reading.
             self.permits_until = self.permits_until.max(until);
             Ok(LeasePermit {
                 index: self.commit,
@@ -162,10 +165,15 @@ impl Raft {
 
     /// Confirms the reads whose round a majority has answered.
     pub(crate) fn advance_reads(&mut self) {
+        // Invariant: a read sees every entry that was committed before the read began. If a quorum
+        // answers a round that was sent after the read, no newer leader existed when the read
+        // began. So this leader's commit index covers all those entries (thesis §6.4).
         let own = self.reads.round;
         let Some(confirmed) = self.reached_by_quorum(own, |peer| peer.round) else {
             return;
         };
+        // A lease counts from when the round was sent, not from the answers. Each follower's
+        // promise not to vote began after that moment (thesis §6.4.1).
         while let Some(&(round, at)) = self.reads.sent.front()
             && round <= confirmed
         {
@@ -175,12 +183,17 @@ impl Raft {
         for peer in &mut self.peers {
             peer.marks.prove(confirmed);
         }
+        // A new leader's commit index can be behind that of the previous leader until it commits an
+        // entry of its own term (§8). The reads stay queued, and `advance_commit` calls this
+        // function again.
         if self.commit < self.term_start {
             return;
         }
         if self.admission.is_some() && !self.admission.is_surely_settled() {
             self.send_verdicts(confirmed);
         }
+        // The commit index at the start of the read would be enough. The current one is at least as
+        // high, and need not be stored for each read.
         let index = self.commit;
         while let Some(&(reader, round)) = self.reads.waiting.front()
             && round <= confirmed
@@ -339,6 +352,7 @@ impl Reads {
 
     /// Registers a read, which the next round will confirm.
     fn wait(&mut self, reader: Reader) {
+        // Not the current round: its heartbeats were sent before this read began.
         let round = self.round + 1;
         self.count += 1;
         self.wanted = true;

@@ -72,8 +72,12 @@ impl Raft {
     ) -> Result<Position, ChangeError> {
         self.advance(now);
         self.may_change()?;
+        // Invariant: if two memberships can be in use at the same time, their quorums overlap
+        // (thesis §4.1). `may_change` has checked that the previous change is committed, so only
+        // the current membership and the new one can be in use.
         let (base, newest) = (change.base(), self.membership_index());
-        // An entry that only records an address is in nobody's way.
+        // Refuse a change that was built from outdated members. A later entry that only records
+        // disks or addresses does not count as a change.
         if base != newest && self.membership_at(base) != Some(self.membership()) {
             return Err(ChangeError::Stale { base, newest });
         }
@@ -84,6 +88,8 @@ impl Raft {
         self.check_target(&target, change)?;
         let current = self.membership();
         let in_one_step = current.voters().is_one_step_from(target.voters());
+        // Majorities overlap if the voters differ by one. Any other change goes through a joint
+        // membership, which needs a quorum of both the old and the new voters (§6).
         let membership = match change.transition() {
             Transition::Shortest if in_one_step => target,
             Transition::Shortest | Transition::Joint => current.joint_with(&target, true),
@@ -107,6 +113,8 @@ impl Raft {
         if !self.membership().is_joint() {
             return Err(ChangeError::NotJoint);
         }
+        // `may_change` has checked that the joint entry is committed. From then on the old voters
+        // cannot decide alone, so the new ones may (§6).
         let left = self.membership().left();
         Ok(self.append_membership(&left, &BTreeMap::new()))
     }
@@ -141,7 +149,8 @@ impl Raft {
         if !membership.can_lead(id) {
             return Err(ChangeError::CanNotLead { id });
         }
-        // Also while it cannot tell whether the membership means an earlier member with its id.
+        // The witness in the log may be an earlier member with this id. Refuse anyway, because this
+        // member cannot tell yet.
         if self.log.members().has_witness(self.config.id) {
             // The other members would copy its log, which contains no commands.
             return Err(ChangeError::WitnessForGood { id });
@@ -177,8 +186,9 @@ impl Raft {
         if let Some(to) = self.transferring() {
             return Err(ChangeError::Transferring { to });
         }
-        // Until then, the change of an earlier leader may be lost or not. Two changes that do not
-        // know of each other can have quorums that do not overlap (Ongaro, raft-dev, July 2015).
+        // A new leader must first commit an entry of its term. Until then, another log may have an
+        // uncommitted change of an earlier leader, which can still win. The quorums of the two
+        // changes need not overlap (Ongaro, raft-dev, July 2015).
         if self.commit < self.term_start {
             return Err(ChangeError::NotReady);
         }
@@ -229,6 +239,8 @@ impl Raft {
             let matched = peer.map_or(Index::ZERO, |peer| peer.matched);
             let lag = last.0.saturating_sub(matched.0);
             let is_behind = matched == Index::ZERO || lag > self.config.max_promotion_lag;
+            // A voter that is far behind would delay commits until it has caught up (thesis
+            // §4.2.1).
             if is_new && change.needs_caught_up_voters() && is_behind {
                 return Err(ChangeError::NotCaughtUp { id, matched, last });
             }
@@ -312,6 +324,8 @@ impl Raft {
             return;
         }
         let membership = self.membership().clone();
+        // The newest membership is committed. Send the commit index to the removed members before
+        // their progress is dropped: they get no more appends or heartbeats.
         let gone = |peer: &Progress| !membership.contains(peer.id);
         for at in 0..self.peers.len() {
             if self.peers.get(at).is_some_and(gone) {
@@ -320,11 +334,16 @@ impl Raft {
         }
         self.peers.retain(|peer| !gone(peer));
         if membership.is_joint() {
+            // Only a committed joint membership may be left (§6). Otherwise the old and the new
+            // voters could each elect a leader. If this leader fails first, the next one gets here
+            // through `advance_commit`.
             if membership.leaves_alone() && self.log.has_room() {
                 let left = self.with_records(&membership.left(), &BTreeMap::new());
                 self.append_own(Payload::Membership(left));
             }
         } else if !membership.is_voter(self.config.id) {
+            // A leader that removed itself had to lead until now, to commit the change (thesis
+            // §4.2.2).
             self.retire();
         }
     }

@@ -76,7 +76,8 @@ impl Requests {
 }
 
 impl ProposeTicket {
-    /// Tickets count up from a random number. Their upper half identifies the start of the member.
+    /// Tickets count up from a random number. Their upper half identifies the incarnation of the
+    /// member.
     const fn session(self) -> u64 {
         self.0 >> 32
     }
@@ -237,8 +238,8 @@ impl Raft {
             requests.cost -= cost;
             self.events.push_back(Event::ProposalUnanswered { ticket });
         }
-        // The leader does not answer, and those that wait for a place have no deadline of their
-        // own.
+        // The leader does not answer. Refuse the unsent proposals too, because they have no
+        // deadline of their own.
         if was_full && requests.sent.len() < MAX_SENT {
             self.refuse_unsent_proposals();
         }

@@ -182,6 +182,9 @@ impl Raft {
 // Answers of followers.
 impl Raft {
     pub(crate) fn handle_append_reply(&mut self, from: NodeId, reply: AppendReply) {
+        // Invariant: the follower's disk holds this leader's entries up to `peer.matched`. Only an
+        // answer in this term proves that, because the leader's log may have been different in an
+        // earlier one. `answering_peer` drops the others.
         let (start, last) = (self.log.start().index, self.log.last().index);
         let Some(at) = self.answering_peer(from, reply.term) else {
             return;
@@ -190,6 +193,8 @@ impl Raft {
             return;
         };
         match reply.outcome {
+            // Answers can be late, repeated or out of order, so an acknowledgement never lowers
+            // `matched` (figure 2, matchIndex).
             AppendOutcome::Matched { index } if index <= last => {
                 if peer.match_through(index, start) {
                     // Acknowledging a committed entry cannot advance the commit index.
@@ -200,6 +205,7 @@ impl Raft {
                 }
             }
             AppendOutcome::Lost { held, last } => self.peer_has_lost(at, held, last),
+            // No correct follower acknowledges an entry that this leader does not have.
             AppendOutcome::Matched { .. } => self.counters.0.dropped_messages += 1,
             AppendOutcome::Rejected { previous, hint } => self.handle_rejection(at, previous, hint),
         }
@@ -211,6 +217,9 @@ impl Raft {
         let Some(peer) = self.peers.get_mut(at) else {
             return;
         };
+        // Many appends are in flight (thesis §10.2.2), so one lost append causes many rejections.
+        // Only a rejection of the current probe, or of an append that is still unacknowledged, may
+        // move `next` back. The others would restart the search.
         let is_stale = match &peer.mode {
             Mode::Probe { .. } => previous != peer.next.prev(),
             // Either the answer is late, or the follower has lost acknowledged entries. A probe

@@ -443,7 +443,7 @@ impl Saved for QuorumSet {
     }
 }
 
-/// Every error becomes the same one: the change is refused for any.
+/// Does not save which error it was: the change is refused for any of them.
 impl Saved for Result<QuorumSet, MembershipError> {
     fn save(&self, out: &mut impl Target) {
         self.as_ref().ok().cloned().save(out);

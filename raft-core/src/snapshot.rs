@@ -23,6 +23,11 @@ impl Raft {
     /// A follower that still needs a removed entry gets a snapshot: see
     /// [`passed_by`](Self::passed_by).
     pub fn compact(&mut self, through: Index) {
+        // Invariant: the snapshot and the log together contain every committed entry (§7). The
+        // driver guarantees the snapshot. The core guarantees that the application has received
+        // each entry that is removed.
+        //
+        // Check all followers again: one of them may need a snapshot now.
         self.next_peer.0 = 0;
         self.log.compact(through.min(self.applied));
     }
@@ -211,6 +216,7 @@ impl Raft {
         if self.role != Role::Follower {
             return Err(InstallError::NotFollower);
         }
+        // The log must not have a term above the saved one, or `Raft::new` would refuse it.
         if found > newest {
             return Err(InstallError::UnknownTerm { newest, found });
         }
@@ -243,6 +249,8 @@ impl Raft {
             offset,
             data,
         } = chunk;
+        // The steps of figure 13, InstallSnapshot. Check the sizes before `follow`, so that a
+        // malformed chunk changes nothing.
         let limit = self.config.max_snapshot_bytes;
         let total = usize::try_from(total).ok().filter(|&total| total <= limit);
         let end = usize::try_from(offset)
@@ -266,6 +274,8 @@ impl Raft {
         if self.contradicts(from, position) {
             return;
         }
+        // Never install a snapshot that the log covers. That would drop later entries which this
+        // node has acknowledged, or move the application back.
         if self.is_covered(position) {
             self.incoming = None;
             self.reply_to_append(from, AppendOutcome::Matched { index: self.commit });
@@ -276,6 +286,7 @@ impl Raft {
                 && incoming.total == total
                 && incoming.membership == membership
         };
+        // Only one snapshot is collected. A late chunk of an older one must not end it.
         let mut incoming = match self.incoming.take() {
             Some(incoming) if is_same(&incoming) => incoming,
             Some(incoming) if incoming.position.index > position.index => {
@@ -290,6 +301,7 @@ impl Raft {
                 data: Vec::new(),
             },
         };
+        // A repeated or early chunk adds nothing. The reply names the offset that is needed.
         if offset == incoming.data.len() as u64 {
             incoming.data.extend_from_slice(&data);
         }
@@ -299,6 +311,7 @@ impl Raft {
                 membership: incoming.membership,
                 data: Bytes::from(incoming.data),
             });
+            // Like any acknowledgement, this one waits until the snapshot is durable.
             let index = position.index;
             self.reply_to_append(from, AppendOutcome::Matched { index });
             return;
@@ -327,11 +340,17 @@ impl Raft {
     fn install(&mut self, snapshot: Snapshot) {
         let position = snapshot.position;
         self.counters.0.snapshots_installed += 1;
+        // The log lacks the snapshot's last entry, so none of its entries can stay (figure 13, rule
+        // 7). These two steps still read the old log.
         self.skip_unapplied();
         let receipt = self.gate.write_snapshot(snapshot.clone(), &self.log);
+        // The members come with the snapshot, because the entries that named them are gone (§7).
         self.log.reset(position, snapshot.membership.clone());
         self.commit_to(position.index);
         self.notice_members();
+        // The application gets the snapshot only when it is durable. Otherwise, after a crash, its
+        // state could be ahead of the log. Until then, this node accepts no entries, applies none,
+        // and does not stand for election.
         self.restoring = Some((receipt, snapshot));
     }
 

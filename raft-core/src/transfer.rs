@@ -78,7 +78,7 @@ impl Raft {
             |peer: &&Progress| self.membership().can_lead(peer.id) && self.is_active(peer);
         // `max_by_key` returns the last maximum. Reversed, that is the member with the lowest id.
         let voters = self.peers.iter().filter(can_lead).rev();
-        // A member that is sent a stream of entries was not lost lately.
+        // Prefer a member in `Replicate`: it has not been unreachable lately.
         let soonest =
             voters.max_by_key(|peer| (matches!(peer.mode, Mode::Replicate { .. }), peer.matched));
         soonest.map(|peer| peer.id)

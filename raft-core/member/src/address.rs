@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-/// A membership records no longer address.
+/// The longest address that a membership can record.
 const MAX_BYTES: usize = 255;
 
 /// Checks a `host:port` that others shall use. The error continues a sentence that begins with the

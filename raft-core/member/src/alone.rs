@@ -1,5 +1,8 @@
 //! An application without a cluster and without sessions, so that the simulator can examine it
 //! alone.
+//!
+//! [`Replica`](crate::replica::Replica) cannot do this: it erases the application's type, and its
+//! entries need a session.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Following the applied commands.
+//! Subscriptions to the applied commands.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::{App, Error, codec};
 const MAX_SUBSCRIBERS: usize = 1_024;
 /// The bytes that may wait for one subscriber.
 const MAX_WAITING_BYTES: usize = 16 << 20;
-/// What a change counts besides its command and its response.
+/// The overhead of a change in bytes, besides its command and its response.
 const CHANGE_BYTES: usize = 256;
 
 /// The commands that a member applies, in order and each once. From
@@ -62,7 +62,7 @@ impl<A: App> Changes<A> {
         };
         let change = read();
         if change.is_none() {
-            // The response did not survive its encoding, which is a gap too.
+            // A change that cannot be decoded would be a gap in the stream, so the stream ends.
             self.waiting = mpsc::unbounded_channel().1;
         }
         change
@@ -85,7 +85,8 @@ impl<A: App<Command: fmt::Debug, Response: fmt::Debug>> fmt::Debug for Change<A>
     }
 }
 
-/// A read subscribes, and has only a shared reference to the state.
+/// A `RefCell`, because subscribing happens inside a read, which has only a shared reference to the
+/// state.
 #[derive(Default)]
 pub(crate) struct Subscribers(RefCell<Vec<Subscriber>>);
 

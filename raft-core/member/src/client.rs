@@ -1,4 +1,4 @@
-//! Calling a cluster from a process that is no member.
+//! Calls a cluster from a process that is not a member.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -22,7 +22,7 @@ use crate::{App, Error, lock};
 
 /// How often a client that is in use asks for the addresses of the members.
 const REFRESH: Duration = Duration::from_secs(10);
-/// A member answers that question from its memory.
+/// The timeout of a request for the addresses. A member answers it from memory.
 const REFRESH_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Calls a cluster from a process that is no member. Clones share their connections and their
@@ -163,7 +163,7 @@ struct Remote {
 }
 
 struct Known {
-    /// The one in use comes first.
+    /// All known addresses. Calls go to the first one.
     addresses: Vec<String>,
     refresh_at: Instant,
 }
@@ -204,7 +204,7 @@ impl Remote {
             Err(error) => Missed::Unknown(error.to_string()),
         };
         let addresses = &mut lock(&self.known).addresses;
-        // Concurrent calls fail together, and must move on only once.
+        // Concurrent calls fail together. Only the first failure switches to the next address.
         if addresses[0] == address {
             addresses.rotate_left(1);
         }

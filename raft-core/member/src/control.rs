@@ -1,7 +1,8 @@
-//! Decides which commands run. This is the part of the replicated state that belongs to this crate.
+//! The control state: sessions, numbered writers, the cluster's version and the fencing token. It
+//! is replicated beside the application's state, and decides which commands reach the application.
 //!
 //! The sessions are those of Ongaro, "Consensus: bridging theory and practice", 2014, section 6.3.
-//! A control state depends only on the entries, so a change of its rules or constants needs a new
+//! The control state depends only on the entries, so a change of its rules or constants needs a new
 //! kind of [entry](crate::entry).
 
 use std::collections::BTreeMap;
@@ -113,12 +114,19 @@ impl ControlState {
         Answer::Number(id)
     }
 
+    /// Applies one attempt of a write.
+    ///
+    /// Invariant: a command runs at most once for each ticket, however many attempts are in the log
+    /// (thesis §6.3). All members decide alike, because the decision reads only this state. Even
+    /// the time comes from entries.
     fn write(
         &mut self,
         ticket: &Ticket,
         command: &Command,
         run: impl FnOnce(&Bytes) -> Result<Outcome, StoreError>,
     ) -> Result<Answer, StoreError> {
+        // Without its session, nothing shows whether the command has run, so it must not run. The
+        // key catches a session id that was reused after a recovery.
         if self.keys.get(&ticket.session.id) != Some(&ticket.session.key) {
             return Ok(Answer::NoSession);
         }
@@ -129,6 +137,8 @@ impl ControlState {
             first_unacknowledged: ticket.first_open,
             fingerprint: None,
         };
+        // The session is asked before `settled` checks the token and the version. A retry must get
+        // the outcome of the first attempt, even if the command would be refused now.
         let outcome = match self.sessions.begin(now, &request) {
             Ok(SessionBegin::Run) => {
                 // A refusal is recorded too. Otherwise a delayed attempt could run after the caller
@@ -143,6 +153,7 @@ impl ControlState {
                 outcome
             }
             Ok(SessionBegin::Replay(outcome)) => Outcome(outcome),
+            // The first attempt is settled, but the session had no room to keep its outcome.
             Ok(SessionBegin::AlreadyApplied) => Failure::Forgotten.into(),
             Err(SessionBeginError::NoSession { .. }) => return Ok(Answer::NoSession),
             // Nobody waits for the answer to a number that is too old.
@@ -156,6 +167,8 @@ impl ControlState {
     /// The outcome of a command that must not run.
     fn settled(&self, command: &Command) -> Option<Outcome> {
         if let Some(numbered) = command.numbered {
+            // A number catches the repetitions that a session cannot see, such as those after a
+            // restart of the caller. Like the session, it comes before the refusals below.
             match self.writers.get(&numbered.writer) {
                 None if self.writers.len() >= MAX_WRITERS => {
                     return Some(Failure::TooManyWriters.into());

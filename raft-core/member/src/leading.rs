@@ -34,7 +34,7 @@ pub(crate) async fn lead(local: &Local, version: u32, limits: SessionLimits) {
             return pending().await;
         };
         let leader = Leader { local, term };
-        // Leadership can end and return between two looks, so this compares terms.
+        // Leadership can end and return between two updates of the status, so compare terms.
         tokio::select! {
             biased;
             ended = async { status.wait_for(|status| led(status) != Some(term)).await.map(drop) } => if ended.is_err() {

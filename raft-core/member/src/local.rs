@@ -142,8 +142,8 @@ impl Local {
         )
     }
 
-    /// This member has the version of the command. If the refusal names it, the leader has not
-    /// heard of its upgrade, and maybe of others.
+    /// This member supports the command's version. If a refusal names this member anyway, the
+    /// leader's list of versions is outdated. An empty list makes the writer retry.
     fn without_old_news(&self, answer: Answer) -> Answer {
         if let Answer::Settled(outcome) = &answer
             && !outcome.is_response()

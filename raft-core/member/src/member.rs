@@ -27,7 +27,7 @@ pub struct Member<A> {
     local: Arc<Local>,
     /// The member stops when this is dropped. The handle of a leader's task has none.
     owner: Option<Arc<oneshot::Sender<Infallible>>>,
-    /// Only the handle of a leader's task has one.
+    /// The fencing token. Only the handle of a leader's task has one.
     token: Option<u64>,
     app: PhantomData<fn() -> A>,
 }

@@ -70,7 +70,8 @@ fn on_tcp(
             calls,
             link,
         } = tcp::bind(&settings).await?;
-        // Reading the log and restoring the state can take minutes.
+        // Reading the log and restoring the state can take minutes. A panic of the application is
+        // passed to the caller, unlike in a host of groups, where it must end only one group.
         let opened = tokio::task::spawn_blocking(move || {
             let node = {
                 let _inside = thread.runtime().enter();

@@ -15,11 +15,11 @@ use crate::{Error, Settings};
 /// A transport that listens, on a thread of its own.
 pub(crate) struct Port<M> {
     pub(crate) thread: RaftThread,
-    /// The world of that thread, for the node.
+    /// The node's environment, which spawns its tasks on that thread.
     pub(crate) node_env: Arc<dyn Env>,
     pub(crate) transport: TcpTransport<M>,
     pub(crate) calls: TcpCalls,
-    /// With the runtime of the caller.
+    /// Uses the caller's runtime.
     pub(crate) link: Link,
 }
 
@@ -46,7 +46,8 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(settings: &Settings) -> Resul
         tracing::warn!(%local, "connections are not encrypted or authenticated. Set `Settings::tls`, or protect this port");
     }
     options.listener = Some(listener.into_std().map_err(failed)?);
-    // It grows with each start, so that the peers drop the connections of the last process at once.
+    // The incarnation grows with each start, so that the peers drop the connections of the previous
+    // one at once.
     options.incarnation = Incarnation(env.wall().as_nanos());
 
     let thread = RaftThread::start().map_err(Error::of_start)?;

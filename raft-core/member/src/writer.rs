@@ -28,7 +28,7 @@ const FIRST_PATIENCE: Duration = Duration::from_secs(2);
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
 
-/// The way of an entry into the log.
+/// How an entry reaches the log: through the local node, or through a call to a member.
 pub(crate) trait Route: Sync {
     /// Proposes the entry at most once, and waits for at most `patience`.
     fn attempt(
@@ -119,9 +119,9 @@ pub(crate) struct Writer {
 #[derive(Default)]
 struct State {
     session: Option<Session>,
-    /// The numbers go on in the next session.
+    /// The next sequence number. It does not restart in a new session.
     next: u64,
-    /// In ascending order.
+    /// The numbers of the unfinished writes, in ascending order.
     open: VecDeque<u64>,
 }
 
@@ -172,22 +172,30 @@ impl Writer {
     }
 
     /// Sends a command under one sequence number until the control state has settled it.
+    ///
+    /// Invariant: once an attempt may have run (`is_in_doubt`), every retry has the same session
+    /// and number, and a failure is [`Error::Unknown`] (thesis §6.3).
     async fn settle(
         &self,
         route: &impl Route,
         command: &Command,
         retries: &mut Retries<'_>,
     ) -> Result<Outcome, Error> {
+        // The number stays open until `sequence` is dropped. Until then, no other write of this
+        // handle acknowledges it, so the session keeps its outcome for a retry.
         let (sequence, known) = self.begin()?;
         let mut session = match known {
             Some(session) => session,
             None => Box::pin(self.open(route, retries)).await?,
         };
         loop {
+            // Each attempt acknowledges all numbers below `first_open`, and the session drops their
+            // outcomes.
             let first_open = lock(&self.state)
                 .open
                 .front()
                 .map_or(sequence.1, |first| *first);
+            // The session would refuse a number this far ahead.
             if sequence.1 - first_open >= WINDOW {
                 let why = "an earlier write was still open".to_owned();
                 retries.pause(why).await?;
@@ -201,12 +209,13 @@ impl Writer {
             let entry = Entry::Write(ticket, command.clone());
             let why = match route.attempt(&entry, retries.patience()).await {
                 Ok(Answer::Settled(outcome)) => return Ok(outcome),
+                // Forget the session, unless another write has already replaced it.
                 Ok(Answer::NoSession) => {
                     lock(&self.state)
                         .session
                         .take_if(|current| *current == session);
-                    // The session knew whether an earlier attempt has run. In a new session, the
-                    // command could run again.
+                    // Only the old session knew whether an earlier attempt has run. In a new
+                    // session, the command could run again.
                     if retries.is_in_doubt {
                         let why = "an answer was lost, and the session has ended since";
                         return Err(Error::Unknown(why.to_owned()));
@@ -217,6 +226,8 @@ impl Writer {
                 Ok(Answer::Busy | Answer::Number(_)) => "the sessions had no room".to_owned(),
                 Err(Missed::NotDone(why)) => why,
                 Err(Missed::Unknown(why)) => {
+                    // The entry may still be committed, also after later attempts were refused. So
+                    // the doubt stays until the session answers with an outcome.
                     retries.is_in_doubt = true;
                     retries.patience = retries.patience.saturating_mul(2);
                     why
@@ -243,8 +254,8 @@ impl Writer {
         Ok((Sequence(self, number), state.session))
     }
 
-    /// Opens a session, unless another caller has done so meanwhile. One whose answer is lost
-    /// expires.
+    /// Opens a session, unless another caller has done so meanwhile. If the answer is lost, the
+    /// retry opens a second session, and the first one expires.
     async fn open(&self, route: &impl Route, retries: &mut Retries<'_>) -> Result<Session, Error> {
         let env = &retries.link.env;
         let Ok(_turn) = env.timeout_at(retries.deadline, self.opening.lock()).await else {

@@ -55,8 +55,7 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
             let has_lost_disk = draws.chance(CHURN, 2, 2, turn, world.process().lost_disks_ppm)
                 && may_lose_disk(world, raft, old);
             if has_lost_disk {
-                // A node that founded the cluster alone would found another one. Nobody else can
-                // tell it on its new disk.
+                // On a new disk, a node that founded the cluster alone would found a second one.
                 let is_alone = world.process().config.founders.members() == [old];
                 lose_disk(world, old, is_alone);
                 world.note(|| format!("{old} loses its disk"));
@@ -206,8 +205,7 @@ fn may_lose_disk(world: &World<Cluster>, leader: &Raft, id: NodeId) -> bool {
     };
     let committed = leader.position_at(leader.commit());
     let knows_all = committed.is_some_and(|committed| committed.term == leader.term());
-    // A leader that does not know of its successor does not know the successor's memberships
-    // either.
+    // A deposed leader does not know the memberships of its successor.
     let mut disks = world.ids().filter_map(|id| world.disk(id));
     let is_newest = disks.all(|disk| disk.hard_state.term <= leader.term());
     let is_there = |other| other != id && identities.is_admitted(other);

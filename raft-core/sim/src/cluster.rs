@@ -57,7 +57,7 @@ pub(crate) struct Cluster {
     pub(crate) identities: Option<Identities>,
     /// Whether one node has founded the cluster, and operators still add the others.
     pub(crate) is_growing: bool,
-    /// How often a replaced node has lost its disk, in a million.
+    /// The probability that a replaced node has lost its disk, in parts per million.
     pub(crate) lost_disks_ppm: u32,
     applications: ByNode<Application>,
     codec: Codec,

@@ -2,7 +2,7 @@
 //!
 //! Most Raft bugs need a leader that loses its majority while entries are in flight, and again soon
 //! after (Raft figure 8), or an old leader that still answers reads. That is rare by chance. This
-//! module only uses kinds of faults that the run has anyway, and its frequency follows from the
+//! module only uses kinds of faults that the run has anyway, and their frequency follows from the
 //! seed.
 
 use core::time::Duration;

@@ -168,7 +168,8 @@ macro_rules! outcome {
     };
 }
 
-/// No mix has the first. Three nodes on a ring are all neighbours, so that partition cuts nothing.
+/// Counts that may stay 0. No mix of faults has lying syncs, and a ring of three nodes cuts no
+/// link.
 const NOT_DRAWN: [&str; 2] = ["lying_syncs", "ring_partitions"];
 
 impl Outcome {

@@ -71,7 +71,7 @@ impl<'a, R: FnMut(&Plan) -> Result<Outcome, Failure>> Search<'a, R> {
         quorate_sim::shrink(plan.faults, |faults| {
             let faults = *faults;
             let smaller = Plan { faults, ..plan };
-            // If nobody replaces the members that lose their disks, it is another bug.
+            // Keep replacing lost disks, or the run fails for another reason.
             if plan.replaces_lost_disks()
                 && may_lose_disks(&faults)
                 && !smaller.replaces_lost_disks()
@@ -114,7 +114,7 @@ impl<'a, R: FnMut(&Plan) -> Result<Outcome, Failure>> Search<'a, R> {
     fn operations(&mut self) {
         let plan = self.found.plan;
         let (first, last) = plan.operations;
-        // There are no turns after this one.
+        // Cap `last` at the run's final turn.
         let last = last.min(first.saturating_add(crate::run::max_turns(&plan)));
         least(first, last, |last| {
             let operations = (first, last);

@@ -132,7 +132,7 @@ impl Simulation {
         panic::catch_unwind(AssertUnwindSafe(|| act(self)))
             .unwrap_or_else(|payload| Err(self.world.failure(panicked(&*payload))))
             .map_err(|failure| Failure {
-                // Also those that operators cause.
+                // Report the plan's faults. The world does not know those that operators cause.
                 faults: Box::new(self.plan.faults),
                 ..failure
             })
@@ -322,7 +322,7 @@ impl Simulation {
     }
 }
 
-/// The number of moments to record for a ladder with so many rows. Messages are recorded when they
+/// The number of moments to record for a ladder with `rows` rows. Messages are recorded when they
 /// are sent, long before the row in which they arrive.
 pub(crate) const fn moments(rows: usize) -> usize {
     rows.saturating_mul(MOMENTS_PER_ROW).saturating_add(1_000)

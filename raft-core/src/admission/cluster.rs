@@ -12,7 +12,8 @@ use crate::{Cause, ClusterId, Conflict, DiskId, DiskState, Index, Introduction, 
 /// timeouts. It greets the successor several times meanwhile.
 const SUPERSEDED_FOR: u32 = 4;
 
-/// Orders the ids that one cluster has in its life.
+/// Orders the successive ids of one cluster: 0 for none, 1 for the first, and one more for each
+/// recovery.
 fn rank(lineage: Option<Lineage>) -> u64 {
     lineage.map_or(0, |lineage| 1 + u64::from(lineage.recoveries))
 }
@@ -34,8 +35,8 @@ impl Raft {
         }
     }
 
-    /// The disk of a member in the newest membership. A new member that still receives those of
-    /// before a recovery vouches for nobody.
+    /// The disk of a member in the newest membership. `None` if that membership has another cluster
+    /// id than this member: a new member may still be receiving the entries from before a recovery.
     pub(super) fn recorded_disk(&self, id: NodeId) -> Option<DiskId> {
         let members = self.membership();
         let is_current = members.records().lineage == self.claim();
@@ -69,8 +70,8 @@ impl Raft {
         }
     }
 
-    /// Adopts the id of the newest committed membership (rule 7). A member that has joined also
-    /// commits the ids of before.
+    /// Adopts the id of the newest committed membership (rule 7). Older ids are ignored: a member
+    /// that has joined replays the memberships from before its admission.
     pub(super) fn adopt_committed(&mut self) {
         let state = self.admission.as_ref().map(|own| own.record.state);
         let committed = self.log.members().at(self.commit);
@@ -112,7 +113,8 @@ impl Raft {
         }
     }
 
-    /// `leader` has admitted this member, whose log names nobody yet.
+    /// Saves the id of the cluster. `leader` told this member the id, and stays trusted although
+    /// the log may not record its disk yet.
     pub(super) fn adopt(&mut self, lineage: Option<Lineage>, leader: Option<NodeId>) {
         self.note(|record| record.lineage = lineage);
         self.doubt_unrecorded(leader);
@@ -151,10 +153,14 @@ impl Raft {
         };
         let (ours, theirs) = (self.claim(), credentials.claim());
         let id = |lineage: Option<Lineage>| lineage.map(|lineage| lineage.id);
+        // Nodes with different ids are in conflict, with three exceptions: `is_new`, the two that
+        // vouch, and `is_first_id`.
+        //
+        // A new disk has no id yet, and belongs to no cluster until it is admitted.
         let is_new = ours.is_none() && own.record.state == DiskState::New
             || theirs.is_none() && said.admitted_since.is_none();
-        // A member may have missed the newest id. Then the membership with that id records its
-        // disk.
+        // A member may have missed the newest id. The side with the newer id must then have the
+        // other's disk in its membership. If neither id is newer, both sides must.
         let we_vouch = rank(ours) < rank(theirs) || self.recorded_disk(peer) == Some(said.disk);
         let they_vouch = rank(theirs) < rank(ours) || credentials.recorded == Some(own.record.disk);
         // One of the two may have the first id in its log, and not know yet that it is committed.
@@ -167,6 +173,8 @@ impl Raft {
         if is_same || is_new || we_vouch && they_vouch {
             return None;
         }
+        // If the other cluster was recovered from this one, this member was given up as lost (rule
+        // 11).
         Some(match (id(ours), theirs) {
             (Some(ours), Some(theirs)) if theirs.previous == Some(ours) => Conflict::Superseded {
                 peer,

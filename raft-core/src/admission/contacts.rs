@@ -11,7 +11,7 @@ use super::peers::{Peer, Trust};
 use crate::membership::Records;
 use crate::{Contact, DiskId, Index, Membership, Payload, Raft, Role};
 
-/// How long a member goes on after it has seen its removal committed, in election timeouts.
+/// How long a member keeps running after it has seen its removal committed, in election timeouts.
 const SPARED_FOR: u32 = 5;
 
 /// The addresses for members and for clients, by id.
@@ -34,8 +34,8 @@ impl Raft {
         }
     }
 
-    /// Like [`with_records`](Self::with_records), for members that are forced: those of before need
-    /// not understand it.
+    /// Like [`with_records`](Self::with_records), for a forced membership. It does not check
+    /// whether the earlier members can read records.
     pub(crate) fn with_forced_records(&self, membership: &Membership) -> Membership {
         if self.admission.is_some() {
             self.recorded(membership, &Addresses::new())

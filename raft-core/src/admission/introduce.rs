@@ -17,7 +17,7 @@ use crate::{
 /// Why a member introduces itself.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Purpose {
-    /// It wants an introduction in return.
+    /// The member wants an introduction in return.
     Ask,
     Tell,
     /// A quorum has confirmed what this leader says.
@@ -101,8 +101,8 @@ impl Raft {
             return true;
         };
         if own.peers.trusts(from) {
-            // An answer could be sent after the admission. By then, this id may have voted on
-            // another disk.
+            // A member that is not admitted handles nothing, because its answer could wait at the
+            // gate and leave after the admission. This id may have voted on another disk.
             return own.is_admitted();
         }
         if let Some(own) = self.admission.as_mut() {
@@ -228,22 +228,28 @@ impl Raft {
         });
     }
 
-    /// The part of [`decide`](Self::decide) that a node may hear. A node of version 2 ends at the
-    /// word of any cluster.
+    /// The part of [`decide`](Self::decide) that may be sent to a node.
+    ///
+    /// Invariant: no member stops because of another cluster (rule 10). A node of version 2
+    /// believes any sender that calls it removed, so the sender must check the cluster too.
     pub(super) fn decision_for(&self, id: NodeId) -> (Admission, Option<DiskId>, Index) {
         let nothing = (Admission::Undecided, None, Index::ZERO);
         let peer = self.admission.as_ref().and_then(|own| own.peers.get(id));
+        // After a broken connection, a node of another cluster may have the address.
         let Some(peer) = peer.filter(|peer| peer.link != Link::Unknown) else {
             return nothing;
         };
         match (&peer.trust, self.decide(id)) {
             (Trust::Met, decision) => decision,
+            // Tell a node on the wrong disk only if that is harmless in another cluster: the node
+            // is not admitted, or it sends greetings and so checks the cluster itself.
             (Trust::InConflict(Conflict::OtherDisk { .. }), decision)
                 if peer.admitted_since.is_none() || peer.answer.is_some() =>
             {
                 decision
             }
-            // It may have been removed before the cluster had an id. Then it knows this disk.
+            // The node may have been removed before the cluster had an id. It believes that only if
+            // it knows this member's disk.
             (
                 Trust::InConflict(Conflict::OtherCluster { theirs: None, .. }),
                 (Admission::Removed, _, at),
@@ -256,8 +262,8 @@ impl Raft {
     fn decide(&self, id: NodeId) -> (Admission, Option<DiskId>, Index) {
         let (known, at) = self.known_disk(id);
         let newest = self.membership();
-        // One of two voters cannot lead without the other. It knows its disk if the other has ever
-        // taken part.
+        // One of two voters cannot lead without the other, so it decides without a leader (rule 4).
+        // It knows the other's disk if the other has ever taken part.
         let is_pair = self.leader.is_none() && newest.is_pair(self.config.id, id);
         let leads = self.role == Role::Leader && self.commit >= self.term_start || is_pair;
         let own = self.admission.as_ref();

@@ -1,4 +1,5 @@
-//! Handling introductions.
+//! Receiving introductions: whether to trust the sender, and what the sender says about this
+//! member. The numbers are the rules in [`admission`](super).
 
 use alloc::string::String;
 
@@ -14,7 +15,11 @@ use crate::{
 };
 
 impl Raft {
-    /// Without credentials, the sender runs version 2.
+    /// Handles the introduction `said` of the node `from`. Without `credentials`, the sender runs
+    /// version 2 of the protocol, which has no cluster ids.
+    ///
+    /// Invariant: a node is trusted only if it belongs to this cluster and runs on the disk on
+    /// which it took part. Raft assumes both and checks neither, so these rules are our own.
     #[inline(never)]
     pub(crate) fn handle_introduction(
         &mut self,
@@ -22,6 +27,7 @@ impl Raft {
         said: &Introduction,
         credentials: Option<&Credentials>,
     ) {
+        // First, because `judge` compares the cluster ids.
         if let Some(credentials) = credentials {
             self.adopt_missed(from, said.disk, credentials);
         }
@@ -34,13 +40,17 @@ impl Raft {
             own.peers.get_mut(from)
         });
         let Some(peer) = peer else {
-            // This member has no identity, or no room. A member is asked again.
+            // This member has no identity, or its list of peers is full. If the sender is a member,
+            // `ask_peers` makes room and asks it again.
             self.counters.0.dropped_messages += 1;
             return;
         };
+        // Only a greeting that repeats the current question is known to be recent, and to come from
+        // the process that receives this member's messages (rule 9).
         let answers = credentials.is_some_and(|theirs| theirs.answer == peer.question);
-        // A stranger can have the id of a member, and must not take its place. But its answer shows
-        // that it has the member's address.
+        // A node of another cluster can have the id of a trusted member. Report it, and keep
+        // trusting the member. But if it has answered the question, it has taken over the member's
+        // address, and the trust ends below.
         if let Trust::InConflict(conflict) = &trust
             && is_stranger
             && peer.is_trusted()
@@ -57,6 +67,7 @@ impl Raft {
         if let Trust::InConflict(conflict) = &trust {
             self.report_conflict(from, conflict.clone());
         } else {
+            // Before the answer below, which then waits until the disk is saved (rule 2).
             self.remember_disk(from, said.disk);
         }
         if !is_stranger || !is_member {
@@ -68,17 +79,21 @@ impl Raft {
         let was_met = own.peers.meet(from, said, credentials, trust);
         let is_reached = own.peers.reaches(from);
         own.has_news = true;
+        // Also from a node in conflict: a member that was removed before the cluster had an id can
+        // be in conflict with its own leader. `hear_verdict` has its own checks (rule 10).
         self.hear_verdict(from, said, credentials, answers);
         if is_trusted {
             self.learn_of_myself(from, said, credentials, answers);
+            // Messages for this node were dropped until now. Repeat those that it needs.
             if is_reached && !(was_met && was_reached) {
                 self.request_vote_of(from);
-                // Its entries wait for the answer to a heartbeat.
+                // The leader resumes its appends when the node answers a heartbeat.
                 if self.role == Role::Leader {
                     self.reads.want_round();
                 }
             }
         }
+        // After `meet`, because a verdict depends on the trust that it has stored.
         match credentials {
             Some(theirs) => self.prepare_verdict(from, said, theirs.question),
             None if is_trusted => self.refuse_recovery_beside(from),
@@ -104,6 +119,11 @@ impl Raft {
 
     /// Whether a node belongs to this cluster, and runs on the disk on which it took part.
     fn judge(&self, peer: NodeId, said: &Introduction, credentials: Option<&Credentials>) -> Trust {
+        // The cluster comes before the disk: a node of another cluster also has another disk, but
+        // that says nothing about the member with its id.
+        //
+        // A member that has joined may not know the founders yet, so an empty list matches any
+        // other (rule 1).
         let founders = self.admission.as_ref().map(|own| &own.record.founders);
         if let Some(ours) = founders
             && !ours.members().is_empty()
@@ -119,6 +139,8 @@ impl Raft {
         if let Some(conflict) = self.other_cluster(peer, said, credentials) {
             return Trust::InConflict(conflict);
         }
+        // A member on another disk has lost its vote and the entries that it acknowledged. It
+        // counts again only after it was removed and added (rule 5).
         let (known, at) = self.known_disk(peer);
         match known {
             Some(known) if known != said.disk && !self.may_have_missed_admission(said, at) => {
@@ -179,8 +201,8 @@ impl Raft {
         }
     }
 
-    /// Repeats the address of a node that is no member, because a driver disconnects those after a
-    /// while.
+    /// Passes a new address to the driver. For a node that is not a member it does so each time,
+    /// because a driver disconnects such nodes after a while.
     pub(super) fn learn_address(&mut self, peer: NodeId, address: &str) {
         let is_member = self.membership().contains(peer);
         let own = self.admission.as_mut();
@@ -197,8 +219,10 @@ impl Raft {
         }
     }
 
-    /// Another process with the id of a member may have told its own address before it was refused.
-    /// Once nobody answers there, this goes back to the address in the membership.
+    /// Handles a broken connection to `id`.
+    ///
+    /// A refused process with the id of a member may have replaced the member's address by its own.
+    /// Once that process is unreachable, the address in the membership is used again.
     #[inline(never)]
     pub(crate) fn notice_unreachable(&mut self, id: NodeId) {
         let recorded = self.membership().contact(id);
@@ -217,7 +241,11 @@ impl Raft {
         }
     }
 
-    /// Takes over what a member of the same cluster says of this one.
+    /// Handles what a trusted node says about this member: it can admit this disk, confirm it, or
+    /// reject it.
+    ///
+    /// Invariant: a new disk takes part only if no earlier disk of this id still counts (rules 3
+    /// and 4).
     fn learn_of_myself(
         &mut self,
         peer: NodeId,
@@ -235,6 +263,7 @@ impl Raft {
         };
         let found = own.record.disk;
         let is_mine = said.your_disk == Some(found);
+        // The sender leads, and the introduction is not a delayed one.
         let is_current =
             is_leader && said.term >= self.hard_state.term && (answers || credentials.is_none());
         let is_confirmed = is_current && is_mine && said.decision == Admission::Member;
@@ -242,6 +271,8 @@ impl Raft {
         let is_founder = !self.config.founders.members().is_empty();
         let knows_founder = is_mine && self.config.founders.contains(peer);
         match own.record.state {
+            // Rule 4: the membership has this disk. `admit` comes last, because it lets this member
+            // vote and tells the others.
             DiskState::New if is_mine && said.decision == Admission::Member => {
                 self.learn_founders(&said.founders);
                 if let Some(lineage) = credentials.and_then(|theirs| theirs.cluster) {
@@ -254,15 +285,19 @@ impl Raft {
                         record.others.entry(peer).or_insert(said.disk);
                     });
                 }
-                // This id may have voted in this term on the disk that it had before.
+                // This id may have voted in this term on its earlier disk. Use up the vote, so that
+                // it cannot elect a second leader.
                 self.note_vote(said.term, peer);
                 self.admit(said.decided_at);
             }
-            // A new disk may get a removed id again. Until a leader adds it, it waits.
+            // A removed founder must not found the cluster again. A joining member is not rejected:
+            // it waits until a leader adds its id again.
             DiskState::New if is_founder && is_removed => {
                 self.reject(Rejection::Removed { by: peer });
             }
-            // Other members may be behind, and not know yet that this id was added again.
+            // Rule 3: a founder believes any member that knows another disk. A joining member
+            // believes only the leader, because the others may not know yet that its id was added
+            // again.
             DiskState::New if is_founder || is_leader => {
                 if let Some(known) = other {
                     self.reject(Rejection::OtherDisk { peer, found, known });
@@ -282,7 +317,7 @@ impl Raft {
                     own.confirmed.insert(peer);
                 }
                 self.learn_founders(&said.founders);
-                // Only a leader tells a member that it was removed.
+                // Find the leader: only the leader can tell this member that it was removed.
                 if self.leader.is_none() {
                     self.learn_leader(said.leader.as_ref());
                 }

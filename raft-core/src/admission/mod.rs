@@ -146,12 +146,12 @@ struct AdmissionState {
     confirmed: BTreeSet<NodeId>,
     started: Instant,
     rejected: Option<Rejection>,
-    /// The leader may have to record a new disk or address.
+    /// A disk, an address or the membership has changed. The leader may have to record that.
     has_news: bool,
     /// Whether to stand for election as soon as this member is admitted.
     stands: bool,
-    /// This member has seen its removal committed, and goes on until then. Meanwhile it can be
-    /// added again.
+    /// This member has seen its removal committed, but keeps running until this time. Meanwhile it
+    /// can be added again.
     spared_until: Instant,
     /// The nodes that wait for a verdict of this leader.
     verdicts: Vec<PendingVerdict>,
@@ -280,9 +280,9 @@ impl Raft {
         own.map_or_else(Vec::new, |own| own.peers.conflicts())
     }
 
-    /// Whether this member has nothing to save, answer or record. It may still want to meet a node
-    /// that is down, but that one introduces itself when it returns. Only a new learner cannot,
-    /// because it may know no address yet.
+    /// Whether this member has nothing to save, answer or record. A node that is down does not
+    /// count, because it introduces itself when it returns. A new learner does count: it may know
+    /// no address yet.
     pub(crate) fn is_admission_idle(&self) -> bool {
         let Some(own) = self.admission.as_ref() else {
             return true;
@@ -343,7 +343,7 @@ impl Raft {
             self.election_at = self.now;
         }
         own.peers.renew_questions();
-        // Tell those that knew this member as a new one.
+        // The peers still believe that this member is not admitted.
         let peers: Vec<NodeId> = own.peers.iter().map(|peer| peer.id).collect();
         for id in peers {
             self.introduce(id, Purpose::Tell);

@@ -1,4 +1,4 @@
-//! The other nodes, as far as they have introduced themselves.
+//! What this member knows of each other node, from its introductions.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -9,7 +9,7 @@ use quorate_clocks::{Instant, NodeId};
 use crate::message::Credentials;
 use crate::{Conflict, DiskId, Index, Introduction, Membership};
 
-/// Also nodes that are not members are remembered: they may become one.
+/// The list also has nodes that are not members, because they may become members.
 const MAX_PEERS: usize = 2 * Membership::MAX_MEMBERS;
 
 /// The number of unanswered introductions after which a node that is no member is forgotten.
@@ -17,7 +17,7 @@ const MAX_ASKED: u32 = 20;
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Peers {
-    /// By id.
+    /// Sorted by id.
     list: Vec<Peer>,
     /// When to send the next introductions.
     pub(super) ask_at: Instant,
@@ -47,10 +47,10 @@ pub(super) struct Peer {
     /// The number of introductions that it was sent since it last sent one.
     asked: u32,
     pub(super) link: Link,
-    /// The number that its greetings must repeat.
+    /// A nonce. A greeting that repeats it proves that the node receives this member's messages.
     pub(super) question: u64,
-    /// The question of its last greeting. `None` if it has sent none, or runs a version without
-    /// greetings.
+    /// The nonce of the node's last greeting, which this member repeats. `None` if it has sent
+    /// none, or runs a version without greetings.
     pub(super) answer: Option<u64>,
     /// The disk of the last stranger that was reported under this id.
     pub(super) impostor: Option<DiskId>,
@@ -79,13 +79,13 @@ crate::saved::saved!(enum Link {
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) enum Trust {
-    /// It has not introduced itself.
+    /// The node has not introduced itself.
     Unknown,
-    /// It runs a version without introductions.
+    /// The node runs a version without introductions. It is trusted.
     Old,
-    /// It belongs to this cluster.
+    /// The node belongs to this cluster, and is trusted.
     Met,
-    /// It belongs to another cluster, or its disk is not the one that took part.
+    /// The node belongs to another cluster, or its disk is not the one that took part.
     InConflict(Conflict),
 }
 
@@ -230,8 +230,8 @@ impl Peers {
         }
     }
 
-    /// Takes over what a node says of itself, except its address. Returns whether it was met
-    /// before, and as what it is now.
+    /// Stores what a node says of itself, except its address. Returns true if its disk, its
+    /// admission and its trust are unchanged.
     pub(super) fn meet(
         &mut self,
         id: NodeId,
@@ -262,7 +262,7 @@ impl Peers {
         is_same && before == peer.trust
     }
 
-    /// Lets no answer count that is already on its way.
+    /// Changes all questions, so that answers in flight no longer count.
     pub(super) fn renew_questions(&mut self) {
         for peer in &mut self.list {
             peer.question = next(&mut self.question);

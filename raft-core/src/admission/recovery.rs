@@ -1,4 +1,6 @@
-//! Going on after a quorum is lost for good. [`survivors`](super::survivors) has the checks.
+//! Recovery after a quorum is lost for good. [`survivors`](super::survivors) has the checks.
+//!
+//! Raft has no such step, so the protocol is our own. It replaces the quorum by *all* survivors.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -131,7 +133,10 @@ impl Raft {
         }
     }
 
-    /// Returns `None` while the attempt goes on.
+    /// Advances a recovery by one step. Returns `None` while the attempt continues.
+    ///
+    /// Invariant: the new leader has every entry that a survivor with commands knows as committed.
+    /// An attempt has two phases: the survey, while `vote_in` is zero, and the vote.
     fn judge_attempt(&mut self, attempt: &mut Attempt) -> Result<Option<Recovery>, RecoverError> {
         let (me, is_over) = (self.config.id, self.now >= attempt.until);
         let own = self.report(me, attempt.survey);
@@ -141,6 +146,7 @@ impl Raft {
             others: &attempt.replies,
         }
         .committed();
+        // Each survivor must say whether it holds this entry, so the own report is made again.
         attempt.survey.committed = committed;
         let own = self.report(me, attempt.survey);
         let survivors = Survivors {
@@ -149,6 +155,8 @@ impl Raft {
             others: &attempt.replies,
         };
         let (lost, vote_in) = (attempt.lost.as_deref(), attempt.survey.vote_in);
+        // The survey has ended. Fix the set of lost members and start the vote. From here on, the
+        // attempt fails if one of them answers.
         if vote_in == Term::ZERO && is_over {
             survivors.check(lost)?;
             let highest = survivors.all().map(|(_, reply)| reply.term).max();
@@ -156,10 +164,13 @@ impl Raft {
             attempt.lost = Some(survivors.silent());
             attempt.until = self.now + self.config.election_timeout * PATIENCE;
         } else if vote_in == Term::ZERO && survivors.silent().is_empty() {
+            // All members have answered. If they need no recovery, say so without waiting.
             survivors.check_need()?;
         } else if vote_in > Term::ZERO {
             survivors.check(lost)?;
-            // A node that is not admitted accepts no entries anyway.
+            // The checks above ran again, because a lost leader may have sent more entries since
+            // the survey. A survivor's log is final once its vote is durable: it refuses appends of
+            // the older terms. A node that is not admitted accepts none anyway.
             let is_final = |reply: &SurveyReply| {
                 reply.to == attempt.survey && (reply.has_voted || !reply.is_admitted)
             };
@@ -205,7 +216,7 @@ impl Raft {
         }
     }
 
-    /// Ends a recovery, because a member that runs cannot take part in it.
+    /// Fails a recovery, because a member is alive but runs a version that cannot answer surveys.
     pub(super) fn refuse_recovery_beside(&mut self, member: NodeId) {
         let is_member = self.membership().contains(member);
         if let Some(own) = self.admission.as_mut()
@@ -252,8 +263,8 @@ impl Raft {
         }
     }
 
-    /// Votes whatever the candidate's log is. The candidate compares the logs, which cannot change
-    /// after the votes.
+    /// Votes without comparing logs, unlike §5.4.1. The candidate compares them, because they
+    /// cannot change after the votes. A member that knows a leader refuses.
     fn vote_in_recovery(&mut self, candidate: NodeId, survey: Survey) {
         if survey.vote_in > self.hard_state.term
             && self.leader.is_none()
@@ -323,6 +334,7 @@ impl Raft {
             .ok_or(RecoverError::NoIdentity)?;
 
         let (term, index) = (self.hard_state.term, self.log.last().index);
+        // Everything that can fail is above, so a failed recovery leaves the log unchanged.
         self.become_follower(term, None, Cause::Recovered);
         self.proposals
             .begin_after(Position { term, index }, self.applied);
@@ -334,6 +346,8 @@ impl Raft {
         // The operator has accepted the loss.
         self.lost = Position::ZERO;
         self.admit_by_force(position.index);
+        // Lead only now: the log names the new members, so the survivors are the quorum that
+        // commits it. All its voters have voted in this term.
         self.begin_leading(Cause::Recovered);
         self.term_start = position.index;
         self.reads.want_round();

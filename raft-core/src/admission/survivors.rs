@@ -45,9 +45,11 @@ impl Survivors<'_> {
 
     /// Fails if the cluster can go on without a recovery.
     pub(super) fn check_need(&self) -> Result<(), RecoverError> {
+        // A recovery can lose committed entries, so it is refused while Raft can still continue.
         if let Some(leader) = self.all().find_map(|(_, reply)| reply.leader) {
             return Err(RecoverError::HasLeader { leader });
         }
+        // Play an ordinary election for each survivor, with the rule of §5.4.1.
         let would_win = |(id, candidate): (NodeId, &SurveyReply)| {
             let would_vote = |voter| {
                 self.all().any(|(id, reply)| {
@@ -68,12 +70,16 @@ impl Survivors<'_> {
     /// silent ones.
     pub(super) fn check(&self, lost: Option<&[NodeId]>) -> Result<(), RecoverError> {
         self.check_need()?;
+        // The operator's list must be exact. A silent member that is not on it may only be cut off,
+        // and may hold committed entries.
         let silent = self.silent();
         if lost.is_some_and(|lost| lost != silent) {
             return Err(RecoverError::OthersAreSilent { silent });
         }
-        // A log with a greater last entry can still lack a committed one, if its last entries were
-        // never committed.
+        // The survivor with the newest log must recover. That rule is enough for a quorum (§5.4.1),
+        // but not for fewer members: the newest log can end with uncommitted entries, and lack a
+        // committed one. So a survivor must also hold `committed`. One that has not answered for
+        // this entry yet is assumed to hold it.
         let (committed, knower) = self.committed();
         let is_eligible = |reply: &SurveyReply| {
             reply.has_state && (reply.holds_committed || reply.to.committed != committed)

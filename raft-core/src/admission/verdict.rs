@@ -1,4 +1,5 @@
-//! Verdicts, which end an admitted member: it was removed, or its id has another disk (rule 10).
+//! Verdicts: the leader tells an admitted member that it was removed, or that its id has another
+//! disk. The member then stops for good (rule 10).
 
 use alloc::vec::Vec;
 
@@ -23,8 +24,9 @@ crate::saved::saved!(struct PendingVerdict {
 
 // On the leader.
 impl Raft {
-    /// Begins a round of heartbeats if this leader has a verdict for an admitted node. Another
-    /// leader may have added the node again.
+    /// Starts a round of heartbeats if this leader has a verdict for an admitted node. The verdict
+    /// is sent when a quorum has answered, like a read: a deposed leader may not know that the node
+    /// was added again.
     pub(super) fn prepare_verdict(&mut self, id: NodeId, said: &Introduction, question: u64) {
         let (decision, disk, _) = self.decision_for(id);
         let is_adverse =
@@ -118,8 +120,8 @@ impl Raft {
         }
     }
 
-    /// Whether an introduction says that this member was removed, and this log does not know
-    /// better.
+    /// Whether an introduction says that this member was removed, and this log has no later
+    /// committed membership with it.
     pub(super) fn is_called_removed(&self, said: &Introduction) -> bool {
         said.decision == Admission::Removed && !self.is_member_since(said.decided_at)
     }

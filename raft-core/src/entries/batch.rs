@@ -254,7 +254,7 @@ impl Batch {
     }
 }
 
-// Parts. They are `None` if they would be empty.
+// Slices of a batch. An empty slice is `None`.
 impl Batch {
     /// At most `take` entries after the first `skip`.
     pub(crate) fn slice(&self, skip: usize, take: usize) -> Option<Self> {

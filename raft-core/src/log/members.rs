@@ -89,7 +89,7 @@ impl Members {
     /// commands.
     #[inline(never)]
     pub(crate) fn has_witness(&self, id: NodeId) -> bool {
-        // A driver asks in each turn, and most logs have one membership.
+        // A fast path: a driver calls this in each turn, and most logs have one membership.
         if self.older.is_empty() {
             return self.current().is_witness(id);
         }
@@ -98,7 +98,7 @@ impl Members {
         last.is_some_and(|membership| membership.is_witness(id))
     }
 
-    /// The index after which no membership is missing here.
+    /// This list has every membership after the returned index.
     pub(crate) fn listed_after(&self) -> Index {
         self.older.front().unwrap_or(&self.newest).0
     }

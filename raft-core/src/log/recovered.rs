@@ -144,8 +144,8 @@ impl Log {
                 });
             }
             if at == 0 && *index <= covered {
-                // It is from a snapshot, so the members before it are unknown. They may not be the
-                // founders.
+                // This membership is from a snapshot. The members before it are unknown, and need
+                // not be the founders.
                 self.members.reset(*index, membership.clone());
             } else {
                 self.members.push(*index, membership.clone());

@@ -57,9 +57,9 @@ pub struct Contact {
 /// What a membership records besides the rights of the members.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Records {
-    /// By id.
+    /// Sorted by id.
     pub(crate) contacts: Vec<(NodeId, Contact)>,
-    /// Removed members, the last one at the end.
+    /// Removed members, oldest first.
     pub(crate) removed: Vec<NodeId>,
     pub(crate) lineage: Option<Lineage>,
 }

@@ -139,7 +139,7 @@ impl QuorumSet {
         self.parts.is_empty()
     }
 
-    /// Whether no single member can be a quorum. It may return false although that is so.
+    /// True if every quorum certainly has at least two members. False means that this is unknown.
     pub(crate) fn needs_two(&self) -> bool {
         self.parts.len() > 1 && self.has_equal_weights()
     }

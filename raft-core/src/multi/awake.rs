@@ -8,16 +8,15 @@ use quorate_clocks::{Instant, TimerId};
 use super::{NOWHERE, Place};
 use crate::Raft;
 
-/// A member that can handle everything.
+/// A member with a running [`Raft`], which can handle every input.
 #[derive(Clone, Debug)]
 pub(super) struct Awake {
-    /// In a box of its own, so that a loan moves only a pointer.
+    /// Boxed, so that lending it to a driver moves only a pointer.
     pub(super) raft: Box<Raft>,
     /// May fire too early.
     pub(super) timer: Option<(TimerId, Instant)>,
     /// Its position in `MultiRaft::led`.
     pub(super) led_at: Place,
-    /// When the group was last used.
     pub(super) used_at: Instant,
     pub(super) sleep_request: SleepRequest,
 }

@@ -46,7 +46,6 @@ pub(super) struct DozingLeader {
     sent_at: Instant,
     /// When the newest round that all present followers have answered was sent.
     confirmed_at: Instant,
-    /// When the group was last used.
     pub(super) used_at: Instant,
     /// Its position in `MultiRaft::led`.
     pub(super) led_at: Place,
@@ -257,7 +256,6 @@ pub(super) struct SupportedLeader {
     frozen: Frozen,
     pub(super) term: Term,
     pub(super) absent: Absent,
-    /// When the group was last used.
     pub(super) used_at: Instant,
     /// Fires when the group must wake to go to sleep.
     pub(super) sleep_timer: Option<TimerId>,
@@ -292,7 +290,7 @@ impl SupportedLeader {
             let answered = requested.map_or(Instant::ORIGIN, |requested| requested.confirmed_at);
             let missed = requested.and_then(|requested| requested.missed_since());
             peer.answered = peer.answered.max(answered);
-            // Wait for the slowest: the others may not be a quorum.
+            // Count from the slowest follower, because the others may not be a quorum.
             confirmed_at = confirmed_at.min(answered);
             missed_since = missed_since.min(missed.unwrap_or(now));
         }
@@ -316,7 +314,7 @@ impl SupportedLeader {
     }
 }
 
-/// A dozing follower.
+/// A follower that only answers the heartbeats of its leader.
 #[derive(Clone, Debug)]
 pub(super) struct DozingFollower {
     pub(super) stored: Stored,
@@ -326,11 +324,10 @@ pub(super) struct DozingFollower {
     pub(super) leader: NodeId,
     /// When the leader was last heard.
     pub(super) heard: Instant,
-    /// When the group was last used.
     pub(super) used_at: Instant,
     /// Up to two marks that have not come back, oldest first, and when they were made.
     made: [(u64, Instant); 2],
-    /// The member has everything that was committed at this moment. The origin if that is unknown.
+    /// The member has everything that was committed at this moment. `Instant::ORIGIN` if unknown.
     current_at: Instant,
     /// The first [support round](super::support) in which this node supports the leader. `0` if the
     /// leader sends its own heartbeats.

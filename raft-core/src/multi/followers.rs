@@ -42,13 +42,11 @@ impl Absent {
         self.0.count_ones()
     }
 
-    /// The absent ones of all followers.
     pub(super) fn absent<T>(self, followers: &[T]) -> impl Iterator<Item = &T> {
         let followers = followers.iter().enumerate();
         followers.filter_map(move |(at, follower)| self.has(at).then_some(follower))
     }
 
-    /// The present ones of all followers.
     pub(super) fn present<T>(self, followers: &[T]) -> impl Iterator<Item = &T> {
         let followers = followers.iter().enumerate();
         followers.filter_map(move |(at, follower)| (!self.has(at)).then_some(follower))

@@ -1,4 +1,4 @@
-//! A sleeping member, stored in as few bytes as possible.
+//! The [`Raft`] of a dozing or sleeping member, packed into as few bytes as possible.
 //!
 //! A [`Raft`] takes more than a kilobyte, most of it for work in progress: queues, windows and
 //! timers. A quiet member has no such work. About twenty numbers remain, most of them small or
@@ -36,7 +36,7 @@ impl Stored {
         matches!(self, Self::Whole(_))
     }
 
-    /// Returns false if the member was frozen before.
+    /// Packs the member. Returns false if it was already frozen.
     pub(super) fn freeze(&mut self) -> bool {
         let Self::Whole(raft) = self else {
             return false;
@@ -53,7 +53,7 @@ impl Stored {
     }
 }
 
-/// A sleeping member.
+/// A packed [`Raft`].
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Frozen(Box<[u8]>);
 

@@ -1,4 +1,4 @@
-//! The groups of a node, by id and by place.
+//! The groups of a node. Each has a slot, whose index is its [`Place`].
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -30,7 +30,6 @@ pub(super) struct Slot {
 
 #[derive(Clone, Debug)]
 pub(super) enum State {
-    /// The slot is free.
     Empty,
     Awake(Box<Awake>),
     DozingLeader(Box<DozingLeader>),

@@ -65,7 +65,8 @@ impl MultiRaft {
         self.advance(now);
         let place = self.groups.place(group).ok_or(UnknownGroup { group })?;
         if self.is_napping(place) {
-            // Cheaper than a copy. The member naps again after the next `poll_transmit`.
+            // Waking is cheaper than rebuilding a copy. The member naps again after the next
+            // `poll_transmit`.
             self.wake(place);
         }
         match self.thaw(place) {

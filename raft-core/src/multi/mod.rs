@@ -80,6 +80,19 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+// The states of one member of a group (`group::State`). All of them keep the term, the vote and the
+// log. They differ in their cost, and in the work that it takes to become awake again.
+//
+// | state     | when                           | its `Raft` is | heartbeats                  | file             |
+// |-----------|--------------------------------|---------------|-----------------------------|------------------|
+// | awake     | it has work                    | running       | its own                     | `awake.rs`       |
+// | napping   | it has no work at the moment   | stored whole  | its own, from a few numbers | `nap.rs`         |
+// | dozing    | unused for an election timeout | frozen        | its own, from a few numbers | `doze.rs`        |
+// | supported | dozing, and the nodes agree    | frozen        | one for all such groups     | `support.rs`     |
+// | asleep    | unused for `hibernate_after`   | frozen        | none                        | `hibernation.rs` |
+//
+// *Frozen* is a format, not a state: the `Raft` packed into a few bytes (`frozen.rs`). A nap is the
+// first stage of dozing, and uses the same types. To hibernate is to be asleep.
 mod awake;
 mod doze;
 mod followers;

@@ -13,7 +13,7 @@ use super::support::{GrantedSupport, RequestedSupport};
 use super::{Beats, GroupId, Parcel};
 use crate::Term;
 
-/// A linear search is faster for this many peers.
+/// Up to this many peers, a linear search is faster than a binary one.
 const FEW: usize = 4;
 
 /// Another node that shares groups with this one.
@@ -261,8 +261,8 @@ impl Peers {
         let was_silent = core::mem::replace(&mut peer.is_silent, false);
         let before = peer.incarnation.replace(beats.incarnation);
         if before.is_some_and(|incarnation| incarnation != beats.incarnation) {
-            // Groups that rely on the old incarnation must not count this as its sign of life. So
-            // `heard` stays.
+            // Leave `heard` as it is: groups that rely on the old incarnation must not count this
+            // message as its sign of life.
             return Liveness::Restarted;
         }
         peer.heard = now;
@@ -439,7 +439,6 @@ impl Peers {
         full
     }
 
-    /// Counts one more supported group of a node.
     pub(super) fn add_supported(&mut self, id: NodeId, timeout: Duration, now: Instant) {
         if self.supported == 0 {
             self.support_due = now + timeout;
@@ -448,7 +447,6 @@ impl Peers {
         self.get(id, now).granted.add_group();
     }
 
-    /// Counts one supported group of a node less.
     pub(super) fn remove_supported(&mut self, id: NodeId, now: Instant) {
         self.supported = self.supported.saturating_sub(1);
         self.get(id, now).granted.remove_group();

@@ -32,8 +32,8 @@ impl MultiRaft {
         } else {
             awake.raft.poll_timeout()
         };
-        // A timer that fires too early is set again then. That is cheaper than to move it each
-        // time.
+        // A later deadline leaves the timer as it is. It fires early and is set again, which is
+        // cheaper than moving it each time.
         if let Some(due) = due
             && awake.timer.is_none_or(|(_, set)| due < set)
         {
@@ -171,7 +171,7 @@ impl MultiRaft {
                 Message::HeartbeatReply(reply) => {
                     let round = reply.round;
                     let agrees = awake.sleep_request == SleepRequest::Accepted { round };
-                    // A follower that says so must sleep: the leader relies on it.
+                    // The leader relies on this flag, so set it only if the follower can sleep now.
                     let sleeps = agrees && awake.raft.is_quiet();
                     may_sleep |= sleeps;
                     let reply = GroupReply {

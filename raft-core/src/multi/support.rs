@@ -58,7 +58,7 @@ pub(super) struct RequestedSupport {
     pub(super) answered: u64,
     /// The round whose reply is awaited, and when it was sent.
     awaited: (u64, Instant),
-    /// When the newest awaited round that was answered was sent. Each supported group treats this
+    /// The send time of the newest awaited round that has a reply. Each supported group treats this
     /// as an answered heartbeat.
     pub(super) confirmed_at: Instant,
     /// The value of `answered` when the current proving round was sent, and the newest proved one.
@@ -116,7 +116,7 @@ impl RequestedSupport {
         self.changes.push_back(SupportChange { round, group, term });
     }
 
-    /// When the round was sent whose reply is missing.
+    /// The send time of the round whose reply is missing.
     pub(super) fn missed_since(&self) -> Option<Instant> {
         let (round, sent_at) = self.awaited;
         (self.answered < round && !self.is_idle()).then_some(sent_at)
@@ -233,12 +233,10 @@ impl GrantedSupport {
         };
     }
 
-    /// Counts one more supported group.
     pub(super) const fn add_group(&mut self) {
         self.groups += 1;
     }
 
-    /// Counts one supported group less.
     pub(super) const fn remove_group(&mut self) {
         self.groups = self.groups.saturating_sub(1);
     }

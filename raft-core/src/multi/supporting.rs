@@ -1,4 +1,5 @@
-//! Which groups the nodes [support](super::support) each other in.
+//! Starts and ends the [support](super::support) of single groups, on both sides. `support.rs` has
+//! the protocol between two nodes.
 
 use core::time::Duration;
 

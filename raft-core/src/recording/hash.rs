@@ -52,8 +52,8 @@ pub(super) fn of_machine(raft: &Raft) -> u64 {
 }
 
 impl Raft {
-    /// Adds the most telling numbers of the state to a checksum. A difference elsewhere soon
-    /// changes one of them. Hashing the whole state for every call would cost too much.
+    /// Adds the main numbers of the state to a checksum. A difference elsewhere soon changes one of
+    /// them. Hashing the whole state for every call would cost too much.
     pub(super) fn fold_vitals(&self, before: u64) -> u64 {
         let mut fold = Fold(before);
         let last = self.log.last();

@@ -38,7 +38,8 @@ pub(super) fn take_count(from: &mut Reader<'_>, item_bytes: usize) -> Result<usi
     Ok(count as usize)
 }
 
-/// An address that is too long is left out. Callers refuse it before.
+/// The text as it is encoded: empty if it has over 255 bytes. Callers refuse such addresses
+/// earlier.
 pub(super) fn text(text: &str) -> &str {
     if text.len() > usize::from(u8::MAX) {
         ""

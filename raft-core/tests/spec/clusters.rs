@@ -1,4 +1,4 @@
-//! The id of a cluster, strangers with the same founders and ids, and whose word ends a member.
+//! The id of a cluster, strangers with the same founders and ids, and who may stop a member.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Going on after a quorum is lost.
+//! Recovery after a quorum is lost.
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Conflict, Event, MembershipChange, Message, RecoverError, Recovery};

@@ -42,7 +42,8 @@ impl<A: Stored> Table<A> {
             hosts: hosts.to_vec(),
         };
         let group = self.exclusive(id, move |table| match table.get(id) {
-            // A reservation also fails if the same call has got further at the same time.
+            // Ignore a failed reservation: a concurrent `create` may have founded the group
+            // meanwhile.
             Some(group) => Ok(group),
             None if table.host.has_removed(id).map_err(of_host)? => Err(Error::Removed),
             None => reserved.and_then(|()| table.found(id, birth, first)),
@@ -126,7 +127,7 @@ impl<A: Stored> Table<A> {
         .await
     }
 
-    /// Blocks.
+    /// Founds the group with this host as its only member. Blocks.
     fn found(
         self: &Arc<Self>,
         id: GroupId,

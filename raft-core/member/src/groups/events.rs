@@ -1,4 +1,5 @@
-//! The groups that have started or ended since the program last heard of them.
+//! The queue behind [`Groups::next_event`](crate::Groups::next_event): the groups that have started
+//! or ended since their last event.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Mutex;
@@ -22,7 +23,7 @@ pub(super) struct Events {
 struct State {
     /// The oldest first.
     queue: VecDeque<GroupId>,
-    /// The same groups.
+    /// The groups in `queue`.
     waiting: BTreeSet<GroupId>,
     /// The groups that have a copy here.
     present: BTreeSet<GroupId>,
@@ -56,7 +57,7 @@ impl Events {
 
     pub(super) async fn next(&self) -> GroupId {
         loop {
-            // Before the look at the queue, so that no push is missed.
+            // Register before checking the queue, so that no push is missed.
             let pushed = self.pushed.notified();
             if let Some(id) = self.pop() {
                 return id;

@@ -1,7 +1,7 @@
 //! Many groups in one process.
 //!
-//! The [`table`] has this host's copies. Hosts call each other ([`asks`]) to [`create`] a group and
-//! for [`moves`].
+//! The [`table`] has this host's copies. Hosts call each other ([`requests`]) to [`create`] a group
+//! and for [`moves`].
 
 mod create;
 mod events;

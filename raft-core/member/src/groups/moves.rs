@@ -21,7 +21,7 @@ use super::table::{Group, Table, of_host};
 use crate::calls::{Link, Topic};
 use crate::{Error, Stored};
 
-/// How long a host waits for its current read, and the caller for twice as long.
+/// The timeout of a host's linearizable read. Its caller waits twice as long.
 const READ_PATIENCE: Duration = Duration::from_secs(1);
 
 /// The number of election timeouts between two searches for copies that the group has left behind.
@@ -35,7 +35,7 @@ pub(super) struct Standing {
     /// The [`App::VERSION`](crate::App::VERSION) that the group has reached.
     version: u32,
     is_member: bool,
-    /// Whether the group knows a copy on that host.
+    /// Whether the group knows that the host has had a copy.
     has_taken_part: bool,
 }
 
@@ -54,8 +54,8 @@ pub(crate) async fn invite(
     insist(link, address, ask, deadline).await
 }
 
-/// Returns when `host` has served a current read. It acknowledges a snapshot before it opens it,
-/// and the old copy must outlive that.
+/// Returns when `host` has served a linearizable read. A host acknowledges a snapshot before it
+/// opens it, and the old copy must stay until the new one has opened.
 pub(crate) async fn await_state(
     link: &Link,
     (host, address): (NodeId, &str),
@@ -128,7 +128,7 @@ impl<A: Stored> Table<A> {
         id: GroupId,
         addresses: &[String],
     ) -> Result<(), Error> {
-        // Before the read, so that its result is never held against a copy that has started later.
+        // Look up the copy before the read, so that an old result never deletes a newer copy.
         let old = self.get(id);
         let last = old.as_deref().and_then(last_entry);
         let standing = self.ask_standing(id, addresses, &mut BTreeSet::new()).await;
@@ -149,12 +149,12 @@ impl<A: Stored> Table<A> {
                     |end| Error::Refused(format!("{id} has ended on {me} ({end}). {repair}"));
                 old.member().map(drop).map_err(ended)
             }
-            // Another call may have added it after the read.
+            // The copy has received entries, so another call may have added it after the read.
             Some(old) if last_entry(&old) != last => {
                 Err(Error::NotDone(format!("{id} has just reached {me}")))
             }
-            // It was removed without learning it. With its old log, it could still take that
-            // removal for a new one.
+            // The copy was removed without learning it. Start empty: with its old log, it could
+            // mistake that removal for a new one.
             Some(old) => {
                 self.delete(&old).await?;
                 self.join(id, standing.birth).await
@@ -176,7 +176,7 @@ impl<A: Stored> Table<A> {
                 birth,
                 is_creating: false,
             };
-            // First, so that no crash leaves a copy without its record.
+            // Save the record first, so that a crash never leaves a copy without one.
             let host = &table.host;
             host.set_metadata(id, record.encode()).map_err(of_host)?;
             let synced = host.sync().map_err(|error| Error::Start(error.to_string()));
@@ -186,9 +186,10 @@ impl<A: Stored> Table<A> {
         .await
     }
 
-    /// Deletes the copies that no leader will reach: of failed members that were replaced, of
-    /// groups that have left all hosts that this one knows as members, and of moves that were given
-    /// up. Never returns.
+    /// Deletes the copies that no leader will contact again. Never returns.
+    ///
+    /// These are failed members that were replaced, groups that have left all the hosts that this
+    /// copy knows, and abandoned moves.
     pub(super) async fn sweep(self: &Arc<Self>) {
         let every = self
             .options

@@ -23,7 +23,7 @@ const LOCKS: usize = 64;
 
 pub(super) struct Table<A> {
     pub(super) host: Host,
-    /// Names no group.
+    /// The link of the host itself. See [`link_of`](Self::link_of).
     pub(super) link: Link,
     pub(super) addresses: BTreeMap<NodeId, String>,
     pub(super) options: NodeOptions,
@@ -34,8 +34,8 @@ pub(super) struct Table<A> {
     locks: [Arc<tokio::sync::Mutex<()>>; LOCKS],
 }
 
-/// A restart forgets it. If two groups then get the same id, the host joins one and refuses the
-/// other.
+/// An unused group id that this host keeps for `founder`. A restart forgets it. If two groups then
+/// get the same id, the host joins one and refuses the other.
 pub(super) struct Reservation {
     pub(super) founder: NodeId,
     pub(super) until: Instant,
@@ -45,12 +45,14 @@ pub(super) struct Reservation {
 pub(super) struct Group<A> {
     pub(super) id: GroupId,
     pub(super) birth: Birth,
-    /// Stays after the end of the member.
+    /// The result of the start. It stays `Ok` after the member has ended: see `phase`.
     pub(super) started: Result<Member<A>, Error>,
     pub(super) phase: watch::Sender<Phase>,
 }
 
+/// How far a copy is on its way from its creation to its end.
 pub(super) struct Phase {
+    /// Why the member has ended.
     pub(super) end: Option<Error>,
     /// Why the creation is not complete.
     pub(super) unfinished: Option<String>,

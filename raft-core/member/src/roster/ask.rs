@@ -1,4 +1,4 @@
-//! Bringing a change to the leader, from any member or from one that joins.
+//! Sends a change of the members to the leader, from any member or from one that joins.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! A node of any state, and the steps of its life that need no other process: readiness, removal
-//! and handing over.
+//! A node of any state, and the operations that need no other process: readiness, removal and
+//! handing over.
 
 use std::future::pending;
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub trait Handle: Send + Sync {
     fn id(&self) -> NodeId;
     fn subscribe(&self) -> watch::Receiver<NodeStatus>;
     fn fresh_status(&self) -> Boxed<'_, Result<NodeStatus, Stopped>>;
-    /// A read with [`ReadLevel::Anywhere`] that looks at nothing.
+    /// An empty read with [`ReadLevel::Anywhere`]: it returns when this node has caught up.
     fn confirm(&self) -> Boxed<'_, Result<(), ReadFailed>>;
     fn change(&self, change: MembershipChange) -> Boxed<'_, Result<Position, ChangeFailed>>;
     fn recover(&self, lost: &[NodeId]) -> Boxed<'_, Result<Recovery, RecoverFailed>>;

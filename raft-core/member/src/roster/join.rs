@@ -54,7 +54,7 @@ impl Roster {
     ) -> Result<(), Error> {
         let (id, members) = (self.id(), &node.raft.membership);
         let own = node.disk.map(|(disk, _)| disk);
-        // While it catches up, the log can name an earlier voter with this id.
+        // While this member catches up, its log can name an earlier voter with the same id.
         let is_mine = members.contact(id).is_some_and(|told| told.disk == own);
         if is_mine && members.is_voter(id) && !members.is_joint() {
             // Until the promotion is committed, another leader can undo it.
@@ -95,8 +95,8 @@ fn is_empty(node: &NodeStatus) -> bool {
 
 /// Keeps the messages of Raft from a member with an empty disk, until the leader has added it.
 ///
-/// Before that, the leader may know the member's id on another disk. Its greeting would end the
-/// member.
+/// Before that, the leader may know the member's id on another disk. The leader's greeting would
+/// then stop the member.
 #[derive(Clone, Debug)]
 pub(crate) struct Gate(Arc<AtomicBool>);
 

@@ -1,4 +1,4 @@
-//! The members of a cluster, and the life of one of them.
+//! The members of a cluster, and how one of them joins, leaves and stops.
 
 mod ask;
 pub mod handle;
@@ -219,7 +219,8 @@ impl Roster {
         let fault = tokio::select! {
             biased;
             fault = self.node.failed() => fault,
-            // Only a leader would end the node, and it may never reach one.
+            // Shut down here: the core stops a removed node only at a leader's verdict, which may
+            // never come.
             () = removed(&*self.node) => self.node.shutdown().await.err(),
         };
         match (fault, self.refusal.get()) {

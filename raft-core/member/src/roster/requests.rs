@@ -1,4 +1,4 @@
-//! Requests about members, and how a member answers them.
+//! Requests to change the members, and how a member answers them.
 
 use std::time::Duration;
 
@@ -29,6 +29,7 @@ pub(super) struct Envelope {
 #[derive(Deserialize, Serialize)]
 pub(super) enum Content {
     /// For the leader, which may work on the change for this long.
+    // The renamed variant and field are the names on the wire.
     #[serde(rename = "Wish")]
     Change {
         #[serde(rename = "wish")]
@@ -39,7 +40,8 @@ pub(super) enum Content {
     Probe { id: NodeId, disk: u128 },
 }
 
-/// `disk` is that of `id`. Only a member that joins by itself knows it.
+/// A change of the members. `disk` is the disk of the node `id`; only a node that joins by itself
+/// knows it.
 #[derive(Clone, Deserialize, Serialize)]
 pub(super) enum MemberChange {
     /// Adds a learner. If it replaces its own id, the member on the old disk is removed first.

@@ -1,8 +1,8 @@
 //! A node votes for at most one candidate in a term, and its term never goes back. Both also hold
 //! after a crash (Raft §5.2, §5.4 and figure 2: persistent state).
 //!
-//! A new disk starts anew. But it must not vote in a term in which the node has sent another vote
-//! from a lost disk.
+//! A new disk starts without a term or a vote. But it must not vote in a term in which the node has
+//! sent another vote from a lost disk.
 
 use std::collections::BTreeMap;
 

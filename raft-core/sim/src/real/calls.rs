@@ -14,9 +14,9 @@ use super::{Computer, lock};
 
 /// How often a request or an answer is lost, and how often it is late, while there are faults.
 const MISHAP_PPM: u32 = 60_000;
-/// The longest way of a request or an answer, unless it is late.
+/// The maximum delay of a request or an answer, unless it is late.
 const DELAY: Duration = Duration::from_millis(2);
-/// The longest way of a late one.
+/// The maximum delay of a late request or answer.
 const LATE: Duration = Duration::from_millis(1_500);
 
 type Call = (Bytes, oneshot::Sender<Bytes>);

@@ -19,7 +19,7 @@ use super::threads::Threads;
 /// The calendar at the origin of a node's clock.
 const EPOCH: WallTime = WallTime::from_millis(1_800_000_000_000);
 
-/// A process that polls its tasks so often without waiting for anything never stops.
+/// After this many polls without a wait, a process counts as stuck in a loop.
 const MAX_POLLS: u32 = 300_000;
 
 /// One incarnation of a process on a simulated computer. Clones are the same.
@@ -35,7 +35,7 @@ struct Inner {
     limits: Limits,
     /// Unlike the monotonic clock, it can go back.
     wall: Mutex<WallTime>,
-    /// What the running worker should have waited.
+    /// The time that the running worker has asked to wait. It delays the worker's next step.
     wait: Mutex<Duration>,
     has_failed_io: Arc<AtomicBool>,
     was_full: AtomicBool,

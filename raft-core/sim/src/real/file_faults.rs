@@ -11,8 +11,8 @@ use quorate_sim::Fault;
 use super::lock;
 use super::shared::{LabState, Request, Shared};
 
-/// Most operations are writes to the end of the log. So many processes count only the operations on
-/// paths with one of these words.
+/// Most operations are writes to the end of the log. To hit the others too, many processes count
+/// only the operations on paths with one of these words.
 const AIMS: [&str; 8] = [
     "snapshots",
     "incoming",
@@ -102,8 +102,8 @@ fn die(shared: &mut LabState, id: NodeId, death: &'static str, path: &str) -> Fa
     Fate::Dies
 }
 
-/// `None` for an operation that changes nothing. A death in it equals one in the next operation
-/// that does.
+/// Describes a crash inside this operation. `None` if the operation changes nothing, because a
+/// crash there equals one in the next operation that does.
 const fn death(operation: Operation) -> Option<&'static str> {
     match operation {
         Operation::Open | Operation::Look | Operation::Read => None,

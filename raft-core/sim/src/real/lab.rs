@@ -29,7 +29,7 @@ pub(super) const LEFT_OUT: [Fault; 4] = [
 const ROOMY_BYTES: u64 = 1 << 40;
 const MAX_MESSAGE_BYTES: usize = 1 << 30;
 
-/// How often [`Lab::wait_for`] looks.
+/// How often [`Lab::wait_for`] checks its condition.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The computers of one run. The founders have the ids from 1 to [`Plan::nodes`].
@@ -277,8 +277,8 @@ impl<P: Program> Lab<P> {
         lock(&self.shared).lines.take().unwrap_or_default()
     }
 
-    /// Runs the outside, and the tasks that another computer has woken. The world knows nothing of
-    /// those.
+    /// Runs the tasks of the `outside` computer, and the tasks that another computer has woken. The
+    /// world does not schedule these.
     fn run_woken(&mut self) {
         self.outside.advance(self.world.now());
         self.outside.run();
@@ -289,7 +289,7 @@ impl<P: Program> Lab<P> {
         }
     }
 
-    /// Does what the last step has asked for.
+    /// Handles the requests, notes and failure that the last step left in the shared state.
     fn attend(&mut self) -> Result<(), Failure> {
         let mut shared = lock(&self.shared);
         let (requests, failure) = (mem::take(&mut shared.requests), shared.failure.take());
@@ -363,7 +363,7 @@ impl<P: Program> Lab<P> {
     }
 }
 
-/// The tasks of a computer hold the computer.
+/// Breaks a reference cycle: the tasks of a computer hold the computer.
 impl<P: Program> Drop for Lab<P> {
     fn drop(&mut self) {
         self.outside.halt();

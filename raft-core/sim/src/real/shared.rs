@@ -1,4 +1,4 @@
-//! What the computers of a run share with their lab.
+//! The state that the computers of a run share with their lab.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -12,7 +12,7 @@ pub(super) type Shared = Arc<Mutex<LabState>>;
 
 #[derive(Debug)]
 pub(super) struct LabState {
-    /// Its faults are those of the current phase.
+    /// The plan of the run, with the faults of the current phase.
     pub(super) plan: Plan,
     /// The true time.
     pub(super) now: Instant,

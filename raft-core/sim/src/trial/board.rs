@@ -61,7 +61,7 @@ pub(super) struct Replica {
     pub(super) directory: Option<PathBuf>,
 }
 
-/// Requests are named by their place in the history.
+/// What the members report to the run. A request is named by its index in the history.
 pub(super) enum News {
     /// The command of a request was applied.
     Applied(usize, Response),

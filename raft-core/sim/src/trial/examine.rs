@@ -1,4 +1,5 @@
-//! Examines a state machine alone: all ways to the same state must give the same answers.
+//! Examines a state machine without a cluster. Plain commands, snapshots and crashes must all lead
+//! to the same answers.
 
 use quorate_raft_node::Replicated;
 

@@ -20,7 +20,7 @@ pub(super) const PLACE: &str = "QUORATE_TRIAL_DIRECTORY";
 /// durable.
 const MEMORY: &str = "/dev/shm";
 
-/// The second thing to check if a state is behind its position.
+/// Advice for the error message about a state that is behind its position.
 const SAVES_POSITION: &str =
     "`apply` saves the position of each batch, also of one without commands.";
 

@@ -77,7 +77,7 @@ impl Proxy {
             directory: Some(directory.to_owned()),
         };
         attempt(|board| {
-            // This closes the state before it.
+            // Replacing the replica closes the previous state.
             board.replicas.insert(id, replica);
             Ok(())
         })?;

@@ -256,7 +256,7 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
             }
             Verdict::Violated(violation) => {
                 let what = format!("linearizability: {}", violation.explain(history));
-                // The last events before the answer that cannot be.
+                // The last events before the answer that violates linearizability.
                 let answers = violation.core.kept.iter();
                 let at = answers.map(|kept| history.operations[*kept].ret).max();
                 let mut failure = self.cluster.failure(what);
