@@ -38,7 +38,7 @@ pub(crate) fn write(out: &mut Vec<u8>, value: &impl Serialize) -> Result<(), Str
     rmp_serde::encode::write_named(out, value).map_err(|error| error.to_string())
 }
 
-/// Like [`write`], for the types of this crate, which cannot fail.
+/// Like [`write()`], for the types of this crate, which cannot fail.
 pub(crate) fn write_own(mut out: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
     write(&mut out, value).expect("a derived type can be written to memory");
     out

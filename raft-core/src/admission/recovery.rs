@@ -155,7 +155,7 @@ impl Raft {
             others: &attempt.replies,
         };
         let (lost, vote_in) = (attempt.lost.as_deref(), attempt.survey.vote_in);
-        // The survey has ended. Fix the set of lost members and start the vote. From here on, the
+        // When the survey ends, fix the set of lost members and start the vote. From then on, the
         // attempt fails if one of them answers.
         if vote_in == Term::ZERO && is_over {
             survivors.check(lost)?;
@@ -346,8 +346,8 @@ impl Raft {
         // The operator has accepted the loss.
         self.lost = Position::ZERO;
         self.admit_by_force(position.index);
-        // Lead only now: the log names the new members, so the survivors are the quorum that
-        // commits it. All its voters have voted in this term.
+        // Lead only after the log names the new members, so that they are the quorum that commits
+        // the entry. Each new voter has voted in this term.
         self.begin_leading(Cause::Recovered);
         self.term_start = position.index;
         self.reads.want_round();

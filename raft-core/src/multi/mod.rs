@@ -93,6 +93,7 @@
 //
 // *Frozen* is a format, not a state: the `Raft` packed into a few bytes (`frozen.rs`). A nap is the
 // first stage of dozing, and uses the same types. To hibernate is to be asleep.
+
 mod awake;
 mod doze;
 mod followers;

@@ -3,6 +3,7 @@
 use std::fs;
 
 #[test]
+#[allow(clippy::disallowed_methods, reason = "it reads the tests' source")]
 fn every_test_names_its_source() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/known_bugs");
     let paths = fs::read_dir(folder)
