@@ -31,7 +31,7 @@ pub(super) fn page(title: &str, report: &str, examples: &[Example<'_>]) -> Strin
     for example in examples {
         let _ = writeln!(body, "<h2>{}</h2>", escaped(&example.heading));
         let names = example.anomaly.transactions();
-        // Of a longer proof, the text tells only the beginning, and a few cycles out of context
+        // Draw no long proof. The report shows only its beginning, and a few cycles out of context
         // would mislead.
         if example.anomaly.proof.cases().count() <= MOST_CYCLES {
             for case in example.anomaly.proof.cases() {

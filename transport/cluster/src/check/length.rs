@@ -11,9 +11,9 @@ use super::source::is_stdin;
 /// The bytes of the shortest line with a record: `r 1 1`.
 const SHORTEST: u64 = 6;
 
-/// Whether more than `limit` lines of a file begin a record. Only a regular file can be read twice,
-/// so any other passes, and so does a file with several records in a line. Their readers stop at
-/// the same limit.
+/// Whether more than `limit` lines of a file begin a record. Returns false for a pipe, which cannot
+/// be read twice, and misses several records in one line. The readers of such files enforce the
+/// same limit.
 pub(super) fn exceeds(path: &Path, format: Format, limit: usize) -> io::Result<bool> {
     let is_large = |file: fs::Metadata| file.is_file() && file.len() / SHORTEST >= limit as u64;
     if is_stdin(path) || !fs::metadata(path).is_ok_and(is_large) {
@@ -33,7 +33,7 @@ fn has_more(mut file: &File, limit: usize, counts: impl Fn(&[u8]) -> bool) -> io
     file.rewind()?;
     let mut reader = BufReader::with_capacity(1 << 16, file);
     let (mut line, mut count) = (Vec::new(), 0);
-    // The limit keeps a file without ends of lines out of the memory.
+    // Read a limited piece of each line, so that a file without line breaks is not loaded whole.
     while count <= limit && io::Read::take(&mut reader, 1 << 22).read_until(b'\n', &mut line)? > 0 {
         count += usize::from(counts(&line));
         line.clear();

@@ -54,8 +54,8 @@ impl Limits {
         };
         let limit = mib.saturating_mul(1 << 20);
         let history = resident_bytes().saturating_sub(self.resident);
-        // The history is only measured, and other threads of a program that calls `run` count as
-        // well.
+        // The size of the history is estimated from the growth of the process. That includes other
+        // threads of a program that calls `run`.
         (limit.saturating_sub(history) / 3 * 2).max(limit / 8)
     }
 

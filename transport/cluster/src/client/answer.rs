@@ -47,7 +47,8 @@ impl Answer {
     pub(super) fn error<T>(&self, path: &str) -> Outcome<T> {
         let problem = serde_json::from_slice::<Problem>(&self.body).ok();
         let problem = problem.filter(|problem| problem.problem_type.starts_with("urn:quorate:"));
-        // Among the other routes, only those of one member say that something does not exist.
+        // Apart from reads, only the routes of one member answer 404 for something that does not
+        // exist.
         if self.status == StatusCode::NOT_FOUND
             && (problem.is_none() || !path.starts_with("/v1/members/"))
         {

@@ -54,8 +54,8 @@ impl QuorateCells {
         }
     }
 
-    /// The key in the service. It is text of limited length, and the key of a cell can be longer,
-    /// or no text.
+    /// Maps the key of a cell to a key of the service, which must be UTF-8 and has a lower limit on
+    /// its length.
     fn name(&self, key: &[u8]) -> String {
         let prefix = &self.prefix;
         match str::from_utf8(key) {

@@ -52,7 +52,7 @@ pub struct Client {
     pools: Pools,
     /// In normal form, unless they are invalid.
     nodes: Vec<String>,
-    /// How many of them the caller has named. The others are from redirects.
+    /// The first this many `nodes` are from the caller. The others are from redirects.
     named: usize,
     discovers_nodes: bool,
     leader: usize,
@@ -177,7 +177,7 @@ impl Client {
         }
     }
 
-    /// Sends a request, whose headers `dress` completes. The answer is a success, or [says that
+    /// Sends a request. The answer is a success, or [says that
     /// something is absent](Answer::is_absent).
     pub(super) async fn exchange(
         &mut self,
@@ -185,10 +185,10 @@ impl Client {
         path: &str,
         body: Bytes,
         route: Route,
-        dress: impl Fn(Builder) -> Builder,
+        add_headers: impl Fn(Builder) -> Builder,
     ) -> Outcome<Answer> {
         let outcome = tokio::time::timeout(self.timeout, async {
-            let (node, response) = match self.follow(method, path, body, route, dress).await {
+            let (node, response) = match self.follow(method, path, body, route, add_headers).await {
                 Ok(answered) => answered,
                 Err(failure) => return unanswered(failure),
             };
@@ -231,7 +231,8 @@ impl Client {
         }
     }
 
-    /// Leaves a leader that may have failed. `outcome` is `None` after a timeout.
+    /// Switches to the next node if the leader may have failed. `outcome` is `None` after a
+    /// timeout.
     fn conclude<T>(&mut self, outcome: Option<Outcome<T>>, route: Route) -> Outcome<T> {
         let outcome = outcome.unwrap_or(Outcome::Unknown(Failure::Timeout(self.timeout)));
         if route == Route::Leader && !outcome.is_definite() {
@@ -247,7 +248,7 @@ impl Client {
         path: &str,
         body: Bytes,
         route: Route,
-        dress: impl Fn(Builder) -> Builder,
+        add_headers: impl Fn(Builder) -> Builder,
     ) -> Result<(String, Response<Incoming>), Failure> {
         let mut at = match route {
             Route::Leader => self.leader,
@@ -256,7 +257,7 @@ impl Client {
         let (mut redirects, mut redirected_by) = (0, None);
         loop {
             let node = self.nodes.get(at).cloned().unwrap_or_default();
-            let request = dress(self.request(&node, path)?.method(method.clone()));
+            let request = add_headers(self.request(&node, path)?.method(method.clone()));
             let request = request.body(Full::new(body.clone()));
             let response = self
                 .pools

@@ -92,7 +92,7 @@ impl Limits {
             max_owner_bytes: MAX_OWNER_BYTES as u16,
             min_ttl: Duration::from_millis(MIN_LEASE_TTL_MS),
             max_ttl: Duration::from_millis(MAX_LEASE_TTL_MS),
-            // Nothing polls them.
+            // The service does not use the events of the table.
             max_events: 0,
             ..LeaseLimits::default()
         }

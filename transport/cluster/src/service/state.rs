@@ -35,12 +35,12 @@ pub const MAX_IDEMPOTENCY_KEYS: u64 = 1_000_000;
 /// Maximum number of fences kept for deleted keys.
 pub const MAX_GONE_FENCES: usize = 65_536;
 
-/// Limits that must be equal on all replicas, and that no command changes. Unit tests use small
+/// The limits that no command changes. Unit tests use small
 /// ones, so that random commands reach them.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Bounds {
     pub(super) gone_fences: u32,
-    /// Writes under a lease that has ended before this many others are refused.
+    /// How many ended leases keep their last token. Writes under a forgotten lease are refused.
     pub(super) ended_leases: usize,
     /// Idempotency keys beyond the limit that only deletions may use. Requests for leases may use
     /// half of them.
@@ -88,7 +88,8 @@ pub struct Service {
     pub(super) keys: KeyStore,
     /// The size of `values`, `counters` and `fences`, as [`Limits::bytes`] counts it.
     pub(super) held_bytes: u64,
-    /// Of `values`, `counters`, `leases` and the pinned `fences`. Every change of them updates it.
+    /// The sum of the hashes of `values`, `counters`, `leases` and the pinned `fences`. Every
+    /// change of them updates it.
     pub(super) sum: Sum,
 }
 
@@ -200,7 +201,7 @@ impl Service {
         self.sum.replace(old, Some(named.with_count(counter)));
     }
 
-    /// `change` may change only the lease `name`.
+    /// Keeps `sum` current. So `change` must change no lease but `name`.
     pub(super) fn change_lease<R>(
         &mut self,
         name: &str,
@@ -212,7 +213,7 @@ impl Service {
         result
     }
 
-    /// Of the pinned fences, `change` may change only that of `name`.
+    /// Keeps `sum` current. So `change` must change no pinned fence but that of `name`.
     pub(super) fn change_fence<R>(
         &mut self,
         name: &str,

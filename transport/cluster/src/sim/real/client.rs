@@ -20,7 +20,7 @@ use crate::demo::Span;
 const ATTEMPTS: u32 = 8;
 /// The longest pause before a retry.
 const BACK_OFF: Duration = Duration::from_millis(300);
-/// The longest way of a request to its node.
+/// The maximum delay of a request on its way to the node.
 const LATENCY: Duration = Duration::from_millis(2);
 /// Longer than any run.
 const FOREVER: Duration = Duration::from_secs(1 << 30);
@@ -73,7 +73,7 @@ impl Call {
         self
     }
 
-    /// A number is also a value for a key.
+    /// Sets the body. The values of keys are numbers, so this serves for them too.
     pub(super) fn json(mut self, body: &impl Serialize) -> Self {
         // Cannot fail: the bodies have only text and numbers.
         self.body = serde_json::to_vec(body).unwrap_or_default().into();
@@ -88,7 +88,7 @@ impl Call {
 
 impl Client {
     pub(super) fn new(cluster: &Arc<Cluster>, computer: &Computer) -> Self {
-        let number = cluster.book().number();
+        let number = cluster.observations().number();
         let mut client = Self {
             cluster: cluster.clone(),
             computer: computer.clone(),
@@ -102,7 +102,7 @@ impl Client {
     }
 
     pub(super) fn choose_node(&mut self) {
-        let computers = &self.cluster.book().computers;
+        let computers = &self.cluster.observations().computers;
         let place = self.computer.below(computers.len() as u64) as usize;
         self.node = computers.iter().nth(place).copied().unwrap_or(self.node);
     }
@@ -145,7 +145,7 @@ impl Client {
             let ended = self.call(&call).await;
             return (call, ended);
         }
-        let key = self.cluster.book().number();
+        let key = self.cluster.observations().number();
         let call = call.header(names::IDEMPOTENCY_KEY, key).repeatable();
         let ended = self.call(&call).await;
         if let Ended::Answered(first) = &ended
@@ -249,7 +249,7 @@ impl Client {
                 String::from_utf8_lossy(&answer.body)
             ),
         });
-        self.cluster.book().answers.update(&answer.body);
+        self.cluster.observations().answers.update(&answer.body);
         if let Some(kind) = answer.kind() {
             computer.count(kind.name());
         }

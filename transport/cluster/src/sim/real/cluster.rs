@@ -23,7 +23,7 @@ use quorate_raft_sim::real::Computer;
 use quorate_sim::Fault;
 use tokio::sync::{mpsc, oneshot};
 
-use super::book::Book;
+use super::observations::Observations;
 use crate::api::{Problem, ProblemKind};
 use crate::serve::{MemberOptions, PeerAddresses, Replica, ServeError, ServeOptions, Settings};
 use crate::sync::{Lock, lock};
@@ -42,7 +42,7 @@ pub(super) struct Cluster {
     /// Whether leases and the bounds of staleness must hold.
     pub(super) has_steady_clocks: bool,
     listeners: Lock<BTreeMap<NodeId, Listener>>,
-    book: Lock<Book>,
+    observations: Lock<Observations>,
 }
 
 /// A node that accepts requests.
@@ -95,7 +95,7 @@ impl Cluster {
             pause: Duration::from_millis(pick(&mut random, &[200, 400, 800])),
             has_steady_clocks: !unsteady.iter().any(|fault| plan.faults.has(*fault)),
             listeners: Lock::default(),
-            book: Lock::new(Book::new(plan.nodes)),
+            observations: Lock::new(Observations::new(plan.nodes)),
         }
     }
 
@@ -137,8 +137,8 @@ impl Cluster {
         Ok(settings)
     }
 
-    pub(super) fn book(&self) -> MutexGuard<'_, Book> {
-        lock(&self.book)
+    pub(super) fn observations(&self) -> MutexGuard<'_, Observations> {
+        lock(&self.observations)
     }
 
     pub(super) fn listen(&self, listener: Listener) -> Listening<'_> {

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use axum::http::Method;
 
-use super::book::{Hold, Wait};
 use super::client::{Call, Client, Ended};
+use super::observations::{Hold, Wait};
 use super::user::KEYS;
 use crate::api::{
     AcquireLease, LeaseGranted, LeaseReleased, ProblemKind, RenewLease, header as names,
 };
 use crate::demo::GuardedWrite;
 
-/// Both protect the same key, so that its fence is needed.
+/// All protect the same key, so that its fence is needed.
 const LEASES: [&str; 3] = ["disk", "disk", "tape"];
 const RETRIES: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -52,14 +52,14 @@ pub(super) async fn run(mut client: Client) {
                 writes: Vec::new(),
             };
             work(&mut client, &mut hold, ttl_ms).await;
-            client.cluster.book().holds.push(hold);
+            client.cluster.observations().holds.push(hold);
         }
     }
 }
 
 /// Waits in the queue for some retries. Sometimes it stops without leaving the queue.
 async fn wait(client: &mut Client, name: &'static str, asked: &AcquireLease) -> (Call, Ended) {
-    let key = client.cluster.book().number();
+    let key = client.cluster.observations().number();
     let call = |query| {
         let call = Call::new(Method::POST, format!("/v1/leases/{name}{query}"));
         call.header(names::IDEMPOTENCY_KEY, key)
@@ -70,7 +70,7 @@ async fn wait(client: &mut Client, name: &'static str, asked: &AcquireLease) -> 
     let mut placed = None;
     for _ in 0..RETRIES {
         // Before the first command of version 4, a request gets no place.
-        let has_queues = client.cluster.book().has_queues;
+        let has_queues = client.cluster.observations().has_queues;
         let ended = client.call(&queue).await;
         let Ended::Answered(answer) = &ended else {
             continue;
@@ -82,7 +82,7 @@ async fn wait(client: &mut Client, name: &'static str, asked: &AcquireLease) -> 
             {
                 client.computer.count("a waiter gets its turn");
                 let (token, served) = (grant.token, client.now());
-                client.cluster.book().waits.push(Wait {
+                client.cluster.observations().waits.push(Wait {
                     name,
                     token,
                     began,
@@ -122,7 +122,7 @@ async fn work(client: &mut Client, hold: &mut Hold, ttl_ms: u64) {
             {
                 hold.writes.push(revision);
                 let key = key.into();
-                client.cluster.book().guarded.push(GuardedWrite {
+                client.cluster.observations().guarded.push(GuardedWrite {
                     key,
                     token,
                     revision,

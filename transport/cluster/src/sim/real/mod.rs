@@ -1,11 +1,11 @@
 //! `quorate sim --real`: the whole service on simulated computers. `about.md` says what runs, and
 //! what is checked.
 
-mod book;
 mod client;
 mod cluster;
 mod holder;
 mod node;
+mod observations;
 mod operator;
 mod script;
 mod user;
@@ -38,7 +38,7 @@ pub(super) const CHECKS: [&str; 6] = [
     "tidy disks",
 ];
 
-/// Many seeds must take each of these.
+/// A run of many seeds fails unless one of them takes each of these paths.
 pub(super) const RARE_PATHS: [&str; 32] = [
     "dies in a write",
     "dies in a sync",
@@ -112,6 +112,6 @@ fn lab(seed: u64, plan: &Plan) -> Lab<Nodes> {
 fn run_in(lab: &mut Lab<Nodes>, plan: &Plan) -> Result<Report, Failure> {
     let cluster = lab.program().0.clone();
     let mut report = lab.run(|lab| script::run(lab, &cluster, plan))?;
-    report.outcome.trace_hash ^= u64::from(cluster.book().answers.clone().finalize());
+    report.outcome.trace_hash ^= u64::from(cluster.observations().answers.clone().finalize());
     Ok(report)
 }

@@ -30,7 +30,7 @@ impl Program for Nodes {
 
     fn start(&mut self, computer: Computer, network: Network<Message>) {
         let cluster = self.0.clone();
-        cluster.book().statuses.remove(&computer.id());
+        cluster.observations().statuses.remove(&computer.id());
         computer.clone().spawn(async move {
             loop {
                 match serve(&cluster, &computer, &network).await {
@@ -76,7 +76,7 @@ async fn serve(
         max_connections: 8,
     };
     let member = Member::start(settings.open(env.clone())?, env, links)?;
-    cluster.book().started.insert(id);
+    cluster.observations().started.insert(id);
     let (orders, ordered) = mpsc::unbounded_channel();
     let (running, mut requests) = mpsc::channel(1);
     let listening = cluster.listen(Listener {
@@ -97,7 +97,7 @@ async fn serve(
     };
     member.drain(requests).await;
     let stopped = member.stop().await;
-    cluster.book().statuses.remove(&id);
+    cluster.observations().statuses.remove(&id);
     failure.map_or(stopped, Err)
 }
 
@@ -169,16 +169,16 @@ async fn examine(
         computer.count("a leader compares digests");
     }
     *before = status.counters;
-    let mut book = cluster.book();
-    book.has_queues |= has_queues;
-    let (other, first) = *book.states.entry(applied).or_insert((id, state));
+    let mut observations = cluster.observations();
+    observations.has_queues |= has_queues;
+    let (other, first) = *observations.states.entry(applied).or_insert((id, state));
     if first != state {
         computer.fail(format!(
             "equal states: {id} and {other} have different digests or snapshots at {applied}"
         ));
     }
     status.applied = applied;
-    book.statuses.insert(id, status);
+    observations.statuses.insert(id, status);
 }
 
 fn start_twice(cluster: &Cluster, computer: &Computer) {
@@ -209,9 +209,9 @@ fn end(cluster: &Cluster, computer: &Computer, error: &ServeError) {
             source: StartError::Removed { .. }
         }
     );
-    if is_removal && cluster.book().leaving.contains(&computer.id()) {
+    if is_removal && cluster.observations().leaving.contains(&computer.id()) {
         computer.count("a node learns of its removal");
-        cluster.book().computers.remove(&computer.id());
+        cluster.observations().computers.remove(&computer.id());
         computer.retire(computer.id());
     } else {
         check_cause(computer, error);

@@ -35,7 +35,7 @@ pub(super) async fn run(mut client: Client) {
         // A node that has never started would join again after its removal.
         let ids = members.iter().map(|member| NodeId(member.id));
         let started: Vec<_> = ids
-            .filter(|id| client.cluster.book().started.contains(id))
+            .filter(|id| client.cluster.observations().started.contains(id))
             .collect();
         if started.is_empty() {
             continue;
@@ -69,8 +69,8 @@ fn order(client: &Client, id: NodeId, order: Order) {
 }
 
 async fn add(client: &mut Client, new: NodeId, old: Option<NodeId>) {
-    client.cluster.book().computers.insert(new);
-    client.cluster.book().leaving.extend(old);
+    client.cluster.observations().computers.insert(new);
+    client.cluster.observations().leaving.extend(old);
     client.computer.add(new);
     let replaces = old.map(|old| old.0);
     let call =
@@ -90,7 +90,7 @@ async fn add(client: &mut Client, new: NodeId, old: Option<NodeId>) {
 }
 
 async fn remove(client: &mut Client, old: NodeId) {
-    client.cluster.book().leaving.insert(old);
+    client.cluster.observations().leaving.insert(old);
     let call = Call::new(Method::DELETE, format!("/v1/members/{}", old.0)).repeatable();
     if change(client, &call, Some(old)).await {
         client.computer.count("a member is removed");
@@ -110,9 +110,9 @@ async fn change(client: &mut Client, call: &Call, old: Option<NodeId>) -> bool {
     if is_refused || client.body::<Members>(call, &answer).is_none() {
         return false;
     }
-    client.cluster.book().removed.extend(old);
+    client.cluster.observations().removed.extend(old);
     if let Some(old) = old.filter(|_| client.one_in(3)) {
-        client.cluster.book().computers.remove(&old);
+        client.cluster.observations().computers.remove(&old);
         client.computer.retire(old);
     }
     true

@@ -50,11 +50,14 @@ pub(super) fn run(
     }
 
     let members = settle(lab, client(), 1)?.membership.members().to_vec();
-    cluster.book().computers.retain(|id| members.contains(id));
+    cluster
+        .observations()
+        .computers
+        .retain(|id| members.contains(id));
     for id in lab.ids() {
         lab.switch_off(id);
     }
-    cluster.book().statuses.clear();
+    cluster.observations().statuses.clear();
     members.iter().for_each(|id| lab.switch_on(*id));
     let leader = settle(lab, client(), cluster.snapshot_every + 1)?.id;
     lab.wait_for(|lab| members.iter().try_for_each(|id| is_tidy(lab, cluster, *id)))?;
@@ -63,7 +66,7 @@ pub(super) fn run(
     finish(lab, "the keys and counters cannot be read", ended)?;
     let ended = begin(lab, Box::pin(watch_all(client(), members.clone())));
     finish(lab, "a watch does not begin", ended)?;
-    let checked = cluster.book().check(cluster.has_steady_clocks);
+    let checked = cluster.observations().check(cluster.has_steady_clocks);
     checked.map_err(|what| lab.failure(what))?;
 
     if members.len() < 3 {
@@ -110,14 +113,14 @@ fn settle(lab: &mut Lab<Nodes>, client: Client, count: u64) -> Result<Status, Fa
     let cluster = client.cluster.clone();
     let ended = begin(lab, Box::pin(write(client, count)));
     finish(lab, "no write commits", ended)?;
-    cluster.book().statuses.clear();
+    cluster.observations().statuses.clear();
     lab.wait_for(|_| settled(&cluster).map(drop))?;
     settled(&cluster).map_err(|what| lab.failure(what))
 }
 
 fn settled(cluster: &Cluster) -> Result<Status, String> {
-    let book = cluster.book();
-    let leaders = book
+    let observations = cluster.observations();
+    let leaders = observations
         .statuses
         .values()
         .filter(|node| node.raft.role == Role::Leader);
@@ -125,12 +128,16 @@ fn settled(cluster: &Cluster) -> Result<Status, String> {
         .max_by_key(|node| node.raft.term)
         .ok_or("no recovery: no node leads")?;
     let members = &leader.raft.membership;
-    if let Some(id) = book.removed.iter().find(|id| members.contains(**id)) {
+    if let Some(id) = observations
+        .removed
+        .iter()
+        .find(|id| members.contains(**id))
+    {
         return Err(format!(
             "removal undone: {id} is a member, although its removal was acknowledged"
         ));
     }
-    let mut staying = book.computers.difference(&book.leaving);
+    let mut staying = observations.computers.difference(&observations.leaving);
     if let Some(id) = staying.find(|id| !members.contains(**id)) {
         return Err(format!(
             "no member: {id} runs, but the members are {members}"
@@ -141,7 +148,7 @@ fn settled(cluster: &Cluster) -> Result<Status, String> {
     }
     let last = leader.raft.last.index;
     for id in members.members() {
-        let applied = book.statuses.get(id).map(|node| node.applied);
+        let applied = observations.statuses.get(id).map(|node| node.applied);
         if applied != Some(last) {
             return Err(format!(
                 "no recovery: {id} has applied {applied:?} of {last} entries"
@@ -202,7 +209,7 @@ async fn read_all(mut client: Client) {
         };
         client
             .cluster
-            .book()
+            .observations()
             .counters
             .insert(name.into(), counter.value);
     }
@@ -221,13 +228,13 @@ async fn watch_all(mut client: Client, members: Vec<NodeId>) {
         });
     }
     // A full service still deletes keys, and an empty one has room for a key.
-    let before = client.cluster.book().newest;
-    while client.cluster.book().newest == before {
+    let before = client.cluster.observations().newest;
+    while client.cluster.observations().newest == before {
         let key = client.pick(&KEYS);
         client.delete(key).await;
         client.put(key, None, None).await;
     }
-    let newest = Some(client.cluster.book().newest);
+    let newest = Some(client.cluster.observations().newest);
     for mut stream in streams {
         while stream.position() < newest {
             let read = client.computer.timeout(WATCH_DELAY, stream.read(&client));

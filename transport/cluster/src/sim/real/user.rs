@@ -93,7 +93,7 @@ impl Client {
             },
         );
         if value.is_some() {
-            self.check(self.cluster.book().saw(revision, key, value));
+            self.check(self.cluster.observations().saw(revision, key, value));
         }
         Some(revision)
     }
@@ -106,7 +106,7 @@ impl Client {
         expected: Option<u64>,
         guard: Option<&str>,
     ) -> Option<u64> {
-        let (sent, value) = (self.now(), self.cluster.book().number());
+        let (sent, value) = (self.now(), self.cluster.observations().number());
         let call = Call::new(Method::PUT, format!("/v1/kv/{key}")).json(&value);
         let call = match (expected, guard) {
             (Some(0), _) => call.header(names::IF_NONE_MATCH, "*"),
@@ -138,7 +138,11 @@ impl Client {
             return None;
         };
         self.computer.count("a key is written");
-        self.check(self.cluster.book().acknowledge(revision, key, Some(value)));
+        self.check(
+            self.cluster
+                .observations()
+                .acknowledge(revision, key, Some(value)),
+        );
         Some(revision)
     }
 
@@ -157,7 +161,7 @@ impl Client {
         self.record(key, sent, Action::Delete { result });
         let Deleted { revision, existed } = deleted?;
         if existed {
-            self.check(self.cluster.book().acknowledge(revision, key, None));
+            self.check(self.cluster.observations().acknowledge(revision, key, None));
         }
         Some(revision)
     }
@@ -180,7 +184,7 @@ impl Client {
             attempts: 1,
             replay: None,
         };
-        self.cluster.book().additions.push(addition);
+        self.cluster.observations().additions.push(addition);
     }
 
     fn record(&self, key: &str, sent: u64, action: Action) {
@@ -191,6 +195,6 @@ impl Client {
             key: key.into(),
             action,
         };
-        self.cluster.book().ops.push(op);
+        self.cluster.observations().ops.push(op);
     }
 }

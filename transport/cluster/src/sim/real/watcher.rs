@@ -6,9 +6,9 @@ use axum::http::Method;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::book::{Listing, Watch};
 use super::client::{Call, Client, Ended};
 use super::cluster::Answer;
+use super::observations::{Listing, Watch};
 use crate::api::{KeyChange, KeyEntry, List, Problem, ProblemKind, header as names};
 
 /// The longest time for which a watcher waits for an event, or reads none.
@@ -75,7 +75,7 @@ impl Client {
             Method::GET,
             format!("/v1/kv?prefix={prefix}&consistency={level}"),
         );
-        let newest = self.cluster.book().newest;
+        let newest = self.cluster.observations().newest;
         let Ended::Answered(answer) = self.call(&call).await else {
             return None;
         };
@@ -85,9 +85,9 @@ impl Client {
         if is_linearizable && revision < newest {
             self.computer.fail(format!("lists: a linearizable list has revision {revision}, but {newest} was acknowledged before"));
         }
-        let mut book = self.cluster.book();
+        let mut observations = self.cluster.observations();
         for entry in &entries {
-            self.check(book.saw(
+            self.check(observations.saw(
                 entry.revision,
                 &entry.key,
                 Some(number(entry.value.as_deref())),
@@ -97,7 +97,7 @@ impl Client {
             .into_iter()
             .map(|entry| (entry.key, entry.revision))
             .collect();
-        book.listings.push(Listing {
+        observations.listings.push(Listing {
             prefix,
             revision,
             keys,
@@ -119,7 +119,7 @@ impl Client {
             }
             Some(since) => Call::new(Method::GET, path).header(names::LAST_EVENT_ID, since),
         };
-        let newest = self.cluster.book().newest;
+        let newest = self.cluster.observations().newest;
         let Ended::Answered(mut answer) = self.call(&call).await else {
             return Err(since);
         };
@@ -139,8 +139,8 @@ impl Client {
     }
 }
 
-/// A node may have forgotten a revision. But the clients know only revisions of this cluster, so it
-/// must not deny one.
+/// A node may answer that it has forgotten a revision. It must never call a revision unknown,
+/// because the clients know only those of this cluster.
 fn has_forgotten(answer: &Answer) -> bool {
     let denies = |problem: &Problem| problem.detail.contains("has no revision");
     answer.kind() == Some(ProblemKind::RevisionGone) && !answer.problem.as_ref().is_some_and(denies)
@@ -157,7 +157,7 @@ impl Stream {
         let Some(piece) = self.pieces.recv().await else {
             return false;
         };
-        client.cluster.book().answers.update(&piece);
+        client.cluster.observations().answers.update(&piece);
         for event in String::from_utf8_lossy(&piece).split_terminator("\n\n") {
             client
                 .computer
@@ -201,13 +201,13 @@ impl Stream {
             .ok_or_else(unexpected)?;
         watch.revisions.push(id);
         let value = change.value.map(|value| number(Some(&value)));
-        client.cluster.book().saw(id, &change.key, value)
+        client.cluster.observations().saw(id, &change.key, value)
     }
 
     /// Returns the position from which the watcher can resume.
     pub(super) fn close(self, client: &Client) -> Option<u64> {
         let position = self.position().filter(|_| !self.is_gone);
-        client.cluster.book().watches.extend(self.watch);
+        client.cluster.observations().watches.extend(self.watch);
         position
     }
 }

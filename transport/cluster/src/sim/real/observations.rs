@@ -16,12 +16,12 @@ use crate::service::PLACE_TTL;
 type State = (Option<u64>, u32);
 
 #[derive(Default)]
-pub(super) struct Book {
+pub(super) struct Observations {
     last_number: u64,
-    /// Of all answers, for the fingerprint.
+    /// The checksum of all answers, for the fingerprint of the run.
     pub(super) answers: crc32fast::Hasher,
 
-    /// Those that the operator has started and not taken away.
+    /// The computers that the operator has started and not removed.
     pub(super) computers: BTreeSet<NodeId>,
     /// Nodes that have run at least once.
     pub(super) started: BTreeSet<NodeId>,
@@ -90,7 +90,7 @@ pub(super) struct Watch {
 pub(super) struct Listing {
     pub(super) prefix: &'static str,
     pub(super) revision: u64,
-    /// With their revisions.
+    /// Each key with its revision.
     pub(super) keys: BTreeMap<String, u64>,
 }
 
@@ -105,7 +105,7 @@ impl Watch {
     }
 }
 
-impl Book {
+impl Observations {
     pub(super) fn new(founders: u64) -> Self {
         Self {
             computers: (1..=founders).map(NodeId).collect(),
@@ -231,7 +231,7 @@ impl Book {
                 expected.remove(key);
             }
         }
-        // Nobody may have seen a deletion that got no answer.
+        // A deletion that got no answer may have run although no client has seen it.
         expected.retain(|key, _| {
             keys.contains_key(key)
                 || !self
