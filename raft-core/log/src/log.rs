@@ -161,6 +161,7 @@ impl Log {
         if *persist == Persist::default() {
             return Ok(());
         }
+        // All checks come before the first change, so a refused write leaves the log usable.
         let previous = self.check(persist)?;
         let draft = Draft {
             hard_state: persist.hard_state,
@@ -173,10 +174,14 @@ impl Log {
         if bytes > limit {
             return Err(WriteError::TooLarge { bytes, limit });
         }
+        // A segment ends only between two batches. So all segments but the last are durable, and
+        // recovery treats any bad record in them as damage.
         if self.buffer.is_empty() && self.segment().end >= self.options.segment_bytes {
             self.begin_segment()?;
         }
         if let Some(taken) = &persist.snapshot {
+            // The file is durable before the record that names it. Until that record is durable,
+            // recovery uses the old log and the old snapshot.
             self.write_snapshot(taken, Origin::Installed)?;
             self.buffered_snapshot = Some(taken.position);
             self.index.restart(taken.position);
@@ -184,6 +189,8 @@ impl Log {
         let segment = self.segment();
         debug_assert_eq!(self.buffer.is_empty(), self.batch == self.sequence);
         let offset = segment.end + self.buffer.len() as u64;
+        // One record with one checksum holds the whole write, which makes the write atomic. The
+        // record also names its batch: see `torn_bytes` in `recovery.rs`.
         draft.encode(segment.salt, self.sequence, self.batch, &mut self.buffer);
         self.sequence = self.sequence.saturating_add(1);
         self.hard_state = persist.hard_state.unwrap_or(self.hard_state);
@@ -215,11 +222,16 @@ impl Log {
             self.buffer.resize(batch_bytes + ahead, 0);
             self.active.room = room;
         }
+        // The batch goes after the last durable record, and overwrites none. If either call fails,
+        // `done` poisons the log: a second sync could succeed without saving the data (Rebello and
+        // others, ATC 2020).
         let written = self.active.file.write_all_at(&self.buffer, segment.end);
         let name = segment_name(segment.number);
         self.done("write", &name, written)?;
         let synced = self.active.file.sync();
         self.done("sync", &name, synced)?;
+        // The batch is durable. Only now may the member send the votes and acknowledgements that
+        // depend on it (Raft figure 2), and may the next batch begin.
         self.stats.syncs += 1;
         self.stats.written_bytes += self.buffer.len() as u64;
         self.buffer.clear();
@@ -230,6 +242,7 @@ impl Log {
         if let Some(active) = self.segments.back_mut() {
             active.end = end;
         }
+        // The record of the leader's snapshot is durable, so no recovery needs an older snapshot.
         if let Some(taken) = self.buffered_snapshot.take() {
             self.snapshot = Some(taken);
             self.remove_old_snapshots(taken)?;
@@ -245,10 +258,13 @@ impl Log {
     /// The log cannot sync anything else meanwhile. For large snapshots, use
     /// [`snapshot_writer`](Self::snapshot_writer).
     pub fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), WriteError> {
+        // Sync first: recovery takes an own snapshot beyond the end of the log as proof of damage.
         self.sync()?;
         if !self.lacks_snapshot(snapshot.position)? {
             return Ok(());
         }
+        // The new file and its name are durable before an older snapshot is removed, and before
+        // `purge` can see the new position (Raft §7). No record in a segment is needed.
         self.write_snapshot(snapshot, Origin::Own)?;
         self.snapshot = Some(snapshot.position);
         self.remove_old_snapshots(snapshot.position)
@@ -335,7 +351,8 @@ impl Log {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn purge(&mut self, through: Index) -> Result<(), WriteError> {
-        // The replacement of an entry must be durable before the entry is removed.
+        // The index already shows the buffered writes. If one has overwritten entries, their
+        // segment looks unneeded, but a crash could undo that write. So sync first.
         self.sync()?;
         while self.remove_oldest_segment(through)? {}
         Ok(())
@@ -345,11 +362,13 @@ impl Log {
     /// after the newest durable snapshot.
     pub(crate) fn remove_oldest_segment(&mut self, through: Index) -> Result<bool, WriteError> {
         debug_assert!(self.poison.is_none() && self.buffered_snapshot.is_none());
+        // Invariant: each entry is in a segment or in a durable snapshot.
         let through = through.min(self.snapshot.unwrap_or_default().index);
         let oldest = self.segments.front().copied();
         let Some(oldest) = oldest.filter(|_| self.segments.len() > 1) else {
             return Ok(false);
         };
+        // The hard state is safe, because the first record of each segment repeats it.
         if self.index.last_in(oldest.number) > through {
             return Ok(false);
         }

@@ -93,7 +93,8 @@ impl Log {
         Ok(())
     }
 
-    /// The record of a disk on which a member has taken part.
+    /// The saved record, or a new one for a used directory of a version without records. `None` for
+    /// a new disk.
     fn known_disk(&self) -> Option<DiskRecord> {
         let of_member = || DiskRecord::of_member(new_disk(|| self.disk.random()));
         let record = self.disk_record.clone();

@@ -28,6 +28,7 @@ pub(crate) struct Recovery {
     pub(crate) disk_record: Option<DiskRecord>,
     pub(crate) hard_state: HardState,
     pub(crate) index: LogIndex,
+    /// The newest entries, for the memory of the Raft core.
     pub(crate) tail: Entries,
     /// The sequence number of the next record.
     pub(crate) sequence: u64,
@@ -40,6 +41,11 @@ pub(crate) struct Recovery {
     pub(crate) damaged_snapshots: Vec<PathBuf>,
 }
 
+/// Rebuilds the state of a log from its directory.
+///
+/// After a crash, the result contains every write whose sync succeeded, and maybe later ones. The
+/// member cannot tell them apart and will acknowledge them all, so all are durable when this
+/// returns.
 pub(crate) fn recover(
     disk: &LockedDirectory,
     options: &LogOptions,
@@ -49,11 +55,14 @@ pub(crate) fn recover(
     let names = disk
         .names()
         .map_err(reader.failed("list the directory", ""))?;
+    // Phase 1 only reads. If it finds damage, the files stay as they are, for the operator.
     let headers = reader.segment_headers(&names)?;
     let mut replay = Replay::new(options.tail_bytes, span_bytes);
     let mut segments = VecDeque::new();
     let mut last = None;
     for (at, header) in headers.iter().enumerate() {
+        // The next header says where this segment ends. Only the end of the last segment is
+        // unknown.
         let until = headers.get(at + 1).map(|next| next.first_sequence);
         let replayed = reader.replay_segment(*header, until, &mut replay)?;
         segments.push_back(replayed.segment);
@@ -62,11 +71,13 @@ pub(crate) fn recover(
     let Some(last) = last else {
         return reader.begin(&names, options, span_bytes);
     };
+    // The segments decide which snapshot counts, so they are replayed first.
     let snapshots = reader.snapshots(&names, &replay.index, last.segment)?;
     let intact = replay.index.last().index;
     let owner = reader.small_file(&names, owner::FILE, Owner::read, intact)?;
     let disk_record = reader.small_file(&names, own_disk::FILE, own_disk::read, intact)?;
-    // There is no damage. Only from here on, files are changed.
+    // Phase 2 repairs the end of the log, and removes leftovers. Each step can be repeated, so a
+    // crash during this phase is harmless.
     let (file, room, end) = (last.file, last.room, last.segment.end);
     let name = segment_name(last.segment.number);
     debug_assert!(last.batch_at < end && end <= room);
@@ -131,7 +142,8 @@ const PIECE_BYTES: usize = 64 << 10;
 /// Writes the last batch again.
 ///
 /// If it was never synced, or its sync failed, it may exist only in the operating system's cache,
-/// marked as written. From now on the member relies on it, so it must reach the disk.
+/// marked as written (Rebello and others, ATC 2020). The member will rely on the batch, and only a
+/// new write lets a sync save it.
 fn rewrite(file: &dyn OpenFile, from: u64, to: u64) -> io::Result<()> {
     let mut piece = vec![0; PIECE_BYTES];
     in_pieces(from, to, |at, count| {
@@ -356,6 +368,8 @@ impl Reader<'_> {
         while until != Some(replay.sequence) {
             let found = scanner.record(offset, header.salt).map_err(&failed)?;
             match found {
+                // The salt excludes records from an earlier use of the file. The sequence number
+                // excludes a record that is intact, but in the wrong place.
                 Found::Record(found, body)
                     if found.sequence == replay.sequence && found.batch <= found.sequence =>
                 {
@@ -396,12 +410,12 @@ impl Reader<'_> {
         })
     }
 
-    /// Returns the number of torn bytes at the end of the last segment, or an error if the bytes
-    /// are damaged.
+    /// Tells a torn end from damage, when the record at `offset` in the last segment is unreadable.
+    /// Returns the number of torn bytes.
     ///
-    /// A batch is written only after the one before it is durable. So a crash can only tear the
-    /// last batch: if a record of a later batch follows, the unreadable record was durable, and is
-    /// damaged.
+    /// A torn record was never acknowledged, and can be dropped. Dropping a damaged one can lose a
+    /// committed entry. Both fail their checksum (Alagappan and others, *Protocol-Aware Recovery
+    /// for Consensus-Based Storage*, TOS 2018). The test by batch numbers is our own.
     fn torn_bytes(
         &self,
         scanner: &mut Scanner<'_>,
@@ -413,7 +427,11 @@ impl Reader<'_> {
         let failed = self.failed("read", &name);
         let mut end = offset;
         let mut from = offset;
+        // The length of the unreadable record cannot be trusted, so search every byte for headers.
         while let Some((at, found)) = scanner.next_header(from, header.salt).map_err(&failed)? {
+            // A batch is written only after the batch before it is durable. So a later batch proves
+            // that the unreadable record was synced. A record of the same batch proves nothing,
+            // because the sectors of one write reach the disk in any order.
             if found.batch > replay.sequence {
                 let what = format!(
                     "a record does not match its checksum, although a later record at byte {at} proves that it was durable"
@@ -423,8 +441,10 @@ impl Reader<'_> {
             end = end.max(at.saturating_add(found.record_len()));
             from = at + 1;
         }
+        // Nothing proves damage, so the end counts as torn. Damage in the last batch looks the
+        // same. Only the leader can then notice that acknowledged entries are missing.
         if header.recycled {
-            // Other bytes can be left from an earlier use of the file.
+            // A reused file is not filled with zeros, so count only the bytes of known records.
             Ok(end.min(scanner.len()) - offset)
         } else {
             let end = scanner.end_of_data(offset).map_err(&failed)?;
@@ -467,6 +487,8 @@ impl Reader<'_> {
                 Err(BadSnapshot::Version(version)) => {
                     return Err(self.unknown_version(&name, version, VERSION));
                 }
+                // Try the next older snapshot. It is as good if the log still has the entries after
+                // it.
                 Err(BadSnapshot::Damaged { offset, what }) => {
                     missing = format!("{name} is damaged at byte {offset}: {what}");
                     found.kept.push(position);
@@ -474,6 +496,7 @@ impl Reader<'_> {
                 }
             }
         }
+        // Entries before the start of the log exist only in a snapshot.
         if found.newest.is_none() && index.start().index > Index::ZERO {
             return Err(OpenError::SnapshotMissing {
                 path: self.disk.path(""),

@@ -10,7 +10,7 @@ use crate::tail::Tail;
 pub(crate) struct Replay {
     pub(crate) hard_state: HardState,
     pub(crate) index: LogIndex,
-    /// Whether the first segment was opened.
+    /// Whether the first record of the oldest segment was applied.
     opened: bool,
     /// Whether the log starts at the first segment, not at a snapshot that replaced the log later.
     starts_at_segment: bool,
@@ -32,6 +32,7 @@ impl Replay {
         }
     }
 
+    /// The last entry that has passed all checks, for error messages.
     pub(crate) fn intact(&self) -> Index {
         self.index.last().index
     }
@@ -44,6 +45,8 @@ impl Replay {
         self.sequence == first_sequence && first_sequence > 0
     }
 
+    /// Applies an intact record. `opens` is true for the first record of a segment. An error means
+    /// that the record contradicts those before it, which no crash can cause.
     pub(crate) fn apply(
         &mut self,
         record: Record,
@@ -93,7 +96,9 @@ impl Replay {
         let describe = |(after, found, what)| format!("{found} comes after {after}: {what}");
         let replaces_start = self.starts_at_segment && first <= self.index.start().index;
         if replaces_start && first == record.previous.index.next() {
-            // The replaced entries were in segments that are removed.
+            // A new leader has overwritten entries (Raft §5.3) that were in purged segments. The
+            // oldest segment still names the overwritten ones as its start, so the log starts
+            // earlier than it says.
             follow(record.previous, &record.entries).map_err(describe)?;
             self.restart(record.previous);
         } else {

@@ -82,6 +82,7 @@ impl<'a> Scanner<'a> {
         let Some(header) = RecordHeader::decode(bytes).filter(|header| header.salt == salt) else {
             return Ok(Found::NoHeader);
         };
+        // Check the length before allocating the body.
         if offset.saturating_add(header.record_len()) > self.len {
             return Ok(Found::BadBody(header));
         }
@@ -128,6 +129,7 @@ impl<'a> Scanner<'a> {
                 }
                 at += 1;
             }
+            // Windows overlap, so that a header across two of them is found.
             offset += starts as u64;
         }
         Ok(None)

@@ -19,7 +19,7 @@ use crate::{NodeOptions, Replicated, StartError};
 
 /// What a single node, or a group of a host, starts from.
 pub(crate) struct Origin<'a> {
-    /// The groups of a host share them. So `config` replaces the one in the options.
+    /// Shared by all groups of a host, so use `config` in place of `options.raft`.
     pub(crate) options: &'a NodeOptions,
     pub(crate) config: Config,
     pub(crate) log: Box<dyn LogStore>,
@@ -51,8 +51,8 @@ pub(crate) fn assemble<S: Replicated>(
         max_message_bytes,
     } = origin;
     let (id, env) = (config.id, &pools.env);
-    // The core numbers its requests from the seed. With that of an earlier start, it would take
-    // late answers for new ones.
+    // The core numbers its requests from the seed. With the seed of an earlier incarnation, it
+    // would mistake late answers for answers to new requests.
     let seed = options.seed ^ env.files().random();
     // A later start need not name the founders.
     config.founders = log.founders(id, &config.founders)?;

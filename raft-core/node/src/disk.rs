@@ -47,7 +47,7 @@ pub(crate) enum DiskJob {
     Purge {
         through: Index,
     },
-    /// Do a part of the work that the purges have left.
+    /// Call [`LogStore::free_space`] once.
     FreeSpace,
     /// The last job of a member.
     Close,
@@ -105,7 +105,7 @@ pub(crate) enum DiskReport {
     Closed,
 }
 
-/// Takes all reports out of the vector.
+/// Receives the reports, and leaves the vector empty for reuse.
 type Receiver = dyn for<'a> Reported<&'a mut Vec<(Slot, DiskReport)>>;
 
 pub(crate) struct Disk {
@@ -114,7 +114,7 @@ pub(crate) struct Disk {
     logs: Vec<Option<Log>>,
     /// The logs that may have writes without a sync.
     written: Vec<Slot>,
-    /// These wait for the sync, because more callers wait for that.
+    /// Reads for followers that are behind. They run after the sync, so that they delay no commit.
     loads: Vec<(Slot, Load)>,
     /// Limits the snapshots that are loaded for followers.
     sends: Pace,
@@ -135,7 +135,7 @@ struct Batch {
     writes: usize,
     entries: u64,
     bytes: u64,
-    /// The number of the disk's record.
+    /// The number of a [`DiskRecord`] that was written in this batch.
     record: Option<u64>,
 }
 
@@ -160,10 +160,13 @@ impl Work for Disk {
     }
 
     fn finish(&mut self) {
-        // The groups of a host share their files, so the first sync does the work for all.
+        // Group commit: `take` has only buffered the writes that queued up during the last sync
+        // (thesis §10.2.2). The groups of a host share their files, so the first sync does the work
+        // for all of them.
         while let Some(slot) = self.written.pop() {
             self.with(slot, |log| log.sync());
         }
+        // Report before the loads: the core holds back acknowledgements until it gets this.
         self.report();
         for (slot, load) in mem::take(&mut self.loads) {
             self.with(slot, |log| log.load(&load));
@@ -232,8 +235,11 @@ impl Disk {
         self.reports.push((slot, DiskReport::Closed));
     }
 
-    /// Does a slow job in its order among the writes: a snapshot from the leader that is written
-    /// later must be the newest. No report waits for it.
+    /// Runs a slow job. Syncs and reports the earlier writes first, so that they do not wait for
+    /// it.
+    ///
+    /// Unlike a load, the job cannot be postponed to the end of the batch: a later write may
+    /// install a snapshot from the leader, which must stay the newest.
     fn after_sync(
         &mut self,
         slot: Slot,
@@ -263,6 +269,8 @@ impl Disk {
         }));
         let done = done.unwrap_or_else(|panic| Err(Fault::panicked(Self::NAME, panic.as_ref())));
         if let Err(fault) = done {
+            // The content of the disk is unknown now. A later `Written` would claim that the failed
+            // writes are durable, too, so skip all further jobs.
             log.has_failed = true;
             self.fail(slot, fault);
         }
@@ -319,6 +327,9 @@ impl InUse<'_> {
         }
         let begin = self.env.now();
         self.store.sync().map_err(Fault::of_log("sync"))?;
+        // Invariant: `Written` is only sent after a successful sync, because the core then sends
+        // the votes and acknowledgements that wait for it (Raft figure 2). Receipts ascend, so the
+        // last one stands for the whole batch.
         if let Some(receipt) = batch.last {
             self.report(DiskReport::Written {
                 receipt,
@@ -342,8 +353,8 @@ impl InUse<'_> {
                 position: snapshot.position,
                 bytes: snapshot.data.len() as u64,
             }),
-            // The log may have room for a long time, so do not stop. The disks of the other members
-            // are probably as full.
+            // A full disk only skips the snapshot: new entries may still fit. Stopping could stop
+            // the whole cluster, because the other disks are probably as full.
             Err(full) if is_full(&full) => {
                 tracing::error!(
                     error = %full,
@@ -370,7 +381,7 @@ impl InUse<'_> {
                 }
                 DiskReport::Loaded { from, entries }
             }
-            // The core asks again.
+            // Over the rate limit. The core asks for the snapshot again later.
             Load::Snapshot { to } if self.sends.is_ahead() => {
                 DiskReport::SnapshotLoaded { to, snapshot: None }
             }
@@ -390,7 +401,7 @@ impl InUse<'_> {
                 let snapshot = snapshot.map(Box::new);
                 Ok(DiskReport::SnapshotLoaded { to, snapshot })
             }
-            // The state in memory still has its content, so replace the file now.
+            // The state machine is still intact, so the driver can take a new snapshot.
             Err(fault) if is_corrupt(&fault) => {
                 tracing::error!(error = %fault, "a snapshot is damaged, and will be replaced. Check the disk");
                 Ok(DiskReport::SnapshotDamaged { to })

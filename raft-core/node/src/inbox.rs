@@ -1,4 +1,5 @@
-//! What the handles and the workers of one member leave for its next turn.
+//! The queue of commands from the handles, and of reports from the workers, for a member's next
+//! turn.
 
 use std::mem;
 use std::sync::{Arc, OnceLock};
@@ -25,10 +26,11 @@ pub(crate) struct Inbox<S: Replicated> {
     state: Mutex<State<S>>,
     /// Set before the first turn.
     task: OnceLock<(Arc<Mailbox>, Slot)>,
-    /// One for each further command that fits. The driver returns those of a turn at once.
+    /// One permit for each command that still fits. The driver returns the permits of a whole turn
+    /// at once.
     permits: Semaphore,
-    /// The other direction. It is here because each turn needs both, and among many groups, each
-    /// allocation is a cache miss.
+    /// The status for the handles. It shares this allocation because each turn needs both, and with
+    /// many groups each allocation costs a cache miss.
     pub(crate) published: Published,
 }
 
@@ -49,7 +51,7 @@ struct State<S: Replicated> {
     takes_reports: bool,
 }
 
-/// The driver's hold on its inbox. Dropping it tells all callers that the node has stopped.
+/// The driver's reference to its inbox. Dropping it tells all callers that the node has stopped.
 pub(crate) struct OwnInbox<S: Replicated>(pub(crate) Arc<Inbox<S>>);
 
 impl<S: Replicated> Inbox<S> {
@@ -68,7 +70,8 @@ impl<S: Replicated> Inbox<S> {
         })
     }
 
-    /// Names the task that gives this member its turns. It must give the first one unasked.
+    /// Sets the mailbox of the task that runs this member. The task must run the first turn without
+    /// being woken.
     pub(crate) fn attach(&self, mailbox: &Arc<Mailbox>, slot: Slot) {
         self.task.get_or_init(|| (Arc::clone(mailbox), slot));
     }
@@ -95,7 +98,7 @@ impl<S: Replicated> Inbox<S> {
     pub(crate) async fn send(&self, command: Command<S>) -> Result<(), Stopped> {
         let permit = match self.permits.try_acquire() {
             Ok(permit) => Ok(permit),
-            // In a box, because every caller would carry the size of this future.
+            // Boxed, so that this rare case does not enlarge the future of every caller.
             Err(_) => Box::pin(self.permits.acquire()).await,
         };
         let pushed = permit.map_err(|_| Stopped).and_then(|permit| {
@@ -103,7 +106,7 @@ impl<S: Replicated> Inbox<S> {
             self.push(command)
         });
         if pushed.is_err() {
-            // A caller that tries again at once must not keep its thread.
+            // Yield now and then, or a caller that retries in a loop would block its thread.
             consume_budget().await;
         }
         pushed
@@ -234,7 +237,7 @@ mod loom_tests {
         (inbox, mailbox)
     }
 
-    /// Gives a turn whenever one is asked for, until one returns true.
+    /// Acts as the task: calls `turn` each time the member is woken, until `turn` returns true.
     fn turns(mailbox: &Mailbox, mut turn: impl FnMut() -> bool) {
         poll_until(|cx| {
             let mut is_woken = false;

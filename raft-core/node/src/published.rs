@@ -32,8 +32,8 @@ struct State {
     wanted: Option<Index>,
     /// Applied batches of which the driver does not know yet.
     batches: usize,
-    /// Whether the next batch must get the driver a turn. Usually it can wait for the next turn,
-    /// whenever that is.
+    /// Whether the next batch wakes the driver. Usually the driver can learn of it in any later
+    /// turn.
     is_awaited: bool,
     end: Option<Result<(), Box<Fault>>>,
 }
@@ -161,8 +161,8 @@ impl Published {
         (mem::take(&mut state.batches), state.status.applied)
     }
 
-    /// Says whether the next batch must get the driver a turn. For subscribers it must, unless the
-    /// driver `will_send` anyway. Returns whether that batch is already there.
+    /// Sets whether the next batch wakes the driver. With subscribers it does, unless the driver
+    /// `will_send` them a status anyway. Returns true if that batch has been applied already.
     pub(crate) fn await_batches(&self, is_needed: bool, will_send: bool) -> bool {
         let mut state = lock(&self.state);
         state.is_awaited = is_needed || state.subscribers.is_some() && !will_send;

@@ -1,5 +1,5 @@
-//! What the workers of a member tell its driver. The disk, which the members of a host share, has
-//! [its own way](crate::mailbox).
+//! What the workers of a member tell its driver. The disk, which the members of a host share,
+//! reports through the [mailbox](crate::mailbox).
 
 use std::time::Duration;
 

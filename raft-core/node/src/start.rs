@@ -121,7 +121,8 @@ impl<S: Replicated> Node<S> {
         Self::start_in(System::current()?, options, log, opened, transport, state)
     }
 
-    /// Like [`start`](Self::start), in another world. The log must be on its disk.
+    /// Like [`start`](Self::start), with the clock, the threads and the files of `env`. The log
+    /// must be on that file system.
     #[doc(hidden)]
     pub fn start_in<T>(
         env: Arc<dyn Env>,

@@ -149,7 +149,7 @@ impl<M: Wire> Inbound<M> {
         let hello = Hello::decode(&bytes)?;
         setup.identity.check(&mut stream, &hello).await?;
         let (node, found) = (hello.node, hello.incarnation);
-        // Before anything about the claimed node is stored.
+        // Check the certificate before storing anything about the claimed node.
         setup.security.prove(&stream, node)?;
         let caller = setup.strangers.caller(node, &self.known)?;
         let admitted = caller.registry.admit(found, hello.group);

@@ -119,7 +119,8 @@ struct Open<'a>(&'a Outbox);
 
 impl<'a> Open<'a> {
     fn new(outbox: &'a Outbox, version: u8, stream: &Stream) -> Self {
-        // With more threads, another one can write while the sender encodes.
+        // On a single thread, the sender writes bursts to the socket itself. With more threads,
+        // this task can write while the sender encodes.
         let socket = has_one_thread().then(|| stream.plain_socket()).flatten();
         outbox.open(version, socket);
         Self(outbox)

@@ -58,7 +58,7 @@ pub(crate) fn inbox<M>(frames: usize, counters: Arc<Counters>) -> (Arrivals<M>, 
     let arrivals = Arrivals {
         queue: sender,
         places: Arc::new(Semaphore::new(frames)),
-        // So that one half of the queue fills while the other is received.
+        // At most half of the queue, so that one half fills while the other is received.
         together: TOGETHER.min(frames.div_ceil(2)),
         counters,
     };

@@ -48,7 +48,7 @@ impl PeersFile {
         Ok(file)
     }
 
-    /// Removes the removed peers from those of the options. Returns the others.
+    /// Deletes the removed peers from `options`. Returns the peers that have a saved address.
     pub(crate) fn apply(&self, options: &mut BTreeMap<NodeId, String>) -> BTreeMap<NodeId, String> {
         let mut set = BTreeMap::new();
         for (peer, address) in &self.changes {

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 /// its group, and a newer incarnation replaces all of them. An older incarnation is refused.
 ///
 /// A process with a newer incarnation may be the wrong one: a removed node that still runs, while a
-/// new node has its id. So the process that answers at the peer's address is right, whatever its
+/// new node has its id. So the process that answers at the peer's address wins, whatever its
 /// incarnation.
 #[derive(Default)]
 pub(crate) struct Registry(Mutex<State>);

@@ -10,7 +10,7 @@ use crate::caller::Caller;
 use crate::handshake::HandshakeError;
 use crate::peer::Known;
 
-/// More than join a cluster at once.
+/// Maximum number of strangers. Far fewer nodes join a cluster at the same time.
 const MAX_STRANGERS: usize = 64;
 
 /// The limit for the waiting messages of a stranger, per lane group, and for each message.

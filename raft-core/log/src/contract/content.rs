@@ -8,7 +8,7 @@ use super::step::Step;
 use crate::identity::Identity;
 use crate::{LogStore, StoreError};
 
-/// What a store has, or must have.
+/// The content of a store: as it was read, or as the model expects it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     pub(super) hard_state: HardState,

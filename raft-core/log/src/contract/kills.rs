@@ -18,14 +18,14 @@ use crate::{LogStore, StoreError};
 /// How often [`check_kills`] kills a process.
 const KILLS: usize = 10;
 
-/// Most syncs of a process before it is killed.
+/// Maximum number of syncs of a process before it is killed.
 const SYNCS: u64 = 30;
 
 // The environment of the process that is killed.
 const DIRECTORY: &str = "QUORATE_CONTRACT_DIRECTORY";
 const SEED: &str = "QUORATE_CONTRACT_SEED";
 
-// Begins of the lines that it prints.
+// Prefixes of the lines that the child process prints.
 const SYNCED: &str = "synced after step ";
 const FAILED: &str = "failed: ";
 
@@ -72,7 +72,7 @@ where
     })?;
     match kill_repeatedly(seed, test, &directory, &mut open) {
         Ok(()) => {
-            // Only temporary files would stay.
+            // A failure only leaves temporary files behind.
             let _ = fs::remove_dir_all(directory);
             Ok(())
         }

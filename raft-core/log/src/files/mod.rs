@@ -32,7 +32,7 @@ pub trait FileSystem: Debug + Send + Sync {
     /// Creates a file if it does not exist, and locks it until the result is dropped. Fails with
     /// [`io::ErrorKind::WouldBlock`] if it is locked.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Debug + Send + Sync>>;
-    /// The room on the disk that has this path.
+    /// The free space of the disk that has this path.
     fn free_bytes(&self, path: &Path) -> io::Result<u64>;
     /// A number that differs in each call, and between starts.
     fn random(&self) -> u64;

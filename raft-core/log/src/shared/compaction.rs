@@ -1,11 +1,11 @@
 //! Removing the old files of a shared log.
 //!
-//! A file can go when no group needs a frame in it. A quiet group would keep its file for ever, and
-//! all later ones (raft-engine #193). So while less than half of the log is needed, the groups with
-//! the oldest frames are written again at its end.
+//! The oldest file can be removed when no group needs a frame in it. An idle group would keep that
+//! file forever, and with it all later files (raft-engine #193). So while less than half of the log
+//! is needed, the oldest needed frames are copied to its end.
 //!
 //! No group can sync during a step of a compaction, so each step is small. The groups write between
-//! the steps, but a frame that is not needed never becomes needed again.
+//! the steps. That is safe, because an obsolete frame stays obsolete.
 
 use std::sync::Arc;
 
@@ -43,7 +43,7 @@ enum Phase {
 
 #[derive(Debug)]
 struct Copying {
-    /// The group with the oldest frame is the last.
+    /// The groups to copy, as a stack: the one with the oldest frame is on top.
     groups: Vec<GroupId>,
     /// Later frames were written during the compaction, and stay.
     through: Place,
@@ -95,10 +95,14 @@ impl Shared {
     fn step(&self, phase: &mut Phase) -> Result<bool, StoreError> {
         let back = &mut *self.back();
         back.log.check_health()?;
+        // The order is: copy and sync, save the heads, remove files. So everything that a group
+        // needs from a file is durable elsewhere before the file is removed. A crash between two
+        // steps only leaves some frames twice.
         match phase {
             Phase::Copy(copying) if !copying.groups.is_empty() => self.copy_some(back, copying)?,
-            // The log would keep the older heads, which lack the latest purges. A group would then
-            // find a gap in its entries.
+            // No frame was written since the last heads, so `save_snapshot` would ignore new ones.
+            // The saved heads lack the latest purges. Removing files now would leave a gap in the
+            // entries of a group after a restart, so give up.
             Phase::Copy(_) if back.log.snapshot == Some(position(self.front().last)) => {
                 return Ok(false);
             }
@@ -117,6 +121,7 @@ impl Shared {
 
     fn copy_some(&self, back: &mut Back, copying: &mut Copying) -> Result<(), StoreError> {
         let written_bytes = self.front().written_bytes;
+        // Keep up with the writers, or the log would grow faster than it is compacted.
         let step_bytes = back
             .log
             .options
@@ -159,7 +164,8 @@ impl Shared {
         };
         let copy = self.read_piece(back, &piece)?;
         let mut front = self.front();
-        // The group may have replaced or purged these entries meanwhile.
+        // `front` was unlocked during the read, so the group may have replaced or purged these
+        // entries. A stale copy would bring them back. Check and push under one lock.
         if next(&front).as_ref() == Some(&piece) {
             let key = front.groups.find(group);
             front.push_copy(group, key, &copy);
@@ -193,10 +199,10 @@ impl Shared {
         Ok(copy)
     }
 
-    /// Saves what the groups need besides their frames. Returns the frame before the oldest one
-    /// that is needed.
+    /// Saves the heads of all groups. Returns the place up to which no group needs a frame.
     fn save_heads(&self, back: &mut Back) -> Result<Place, StoreError> {
-        // A head must not contain a part of a frame that could still be lost.
+        // Take the heads and the pending frames under one lock, and sync those frames first.
+        // Otherwise a crash could keep the hard state of a write and lose its entries.
         let (pending, heads, oldest) = {
             let mut front = self.front();
             let oldest = front.oldest();

@@ -1,4 +1,4 @@
-//! What the shared log has of one group.
+//! The index of one group: its hard state, and which frames hold its entries and its snapshot.
 
 use std::collections::VecDeque;
 
@@ -89,9 +89,12 @@ impl Content {
                 bytes,
             });
         } else {
-            // A start has met purged entries. Older spans would be followed by a gap.
+            // The replay at a start has found a frame whose entries are all purged. Drop the spans
+            // before it too, or a gap would follow them.
             self.purge(self.purged);
         }
+        // A normal write replaces all later entries. A copy only moves its own, so put the later
+        // ones back.
         if frame.is_copy {
             let after = after.into_iter().filter(|span| span.last > last);
             self.spans.extend(after.map(|span| Span {
@@ -124,8 +127,8 @@ impl Content {
 
     /// The number of spans that end before `index`.
     fn spans_before(&self, index: Index) -> usize {
-        // New entries usually follow all spans, and a search would wait for the memory several
-        // times.
+        // New entries usually follow all spans, and a binary search would cost several cache
+        // misses.
         if self.spans.back().is_none_or(|span| span.last < index) {
             return self.spans.len();
         }
@@ -143,8 +146,8 @@ impl Content {
         }
     }
 
-    /// The oldest frame that is needed. While a group is partly copied, it is not that of the first
-    /// entries.
+    /// The oldest frame that the group needs. In a partly copied group, the first entries are in
+    /// newer frames than the last ones.
     pub(super) fn oldest(&self) -> Option<Place> {
         let entries = self.spans.iter().map(|span| span.place);
         entries.chain(self.snapshot).min()
@@ -174,7 +177,7 @@ impl Content {
         (!spans.is_empty()).then_some(Piece::Entries(spans))
     }
 
-    /// Writes what no frame need contain any more.
+    /// Encodes the fields that must survive the removal of old frames.
     pub(super) fn encode_head(&self, out: &mut BytesMut) {
         put_hard_state(self.hard_state, out);
         out.put_u64_le(self.purged.0);

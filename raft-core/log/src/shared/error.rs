@@ -1,4 +1,4 @@
-//! What can be wrong with a shared log, besides the errors of the log below it.
+//! The errors of a shared log, besides those of the underlying [`Log`](crate::Log).
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! What a group writes at once. It is an entry of the log that the groups share:
+//! A frame is one atomic write of a group, stored as one entry of the shared log:
 //!
 //! | field | bytes |
 //! |---|---|

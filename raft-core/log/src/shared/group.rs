@@ -30,7 +30,7 @@ pub struct GroupLog {
     /// The last frame of this group.
     written: Place,
     preloaded: Preloaded,
-    /// In a box, because few groups have one.
+    /// Boxed, because at most one group compacts at a time.
     compaction: Option<Box<Compaction>>,
 }
 
@@ -197,7 +197,7 @@ impl LogStore for GroupLog {
     }
 
     fn purge(&mut self, through: Index) -> Result<(), StoreError> {
-        // What replaces an entry must be durable before the entry is removed.
+        // Sync first: the snapshot that covers these entries may not be durable yet.
         self.sync()?;
         self.shared.front().groups[self.key].content.purge(through);
         Ok(())
@@ -215,7 +215,7 @@ impl LogStore for GroupLog {
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
-        // The member has started.
+        // The first sync follows the recovery, which is the only reader of the preloaded frames.
         self.preloaded = Preloaded::default();
         self.shared.sync(self.written)
     }

@@ -1,4 +1,8 @@
 //! One log for many Raft groups.
+//!
+//! Each write of a group is a [`Frame`], stored as one entry of an ordinary [`Log`]. The index of
+//! that entry is the frame's [`Place`]. The snapshot of that log has the *head* of each group: its
+//! hard state, identity, metadata and purged index, which must outlive old frames.
 
 mod compaction;
 mod content;
@@ -77,14 +81,14 @@ pub struct SharedLog(Arc<Shared>);
 struct Shared {
     front: Mutex<Front>,
     back: Mutex<Back>,
-    /// Held while waiting for `back`. So a thread that compacts cannot take `back` again before the
-    /// waiting one.
+    /// Makes `back` fair: a thread holds this while it waits for `back`. Otherwise a compaction
+    /// could take `back` again for each step, and starve a sync.
     back_queue: Mutex<()>,
     disk: Arc<LockedDirectory>,
     max_frame_bytes: usize,
 }
 
-/// What groups change while another thread syncs.
+/// The state in memory. Its lock is never held during I/O, so groups can write during a sync.
 #[derive(Debug)]
 struct Front {
     groups: Slots,
@@ -101,6 +105,7 @@ struct Front {
     is_compacting: bool,
 }
 
+/// The files. Their lock is held during I/O.
 #[derive(Debug)]
 struct Back {
     log: Log,
@@ -108,15 +113,15 @@ struct Back {
     synced: Place,
 }
 
-/// Frames that are written in one record. To read one of them, the whole record is read and
-/// decoded.
+/// Maximum size of the frames that share one record. To read one of them, the whole record is read
+/// and decoded.
 const RECORD_BYTES: usize = 2 << 10;
 
 /// The frames of a group are far apart, so the log must find almost every record without reading
 /// others.
 const SPAN_BYTES: u64 = 1 << 10;
 
-/// At the start, half a segment of frames is read at once, but at most this much.
+/// Maximum size of one read when the log is opened.
 const PIECE_BYTES: u64 = 4 << 20;
 
 impl SharedLog {
@@ -148,6 +153,8 @@ impl SharedLog {
 
     fn load(mut log: Log) -> Result<Self, LoadError> {
         log.claim(SHARED_LOG, &Membership::default())?;
+        // Start from the heads, and replay all remaining frames, also those older than the heads.
+        // An old frame can set an old hard state, but every later frame follows and corrects it.
         let mut groups = match log.latest_snapshot()? {
             Some(heads) => decode_heads(heads.data)?,
             None => Slots::default(),
@@ -350,6 +357,8 @@ impl Shared {
     fn sync(&self, place: Place) -> Result<(), StoreError> {
         let mut back = self.back();
         back.log.check_health()?;
+        // Group commit: the thread before may have synced this frame together with its own. Frames
+        // reach the log in the order of their places, so one number says which are durable.
         if back.synced < place {
             self.flush(&mut back)?;
             back.sync()?;
@@ -364,7 +373,7 @@ impl Shared {
         back.write(pending)
     }
 
-    /// Reads a frame that is needed.
+    /// Reads a frame that a group still refers to.
     fn read(&self, back: &mut Back, place: Place) -> Result<Frame, StoreError> {
         if back.log.last().index < place {
             self.flush(back)?;
@@ -441,7 +450,7 @@ fn frame_of(entry: Entry) -> Result<Bytes, Malformed> {
 /// In version 2, a head can end with metadata. A log without any is written as version 1.
 const HEADS_VERSION: u8 = 2;
 
-/// What the groups need besides their frames.
+/// Encodes the heads of all groups, for the snapshot of the underlying log.
 fn encode_heads(groups: &Slots) -> Bytes {
     let mut out = BytesMut::new();
     let is_plain = groups.values().all(|slot| slot.content.metadata.is_empty());

@@ -1,4 +1,4 @@
-//! What all members of one task use.
+//! The threads, the disk worker and the mailbox that all members of one task share.
 
 use std::mem;
 use std::sync::Arc;
@@ -52,7 +52,8 @@ impl Common {
         &self.mailbox
     }
 
-    /// Gives a member a free slot. Its first turn must follow.
+    /// Connects a new member to this task's mailbox and disk worker, under the unused `slot`. The
+    /// caller must then run the member's first turn, because nothing wakes the task for it.
     pub(crate) fn adopt(&mut self, member: &mut dyn AnyMember, log: OpenLog, slot: Slot) {
         member.attach(&self.mailbox, slot);
         self.disk_jobs.push((slot, DiskJob::Open(log)));

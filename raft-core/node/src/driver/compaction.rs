@@ -7,14 +7,20 @@ use crate::Replicated;
 use crate::disk::DiskJob;
 
 impl<S: Replicated> Driver<'_, S> {
-    /// Removes the entries that no member needs. A durable snapshot contains everything up to
-    /// `covered`.
+    /// Removes old entries after a snapshot up to `covered` has become durable (Raft §7).
+    ///
+    /// Safety only needs the limit `covered`. The other limits are our own, and keep entries that
+    /// spare a follower a snapshot.
     pub(super) fn compact_behind(&mut self, covered: Index) {
         let (options, sizes) = (&self.common.options, &self.member.snapshots.sizes);
         let kept = Index(covered.0.saturating_sub(options.keep_entries));
         let kept_bytes = sizes.before(options.keep_bytes);
-        // Both limits apply. Entries that are not in the snapshot always stay.
+        // Keep a tail for followers that are slightly behind: at most `keep_entries`, and at most
+        // `keep_bytes`. Entries after the snapshot always stay.
         let through = kept.max(kept_bytes.min(covered));
+        // A follower that is receiving a snapshot needs the entries after it. Without them it would
+        // need the next snapshot, and might never catch up. So keep them too, up to
+        // `keep_bytes_for_followers`.
         let at_least = match options.keep_bytes_for_followers {
             0 => through,
             most => sizes.before(most),
@@ -40,18 +46,20 @@ impl<S: Replicated> Driver<'_, S> {
         let (raft, newest) = (&self.raft, self.member.snapshots.durable);
         let mut passed = through;
         self.member.snapshots.followers.retain(|&follower| {
-            let Some(its) = raft.passed_by(follower) else {
+            let Some(index) = raft.passed_by(follower) else {
                 return false;
             };
-            passed = passed.min(its);
+            passed = passed.min(index);
             // A follower beyond the newest snapshot has caught up.
-            its <= newest
+            index <= newest
         });
         passed
     }
 
     fn remove_through(&mut self, through: Index) {
         debug_assert!(through <= self.member.snapshots.durable);
+        // The core forgets the entries first, so that it does not ask the disk for purged ones. The
+        // disk removes them in parts, and serves writes in between.
         self.raft.compact(through);
         self.member.snapshots.step = Step::Purging(self.member.snapshots.sizes.forget(through));
         self.purge_next();

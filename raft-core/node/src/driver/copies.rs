@@ -52,7 +52,7 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Frees the room of the copies from a time as the leader, unless one is being made.
+    /// Removes the copies that this member made as a leader, unless one is being written.
     pub(super) fn remove_copies(&mut self) {
         let transfers = self.transfers();
         if !transfers.copies.is_running {

@@ -11,7 +11,7 @@ use crate::{
     ChangeFailed, Fault, ProposeFailed, ReadFailed, RecoverFailed, Replicated, TransferFailed,
 };
 
-/// Why a member stops, and how far it has come.
+/// Why a member stops, and the stage that it has reached.
 #[derive(Default)]
 pub(super) struct Stop {
     pub(super) leaving: Option<Leaving>,
@@ -23,7 +23,7 @@ pub(super) struct Stop {
     ended: Vec<&'static str>,
 }
 
-/// The life of a member, in its order.
+/// The stages of a member, in their order.
 #[derive(Clone, Copy, Default, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Stage {
     #[default]
@@ -62,11 +62,16 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Goes through the stages, up to one that waits for a report.
+    /// Advances through the stages, until one has to wait for a report.
+    ///
+    /// Raft tolerates a crash at any point, so safety does not depend on this order. The order
+    /// ensures that every caller gets an answer, and that no worker uses the directory after it is
+    /// unlocked.
     pub(super) fn go_on_stopping(&mut self) -> Next {
         loop {
             self.member.stop.stage = match self.member.stop.stage {
                 Stage::BeforeFirstTurn | Stage::Running => {
+                    // First, so that only a finite amount of work is left.
                     self.refuse_commands();
                     Stage::Settling
                 }
@@ -74,7 +79,8 @@ impl<S: Replicated> Driver<'_, S> {
                     if !self.settle() {
                         return Next::Stops;
                     }
-                    // The next start removes or continues what is unfinished.
+                    // Interrupts the writing of snapshots, which could take minutes. The next start
+                    // removes or resumes unfinished files.
                     self.member.snapshots.files = None;
                     Stage::EndingWorkers
                 }
@@ -85,8 +91,11 @@ impl<S: Replicated> Driver<'_, S> {
                     self.ask_disk(DiskJob::Close);
                     Stage::ClosingLog
                 }
+                // `DiskReport::Closed` sets the next stage.
                 Stage::ClosingLog => return Next::Stops,
                 Stage::Stopped => {
+                    // Last, because every proposal that was applied until now has got its real
+                    // result.
                     self.answer_the_rest();
                     self.update_status();
                     return Next::HasStopped;
@@ -138,8 +147,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Returns whether nothing is left to do. After a fault, the outputs of the core cannot be
-    /// trusted.
+    /// Drains the core, and returns whether the disk and the state machine are idle. After a fault,
+    /// returns true at once: the outputs of the core cannot be trusted, and reports may never come.
     fn settle(&mut self) -> bool {
         if !self.member.stop.has_failed() {
             self.drain();
@@ -159,7 +168,8 @@ impl<S: Replicated> Driver<'_, S> {
             && has_ended(Some(member.apply.end()))
     }
 
-    /// These were proposed, but this member can no longer learn the results.
+    /// Fails all open requests. A proposal gets `Unknown`, because another leader may still commit
+    /// it.
     fn answer_the_rest(&mut self) {
         let Member {
             proposals, reads, ..

@@ -124,7 +124,7 @@ impl<S: Replicated> Driver<'_, S> {
                     reply,
                 } => self.recover(lost, command, reply),
                 Command::Handover { to, reply } => self.hand_over_to(to, reply),
-                // The next replies fail if the caller has dropped the future.
+                // Sending the replies below fails if the caller has dropped the future.
                 Command::Campaign { reply } => {
                     let _ = reply.send(self.campaign());
                     self.publish_role(Cause::Request);
@@ -179,6 +179,7 @@ impl<S: Replicated> Driver<'_, S> {
             }
             DiskReport::Saved { position, bytes } => {
                 debug_assert_eq!(self.member.snapshots.step, Step::Recording);
+                // The record is durable. Only now may older snapshots and the covered entries go.
                 self.member.counters.snapshots_saved += 1;
                 self.member.counters.log_bytes += bytes;
                 self.member.snapshots.durable = self.member.snapshots.durable.max(position.index);
@@ -204,6 +205,7 @@ impl<S: Replicated> Driver<'_, S> {
         match report {
             ApplyReport::Restored { position } => {
                 self.member.apply.note_done(1, position.index);
+                // The leader's snapshot is durable and unpacked, so all older files can go.
                 self.member.counters.snapshots_restored += 1;
                 self.transfers().clean(position.index);
                 self.member.snapshots.durable = self.member.snapshots.durable.max(position.index);

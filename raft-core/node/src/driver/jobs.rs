@@ -28,7 +28,7 @@ pub(super) struct DiskJobs {
     others: Open,
     /// A record of the disk is being saved.
     is_remembering: bool,
-    /// The newest record, if it waits for that.
+    /// The newest record, while an older one is being saved.
     next_record: Option<(Box<DiskRecord>, u64)>,
 }
 

@@ -61,8 +61,8 @@ pub(crate) trait Outlet {
     fn connect(&mut self, peer: NodeId, address: &str, now: Instant);
 }
 
-/// What the task has for a turn. Commands and the reports of the other workers are in the member's
-/// [`Inbox`].
+/// An input that the task passes to a turn. Commands and the reports of the other workers are in
+/// the member's [`Inbox`].
 pub(crate) enum Input {
     Disk(DiskReport),
     Message(Received<Message>),
@@ -79,7 +79,8 @@ pub(crate) enum Next {
         due: Option<Instant>,
         now: Instant,
     },
-    /// It waits for its workers. Its core must get no further messages or timeouts.
+    /// The member is stopping, and waits for its workers. Its core must get no further messages or
+    /// timeouts.
     Stops,
     /// Call [`AnyMember::end`].
     HasStopped,
@@ -87,7 +88,7 @@ pub(crate) enum Next {
 
 /// A [`Member`], whatever its state machine.
 pub(crate) trait AnyMember: Send {
-    /// Names the task that gives it its turns.
+    /// Sets the mailbox of the task that runs this member.
     fn attach(&mut self, mailbox: &Arc<Mailbox>, slot: Slot);
 
     /// Handles `inputs`, the inbox, and all outputs for which there is room.
@@ -238,8 +239,8 @@ impl<S: Replicated> Driver<'_, S> {
         deadlines.into_iter().flatten().min()
     }
 
-    /// Decides whether the end of a batch gets the driver a turn. Usually it changes nothing that
-    /// the driver would act on, and that turn would be one in four.
+    /// Decides whether the state machine wakes the driver after its next batch. Usually the driver
+    /// has nothing to do then, and skipping the wake-up saves one turn in four.
     fn await_batches(&self) {
         let (member, inbox) = (&self.member, &self.member.inbox.0);
         let batches = member.apply.batches();

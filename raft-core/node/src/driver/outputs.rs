@@ -23,8 +23,8 @@ impl<S: Replicated> Driver<'_, S> {
         while self.drain_writes() | self.drain_transmits() | self.drain_all_events() {}
     }
 
-    /// Like [`drain`](Self::drain), and does what the inputs and the events make due: an idle group
-    /// gets no next turn for that.
+    /// Like [`drain`](Self::drain), and calls `follow_up` after the inputs and after any events.
+    /// That cannot wait for the next turn, because an idle group gets none.
     pub(super) fn drain_and_follow_up(&mut self) {
         let mut is_due = true;
         while !self.has_to_stop() {
@@ -188,7 +188,7 @@ impl<S: Replicated> Driver<'_, S> {
                 tracing::error!(id, "{conflict}");
             }
             Event::Rejected(cause) => {
-                // The member stops, so a record that waits cannot wait any longer.
+                // Queue the newest record of the disk now, because the member stops.
                 self.remember_next();
                 self.fail(Fault::Rejected(cause));
             }
@@ -231,11 +231,12 @@ impl<S: Replicated> Driver<'_, S> {
 
     fn ask_snapshot_for(&mut self, to: NodeId) {
         self.member.snapshots.followers.insert(to);
-        // The core asks again if the follower needs long. One answer is enough.
+        // The core repeats its request during a long transfer. Ignore the repetitions.
         if (self.member.transfers.as_ref()).is_some_and(|transfers| transfers.serves(to)) {
             return;
         }
-        // A damaged snapshot is only replaced after the next entry, which may need this follower.
+        // A durable state has no snapshot to send. A damaged snapshot is only replaced after the
+        // next commit, which may need this follower. So both send a copy of the state.
         if S::Running::IS_DURABLE || self.member.snapshots.is_damaged {
             self.copy_for(to);
         } else if self.member.snapshots.loading_for.insert(to) {

@@ -44,8 +44,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// After the first refusal, it refuses all later commands. So no command runs without those
-    /// before it.
+    /// Proposes the commands in order. After one refusal, all later commands are refused too, so
+    /// the accepted ones have no gap.
     pub(super) fn propose_many(&mut self, proposals: Vec<(Bytes, Reply<S::Response>)>) {
         let mut proposals = proposals.into_iter();
         while let Some((command, reply)) = proposals.next() {

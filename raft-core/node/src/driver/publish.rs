@@ -26,7 +26,7 @@ pub(super) struct Publisher {
 enum Subscribers {
     None,
     UpToDate,
-    /// A turn has come too soon after the last status.
+    /// The status may have changed, but [`PUBLISH_EVERY`] has not passed yet.
     Behind,
 }
 

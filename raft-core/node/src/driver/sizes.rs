@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 
 use quorate_raft_core::Index;
 
-/// The error is at most the bound divided by this number.
+/// Sizes are exact to one *grain*, which is at most the `bound` of [`Sizes::new`] divided by this
+/// number.
 const GRAINS: u64 = 32;
 
 /// Bytes of entries that were handed to the state machine, by index.

@@ -1,4 +1,8 @@
 //! This node's own snapshots: when one is due, and its steps until the log has its record.
+//!
+//! Each step makes durable what the next one relies on: first the state, then its record in the
+//! log, and only then are older snapshots and entries removed (Raft §7). After a crash at any
+//! point, the newest record has its files, and the log has all entries after it.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -21,7 +25,7 @@ const LARGE_STATE_BYTES: u64 = 64 << 20;
 pub(super) struct Snapshots {
     /// `None` once the member stops. Then no further worker starts.
     pub(super) files: Option<Files>,
-    /// It starts with the first job.
+    /// Started when the first snapshot is written.
     pub(super) save: Option<Worker<SaveJob>>,
     pub(super) seed: u64,
     pub(super) step: Step,
@@ -69,13 +73,16 @@ impl Drop for Files {
 #[derive(Debug, Eq, PartialEq)]
 pub(super) enum Step {
     Idle,
+    /// The state machine makes a view of its state, between two batches.
     Freezing,
+    /// Another thread writes that view, while the state machine goes on (thesis §5.1.1).
     Writing {
         since: Instant,
     },
-    /// The log saves the record.
+    /// The log saves the record that names the written state. From then on the snapshot counts.
     Recording,
-    /// The log removes old entries. These are the ends of the remaining parts.
+    /// The log removes old entries. It does so in parts, and these are the last indexes of the
+    /// remaining ones.
     Purging(VecDeque<Index>),
 }
 
@@ -124,6 +131,7 @@ impl<S: Replicated> Driver<'_, S> {
         let every_bytes = snapshots.due.after(options.snapshot_every_bytes);
         let since = applied.0 - snapshots.newest.0;
         let bytes = snapshots.sizes.after(snapshots.newest);
+        // Writing a large state for a few small entries would waste the disk (thesis §5.1.2).
         let by_entries = every > 0 && since >= every && bytes >= snapshots.worth_bytes();
         let by_bytes = every_bytes > 0 && bytes >= every_bytes;
         // A joining member can have applied entries before it knows any membership, and a snapshot
@@ -138,6 +146,8 @@ impl<S: Replicated> Driver<'_, S> {
             snapshots.is_damaged = false;
             snapshots.step = Step::Freezing;
             snapshots.due.begin();
+            // The job queues behind the batches that the worker has, so the report names the
+            // position.
             self.member.apply.ask(ApplyJob::Save);
         }
     }
@@ -161,13 +171,15 @@ impl<S: Replicated> Driver<'_, S> {
         worker.send(job);
     }
 
-    /// Finishes a snapshot on another thread.
+    /// Hands the frozen state to the worker that writes it.
     pub(super) fn save_state(&mut self, position: Position, what: SaveWhat) {
         debug_assert_eq!(self.member.snapshots.step, Step::Freezing);
         debug_assert!(position.index <= self.raft.commit());
-        // A snapshot from the leader can be newer.
+        // A newer snapshot may have arrived from the leader while the state was frozen.
         let is_newest = position.index > self.member.snapshots.newest;
         if is_newest && let Some(membership) = self.raft.membership_at(position.index) {
+            // A snapshot has the membership as of its last entry (Raft §7). The current one may be
+            // uncommitted.
             let membership = membership.clone();
             self.member.snapshots.newest = position.index;
             self.member.snapshots.step = Step::Writing { since: self.now };
@@ -186,14 +198,19 @@ impl<S: Replicated> Driver<'_, S> {
         match (report, &self.member.snapshots.step) {
             (SaveReport::Copied(copy), _) => self.send_copy(copy),
             (SaveReport::Failed(fault), _) => self.fail(fault),
-            // The log has a newer one from the leader.
+            // A newer snapshot arrived from the leader during the write. This one gets no record,
+            // because its position is no longer in the log.
             (SaveReport::Written(snapshot), Step::Writing { .. })
                 if snapshot.position.index < self.member.snapshots.newest =>
             {
+                // Keep the files of a received snapshot that the state machine has not restored
+                // yet.
                 let newest = self.member.snapshots.durable.min(self.member.apply.applied);
                 self.transfers().clean(newest);
                 self.end_snapshot();
             }
+            // The state is durable, so the log may name it. `DiskReport::Saved` starts the
+            // compaction.
             (SaveReport::Written(snapshot), &Step::Writing { since }) => {
                 self.record(|times| times.save.record(self.now.since(since), 1));
                 let stored = Stored::decode(&snapshot.data);
@@ -206,7 +223,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Lets the next snapshot begin. It may be due, and no further entry may come.
+    /// Ends a snapshot, and begins the next one if it is due. An idle member gets no later batch
+    /// that would check.
     pub(super) fn end_snapshot(&mut self) {
         self.member.snapshots.step = Step::Idle;
         if !self.has_to_stop() {

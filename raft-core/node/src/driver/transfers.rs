@@ -1,8 +1,17 @@
 //! Large snapshots on their way between members, beside the Raft core.
 //!
-//! The leader offers a follower the files of its newest snapshot. When they have arrived and are
-//! checked, the follower installs the snapshot, and tells the leader with its next answer. Both go
-//! on after a broken connection, and after a restart.
+//! This takes the place of the InstallSnapshot messages (Raft §7). The leader offers a follower the
+//! files of its newest snapshot. When they have arrived and are checked, the follower installs the
+//! snapshot, and tells the leader with its next answer. A transfer resumes after a broken
+//! connection, and after a restart.
+//!
+//! The steps on the follower, each durable before the next one:
+//!
+//! 1. The chunks are written to one file, which is checked as a whole (`Incoming::finish`).
+//! 2. The core installs the snapshot (`install_arrived`), and the log saves its record. From here
+//!    on the old log is gone, so later steps must not depend on the leader or on much free space.
+//! 3. The state machine restores it, which moves the files to their final place (`Folder::open`).
+//!    After a crash, the next start repeats this step.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,7 +50,7 @@ pub(super) struct Transfers {
     /// Offers that are not accepted yet.
     offers: Vec<(NodeId, Manifest)>,
     receiving: Option<Receiving>,
-    /// While there is one, no other transfer begins, because that would remove its files.
+    /// While this is set, no other transfer begins, because that would remove the files.
     arrived: Option<Arrived>,
 }
 
@@ -53,8 +62,8 @@ enum Arrived {
 
 struct Sending {
     snapshot: Snapshot,
-    /// The size of the state, if the follower runs a version that needs all of it in messages of
-    /// Raft.
+    /// The size of the state, if the follower is too old for transfers. The core then sends the
+    /// whole state in its own messages.
     whole_bytes: Option<u32>,
     _slot: OwnedSemaphorePermit,
 }
@@ -81,7 +90,7 @@ struct Receiving {
 }
 
 impl<S: Replicated> Member<S> {
-    /// Starts them at the first use.
+    /// Creates the state and the worker of the transfers at the first use.
     #[inline]
     pub(super) fn transfers(&mut self, common: &Common) -> &mut Transfers {
         self.transfers.get_or_insert_with(|| {
@@ -214,7 +223,7 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Does what is due.
+    /// Handles timeouts, installs a complete snapshot, and accepts the next offer.
     pub(super) fn continue_transfers(&mut self) {
         let Some(Transfers { bulk, .. }) = self.member.transfers.as_deref_mut() else {
             return;
@@ -241,11 +250,14 @@ impl<S: Replicated> Driver<'_, S> {
         let Some(Arrived::Checked(snapshot)) = self.transfers().arrived.take_if(is_checked) else {
             return;
         };
+        // The member may have caught up, or won an election, during the transfer.
         let is_needed = snapshot.position.index > self.raft.commit();
         if !is_needed || self.raft.role() == Role::Leader {
             return;
         }
         let installed = self.raft.install_snapshot(snapshot.clone(), self.now);
+        // The member is a candidate, does not know the term of the snapshot yet, or is still
+        // restoring an earlier one. Keep the files, and retry in a later turn.
         if installed.is_err() {
             self.transfers().arrived = Some(Arrived::Checked(snapshot));
         }
@@ -258,6 +270,8 @@ impl<S: Replicated> Driver<'_, S> {
             return;
         }
         self.refuse_needless_offers();
+        // A snapshot in this range may be in the log and not yet restored. Its received file is the
+        // only copy of the state, so the new transfer must keep it.
         let installed = self.member.apply.applied.next()..=self.raft.commit();
         let transfers = self.member.transfers(self.common);
         if let Some(Receiving {
@@ -301,8 +315,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Tells the leader how far this member is. If the answer to an installed snapshot was lost,
-    /// the leader offers that snapshot again and again, and sends no entries.
+    /// Tells the leader this member's commit index. If the answer to an installed snapshot was
+    /// lost, the leader offers that snapshot again and again, and sends no entries.
     fn acknowledge_committed(&mut self) {
         let commit = self.raft.commit();
         if let Some(position) = self.raft.position_at(commit) {
@@ -375,7 +389,7 @@ impl<S: Replicated> Driver<'_, S> {
         true
     }
 
-    /// Sends the state to a member that cannot receive files.
+    /// Falls back to the messages of the core, for a member whose version has no transfers.
     fn send_to_old(&mut self, to: NodeId) {
         let Some(sending) = self.member.transfers(self.common).sending.get_mut(&to) else {
             return;
@@ -430,8 +444,8 @@ impl<S: Replicated> Driver<'_, S> {
                 self.stop_sending(to);
             }
             BulkEvent::Offered { from, manifest } => {
-                // Either offer may be the late one. Without an answer, the other would be ignored
-                // for as long as it is repeated.
+                // Offers can arrive out of order, so the replaced one may be the current one.
+                // Refuse it: otherwise `Bulk` would ignore its repetitions as duplicates.
                 for (_, other) in transfers.offers.extract_if(.., |(known, _)| *known == from) {
                     transfers.bulk.refuse(from, other.id);
                 }

@@ -29,7 +29,8 @@ pub(crate) enum Standing {
 }
 
 impl Standing {
-    /// Divides the newest snapshot at a start: into the standing, and the snapshot for the state.
+    /// Returns the standing at a start, and the snapshot to restore. An empty snapshot is withheld,
+    /// because it may be that of a witness.
     pub(crate) fn at_start(newest: Option<Snapshot>) -> (Self, Option<Snapshot>) {
         match newest {
             Some(snapshot) if !snapshot.data.is_empty() => (Self::HasState, Some(snapshot)),
@@ -94,8 +95,7 @@ impl<S: Replicated> Driver<'_, S> {
             && (has_passed(options.snapshot_every, entries)
                 || has_passed(options.snapshot_every_bytes, bytes));
         let has_callers = member.proposals.placed.len() + member.reads.ahead.len() > 0;
-        // The memberships come last, because among many groups they are not in the processor's
-        // cache.
+        // Check `is_witness` last: with many groups, reading the membership is a cache miss.
         if !(has_callers || is_snapshot_due) || !self.raft.is_witness() {
             return;
         }

@@ -6,8 +6,9 @@
 //! | `removed/<id>/` | a group that is being removed |
 //! | [`tombstones`](super::tombstones) | the ids of all removed groups |
 //!
-//! A removal counts once the group has its folder in `removed`. The rest is repeated after a crash
-//! or a failure.
+//! A group has data in the log and in its folder, and no single operation removes both. So the move
+//! of its folder to `removed` commits a removal, and the remaining steps are repeated after a crash
+//! or a failure. For a group without a folder, the removal from the log commits it.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -62,14 +63,16 @@ impl Folders {
         ))
     }
 
-    /// A group that has never run here gets no tombstone.
+    /// Removes a group. Each step can be repeated. A group that has never run here gets no
+    /// tombstone.
     pub(super) fn remove(
         &mut self,
         group: GroupId,
         has_run: bool,
         log: &SharedLog,
     ) -> Result<(), StoreError> {
-        // First, so that no crash leaves a host that has neither the member nor its tombstone.
+        // The tombstone comes first. A host with neither the member nor its tombstone would let it
+        // start as a founder again, and it would have forgotten its votes.
         if has_run {
             self.tombstones.add(group)?;
         }
@@ -78,11 +81,14 @@ impl Folders {
             self.files().establish(&self.removed)?;
             self.files().rename(&own, &removed).map_err(about(&own))?;
         }
+        // The move must be durable before the log forgets the group. Otherwise, a crash could leave
+        // the old state in `groups`, where the next member with this id would find it.
         if self.exists(&removed)? {
             self.sync(&self.removed)?;
             self.sync(&self.groups)?;
         }
         log.remove(group)?;
+        // The folder goes last, because it tells the next start to finish the removal.
         if self.exists(&removed)? {
             self.files().remove(&removed).map_err(about(&removed))?;
         }

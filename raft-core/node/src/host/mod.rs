@@ -40,7 +40,7 @@ use task::{Request, Start, Task};
 /// Threads that write the snapshots of all groups, and as many that transfer them.
 const SNAPSHOT_THREADS: usize = 4;
 
-/// The most bytes that the heartbeat of one group adds to a message.
+/// Maximum number of bytes that the heartbeat of one group adds to a message.
 const BEAT_BYTES: usize = 64;
 
 #[doc = include_str!("host.md")]
@@ -329,7 +329,8 @@ impl Open {
         let group = log.id();
         let mut log: Box<dyn LogStore> = Box::new(log);
         let folder = self.folders.of(group).map_err(StartError::Store)?;
-        // A member that a crash has kept from being deleted has a tombstone too.
+        // A crash just after the tombstone leaves the member complete. It may start, so also check
+        // that its log is empty.
         if !founders.members().is_empty()
             && self.folders.has_tombstone(group)
             && log.identity().map_err(StartError::Store)?.is_empty()

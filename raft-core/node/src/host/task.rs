@@ -47,7 +47,8 @@ pub(super) struct Task {
     /// By slot.
     groups: Vec<Option<Group>>,
     free: Vec<Slot>,
-    /// By the place of a core in `cores`. A group that stops has no place, but keeps its slot.
+    /// Maps a core's index in `cores`, its *place*, to the slot of its group. A stopping group has
+    /// no place, but keeps its slot.
     slots: Vec<Slot>,
     work: Work,
     /// When the drivers need a turn. The cores have their own timers.
@@ -57,7 +58,7 @@ pub(super) struct Task {
 
 struct Group {
     id: GroupId,
-    /// Of its core, until it stops.
+    /// The index of its core in `cores`, until the group stops.
     place: u32,
     member: Box<dyn AnyMember>,
     /// The core of a group that stops. It is out of `cores`, so that it gets no heartbeats and no
@@ -69,11 +70,11 @@ struct Group {
     leads: bool,
 }
 
-/// The turns of one round. Its vectors are used again.
+/// The turns of one round. The vectors are reused between rounds.
 #[derive(Default)]
 struct Work {
-    /// Each reason for a turn, with the place of its input. Sorting these is cheaper than sorting
-    /// the inputs.
+    /// One element for each reason for a turn, with its index in `inputs`, or `u32::MAX` if it has
+    /// no input. Sorting these is cheaper than sorting the inputs.
     reasons: Vec<(Slot, u32)>,
     inputs: Vec<Option<Input>>,
 }
@@ -118,16 +119,22 @@ impl Task {
 
     /// Does all work that waits, and then lets other tasks run. Ready when the host has ended.
     fn round(&mut self, cx: &mut Context<'_>, timer: &mut Box<dyn Timer>) -> Poll<()> {
+        // A round first collects the inputs of all groups, and then gives each group at most one
+        // turn. So the inputs of a group share a write, and the writes of all groups share a sync.
         self.take_requests(cx);
         let add = |slot, report: Option<_>| self.work.add(slot, report.map(Input::Disk));
         self.common.mailbox().take(cx, add);
+        // Messages come before timeouts: a heartbeat that waited in the transport must prevent the
+        // election that is due.
         let has_more = self.take_messages(cx);
         let now = self.common.env().now();
         self.take_time(now);
+        // Send before the turns, which can take long. Late heartbeats would cause elections.
         self.switch.send_backlog();
         self.send_for_cores(now);
-        // Groups that `poll_busy` names after their turn wait for their disk or their state
-        // machine, which start the next round.
+        // Timeouts and heartbeats have left some cores with outputs for their drivers. A core that
+        // is still busy after its turn waits for its disk or its state machine, whose report starts
+        // the next round.
         while let Some(group) = self.cores.poll_busy() {
             self.add_work(group, None);
         }
@@ -215,8 +222,9 @@ impl Task {
             if let Parcel::Group { group, message } = message {
                 self.add_work(group, Some(Input::Message(Received { from, message })));
             } else {
-                // The promise not to vote counts from this time. With one from before the heartbeat
-                // arrived, it would end before the leader's lease.
+                // Read the clock after the heartbeat has arrived. The follower's promise not to
+                // vote counts from this time, and must not end before the leader's lease (thesis
+                // §6.4.1).
                 let now = self.common.env().now();
                 self.cores.handle_message(from, message, now);
             }
@@ -255,10 +263,12 @@ impl Task {
 
     fn give_turns(&mut self, now: Instant) {
         let mut work = mem::take(&mut self.work);
-        // The inputs of a group stay in their order.
+        // Groups the inputs by slot. The second field keeps each group's inputs in order.
         work.reasons.sort_unstable();
         let mut turns = work.reasons.chunk_by(|a, b| a.0 == b.0).peekable();
         while turns.peek().is_some() {
+            // Hand jobs to the workers after each chunk of turns. Their threads then wake once for
+            // many groups, and work while the next chunk runs.
             let held = self.common.pools.apply.hold();
             for reasons in turns.by_ref().take(self.common.limits.turns_at_once) {
                 let take = |&(_, at): &_| work.inputs.get_mut(at as usize)?.take();
@@ -307,6 +317,8 @@ impl Task {
             spread.note(id, leads, now);
         }
         match next {
+            // A stopping leader must send no more heartbeats, or its followers would not elect
+            // another one.
             Next::Stops if group.stopping.is_none() => {
                 let raft = self.cores.take(id, now).expect(HAS_CORE);
                 group.stopping = Some(Box::new(raft).into());

@@ -28,7 +28,8 @@ pub fn found_log(log: &mut Log, id: NodeId, last: Index, state: Frozen) -> Resul
     let first = save_first(&folder, &Pace::new(0), job)?;
     let disk = log.disk_record()?.disk;
     log.claim(id, &first.membership)?;
-    // A new disk would end at the greeting of a node from the cluster that the state comes from.
+    // Mark the disk as admitted. A new disk would be rejected when a node of the state's original
+    // cluster connects.
     log.remember(&DiskRecord::of_member(disk))?;
     let term = first.position.term;
     log.write(&Persist {

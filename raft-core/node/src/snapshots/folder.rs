@@ -1,3 +1,5 @@
+//! The folders of snapshots and of durable states: their names, and how they are moved and removed.
+
 use std::cmp::Reverse;
 use std::ffi::OsString;
 use std::fmt;
@@ -122,8 +124,7 @@ impl Folder {
         files.iter().map(open).collect()
     }
 
-    /// Returns the folder of a snapshot that the log has. If it was received, its files get their
-    /// places first.
+    /// Returns the folder of a snapshot that the log names. A received snapshot is unpacked first.
     fn unpack(&self, position: Position, files: &[StateFile]) -> io::Result<PathBuf> {
         let _alone = lock(&self.unpacking);
         let folder = self.of(position);
@@ -166,7 +167,8 @@ impl Folder {
         self.files().establish(&self.states())?;
         if !self.exists(&place)? {
             self.open(FilesOf::Snapshot, position, files)?;
-            // In its new place, nobody would finish the unpacking again.
+            // Nothing repeats the unpacking after the move, so its last rename must be durable
+            // first.
             self.files().sync_directory(&self.of(position))?;
             self.files().rename(&self.of(position), &place)?;
         }
@@ -174,8 +176,8 @@ impl Folder {
         // sync.
         self.files().sync_directory(&self.states())?;
         if self.exists(&self.path)? {
-            // For file systems on which a crash can leave both names. In the other order it could
-            // leave none.
+            // On some file systems, a crash can leave both names until the old parent is synced.
+            // Syncing the old parent first could leave neither name.
             self.files().sync_directory(&self.path)?;
         }
         Ok(place)
@@ -219,8 +221,10 @@ impl Folder {
         Ok(folder)
     }
 
-    /// Durably moves a folder to the place of the snapshot at `position`. Its files are synced.
+    /// Durably moves a folder to the place of the snapshot at `position`. The caller has synced its
+    /// files.
     pub(super) fn finish(&self, unfinished: &Path, position: Position) -> io::Result<()> {
+        // Sync the names inside first, so that the move cannot become durable without them.
         self.files().sync_directory(unfinished)?;
         let place = self.of(position);
         self.remove(&place)?;
@@ -253,7 +257,7 @@ impl Folder {
                 crc: source.crc()?,
             });
         }
-        // The receiver copies all but the first.
+        // Largest first: the receiver has to copy all files but the first.
         files.sort_unstable_by_key(|file| Reverse(file.bytes));
         Ok(files)
     }
@@ -267,7 +271,7 @@ impl Folder {
         });
     }
 
-    /// Frees the room of a first snapshot that was not finished.
+    /// Removes all snapshots, after a group's first snapshot could not be saved.
     pub(crate) fn remove_snapshots(&self) {
         // If this fails, the next start removes it.
         let _ = self.remove(&self.path);
@@ -357,7 +361,7 @@ impl Folder {
     }
 }
 
-/// What a name in the folder stands for.
+/// A parsed name in the folder.
 enum Content {
     Whole(Position),
     Unfinished(Position),

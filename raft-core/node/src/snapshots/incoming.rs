@@ -2,7 +2,8 @@
 //! describes its bytes.
 //!
 //! All of it goes to one file. The other files of the snapshot are copied out of it before the log
-//! gets the record. Afterwards, the received file becomes the first one, which needs no room.
+//! gets the record. Afterwards, the received file is truncated to become the first file, which
+//! needs no free space.
 
 use std::io::{self, Read};
 use std::ops::RangeInclusive;
@@ -49,6 +50,8 @@ impl Incoming {
             unsynced: 0,
         };
         let length = incoming.file.size()?;
+        // Everything up to one window before the end of the file was synced. The last window may
+        // have holes.
         let durable = length.min(manifest.length).saturating_sub(window);
         if length != manifest.length || incoming.check().is_err() {
             return Ok((incoming, durable));
@@ -94,6 +97,8 @@ impl Incoming {
         let (snapshot, files) = self.check()?;
         // The last chunks may be from an attempt that has ended before their sync.
         self.file.sync()?;
+        // Copy before the log is replaced. If the disk is full now, the member still has its old
+        // log and state.
         copy_all_but_first(folder, &*self.file, &files, &self.path)?;
         folder.files().sync_directory(&self.path)?;
         Ok(snapshot)
@@ -176,7 +181,8 @@ pub(super) fn unpack(folder: &Folder, position: Position, files: &[StateFile]) -
         let received = folder.files().open(&path, Mode::Read)?;
         match describe(&*received) {
             Ok((found, listed, _)) if found.position == position && listed == files => {
-                // Older versions have installed the snapshot before they made the copies.
+                // The copies usually exist. But an older version may have installed this snapshot
+                // without them.
                 copy_all_but_first(folder, &*received, files, &arrived)?;
                 drop(received);
                 return folder.finish(&arrived, position);
@@ -190,7 +196,8 @@ pub(super) fn unpack(folder: &Folder, position: Position, files: &[StateFile]) -
     Err(io::Error::new(io::ErrorKind::NotFound, what))
 }
 
-/// Keeps the copies that are complete.
+/// Extracts all files but the first from the received one, and syncs them. Complete copies from an
+/// earlier attempt are kept.
 fn copy_all_but_first(
     folder: &Folder,
     received: &dyn OpenFile,
@@ -209,20 +216,22 @@ fn copy_all_but_first(
     Ok(())
 }
 
-/// Turns the received file in `path` into the first file of the snapshot. Until then, a crash loses
-/// nothing.
+/// Turns the received file in `path` into the first file of the snapshot, by cutting off everything
+/// after that file. Can be repeated after a crash.
 pub(super) fn cut(folder: &Folder, path: &Path, first: Option<&StateFile>) -> io::Result<()> {
     let received = path.join(RECEIVED);
     if !folder.exists(&received)? {
         return Ok(());
     }
-    // Without its description, the file is found only in this place. An earlier process may have
-    // moved it without a sync.
+    // `unpack` recognises a received file by the description that is cut off below. So the move of
+    // its folder must be durable first, and an earlier process may have died before that sync.
     folder.files().sync_directory(folder.path())?;
     let Some(first) = first else {
         return folder.remove(&received);
     };
     let file = folder.files().open(&received, Mode::Write)?;
+    // Truncate durably, then rename. As long as the file has its old name, the next call repeats
+    // both steps.
     file.set_size(first.bytes)?;
     file.sync()?;
     drop(file);

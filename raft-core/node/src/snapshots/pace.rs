@@ -20,7 +20,7 @@ pub struct Pace {
 #[derive(Debug)]
 struct Limit {
     env: AssertUnwindSafe<Arc<dyn Env>>,
-    /// Without a limit, 0.
+    /// `0` disables the limit.
     bytes_per_second: u64,
     /// When everything that was written so far would be written at the limit.
     free_at: Mutex<Instant>,
@@ -65,9 +65,9 @@ impl Pace {
 
     /// The bytes to write between two syncs, from 64 KiB to 4 MiB.
     ///
-    /// A sync of the log on the same disk can wait for all these bytes. So the limit allows them in
-    /// 2.5 ms. A slow disk gets the bytes of two of its fastest syncs, or it could not reach the
-    /// limit.
+    /// A sync of the log on the same disk may have to wait for all these bytes. So they are only
+    /// what the rate limit allows in 2.5 ms. On a slow disk, that time is twice its fastest sync,
+    /// or the disk could not reach the rate.
     pub(super) fn sync_bytes(&self) -> usize {
         let fewest = self.limit.env.limits().sync_step_bytes;
         let most = 64 * fewest;

@@ -25,7 +25,7 @@ pub(crate) struct SaveJob {
     pub(crate) what: SaveWhat,
 }
 
-/// What a state machine has to save.
+/// The work that remains after a state machine has frozen its state.
 #[derive(Debug)]
 #[allow(unreachable_pub)] // older compilers do not see that `Replicated` uses it
 pub enum SaveWhat {
@@ -119,8 +119,8 @@ fn panicked(panic: &(dyn Any + Send)) -> Fault {
     fault
 }
 
-/// The log may have room for a long time, so the node does not stop. The disks of the other members
-/// are probably as full.
+/// A failed write only skips the snapshot: new entries may still fit on a full disk. Stopping could
+/// stop the whole cluster, because the other disks are probably as full.
 fn warn(folder: &Folder, error: &io::Error) {
     tracing::error!(
         folder = %folder.path().display(),
@@ -182,6 +182,7 @@ impl Output<'_> {
     }
 
     fn finish(mut self) -> io::Result<Stored> {
+        // A small state goes into the record itself, and becomes durable with it.
         if self.file.is_none() && Stored::fits_here(&self.buffer) {
             return Ok(Stored::Here(Bytes::from(self.buffer)));
         }
@@ -189,6 +190,8 @@ impl Output<'_> {
         let Some(file) = self.file else {
             return Ok(Stored::Files(Vec::new()));
         };
+        // Sync the file, then move its folder durably. Only then is the record returned, so a
+        // record never names files that a crash can lose.
         let (folder, written) = file.finish(self.pace)?;
         self.folder.finish(&folder, self.position)?;
         Ok(Stored::Files(vec![written]))
@@ -239,6 +242,8 @@ impl StateWriter {
                 return self.append(bytes);
             };
             self.append(piece)?;
+            // Sync in small steps. A sync of the log on the same disk may have to wait for all
+            // unsynced bytes.
             pace.time_sync(|| self.file.sync())?;
             pace.wrote(self.unsynced_bytes as u64)?;
             (bytes, self.unsynced_bytes) = (rest, 0);

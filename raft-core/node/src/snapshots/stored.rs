@@ -1,3 +1,5 @@
+//! The data of a snapshot in the log: a small state itself, or where to find a large one.
+
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::codec::{Reader, Truncated};
 use quorate_raft_core::{Index, Position, Term};

@@ -72,7 +72,7 @@ pub(crate) enum TransferReport {
         offset: u64,
         bytes: Option<Bytes>,
     },
-    /// This many bytes are there from an earlier attempt. `None` if there is no room.
+    /// `have` bytes are durable from an earlier attempt. `None` if the disk is full or has failed.
     Ready {
         from: NodeId,
         id: TransferId,
@@ -224,7 +224,7 @@ impl TransferFiles {
 
     fn check(&self, incoming: Incoming) -> Option<Snapshot> {
         let finished = match incoming.check_room(&self.folder) {
-            // What has arrived waits for room.
+            // Keep the received file. The next offer retries, and the disk may have space by then.
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
                 return self.noted(Err(error));
             }

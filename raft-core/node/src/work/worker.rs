@@ -24,7 +24,7 @@ pub(crate) trait Work: Send + 'static {
 
     fn take(&mut self, job: Self::Job) -> ControlFlow<()>;
 
-    /// Called after the jobs that waited together, for what they can share, such as a sync.
+    /// Called after each batch of jobs, for work that they share, such as a sync.
     fn finish(&mut self) {}
 }
 
@@ -59,7 +59,7 @@ pub(crate) struct Worker<J> {
 pub(crate) struct Jobs<J>(Arc<dyn Queue<J>>);
 
 trait Queue<J>: Send + Sync {
-    /// `None` is the end.
+    /// `None` ends the worker after the queued jobs. Returns false if it has ended already.
     fn push(self: Arc<Self>, job: Option<J>) -> bool;
 }
 

@@ -79,13 +79,13 @@ pub(crate) enum Action<M> {
     },
     Nemesis {
         epoch: u64,
-        step: FaultStep,
+        op: Op,
     },
 }
 
-/// One step of the fault schedule.
+/// One operation of the [nemesis](super::nemesis).
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum FaultStep {
+pub(crate) enum Op {
     Crash,
     Restart { node: usize, incarnation: u64 },
     Pause,
@@ -101,8 +101,8 @@ pub(crate) enum FaultStep {
     Join,
 }
 
-impl FaultStep {
-    /// Whether the step begins a fault. The others end one.
+impl Op {
+    /// Whether the operation begins a fault. The others end one.
     pub(crate) const fn begins(self) -> bool {
         matches!(
             self,

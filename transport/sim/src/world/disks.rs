@@ -3,7 +3,7 @@
 use quorate_clocks::NodeId;
 use quorate_transport::{Machine, Receipt};
 
-use super::agenda::{Action, FaultStep};
+use super::agenda::{Action, Op};
 use super::fabric::Fabric;
 use super::turn::WRITTEN;
 use crate::trace::Happening;
@@ -23,7 +23,7 @@ const DAMAGE: Knob = Knob::named("damage");
 
 /// The time until a node is restarted after a failed sync.
 const RESTART_DELAY: Span = Span::millis(10, 1_000);
-/// Distinguishes these restarts from the turns of the schedule. The node id is added.
+/// Distinguishes these restarts from the operations of the nemesis. The node id is added.
 const RESTARTS: u64 = 1 << 32;
 
 impl<P: Process> World<P> {
@@ -91,11 +91,11 @@ impl<P: Process> World<P> {
         self.crash(id);
         let draws = self.fabric.draws;
         let wait = draws.within(AGAIN, id.0, id.0, syncs, RESTART_DELAY);
-        self.schedule_step(
+        self.schedule_op(
             wait,
             RESTARTS.wrapping_add(id.0),
             syncs,
-            FaultStep::Restart {
+            Op::Restart {
                 node: at,
                 incarnation,
             },

@@ -160,7 +160,7 @@ impl<P: Process> World<P> {
                     });
                 }
             }
-            Action::Nemesis { epoch, step } => self.nemesis_step(epoch, step),
+            Action::Nemesis { epoch, op } => self.nemesis_op(epoch, op),
         }
         if self.fabric.agenda.is_overfull() {
             self.broken = Some(

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use quorate_clocks::NodeId;
 
-use super::agenda::{Action, FaultStep};
+use super::agenda::{Action, Op};
 use crate::trace::Happening;
 use crate::{Knob, Process, Schedule, Span, World};
 
@@ -14,7 +14,8 @@ const VICTIM: Knob = Knob::named("nemesis: victim");
 const BY: Knob = Knob::named("clock step: by");
 const BACK: Knob = Knob::named("clock step: back");
 
-/// The kinds of steps. The numbers are part of the random decisions: see [`Draws`](crate::Draws).
+/// The kinds of operations. The numbers are part of the random decisions: see
+/// [`Draws`](crate::Draws).
 const CRASH: u64 = 0;
 const PAUSE: u64 = 1;
 const PARTITION: u64 = 2;
@@ -30,12 +31,12 @@ const MAX_NODES: usize = 1_000;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Nemesis {
-    /// The current epochs of steps that begin a fault, and of steps that end one. Turns of an
-    /// earlier epoch are ignored.
+    /// The current epochs of operations that begin a fault, and of operations that end one.
+    /// Operations of an earlier epoch are ignored.
     begins: u64,
     ends: u64,
-    /// The number of past steps of each kind.
-    steps: [u64; 10],
+    /// The number of past operations of each kind.
+    ops: [u64; 10],
 }
 
 impl Nemesis {
@@ -44,27 +45,23 @@ impl Nemesis {
         self.ends += 1;
     }
 
-    const fn epoch_of(&self, step: FaultStep) -> u64 {
-        if step.begins() {
-            self.begins
-        } else {
-            self.ends
-        }
+    const fn epoch_of(&self, op: Op) -> u64 {
+        if op.begins() { self.begins } else { self.ends }
     }
 }
 
 impl<P: Process> World<P> {
     pub(crate) fn begin_nemesis(&mut self) {
-        for (kind, step) in [
-            (CRASH, FaultStep::Crash),
-            (PAUSE, FaultStep::Pause),
-            (PARTITION, FaultStep::Partition),
-            (FILL, FaultStep::Fill),
-            (STEP, FaultStep::Step),
-            (FREEZE, FaultStep::Freeze),
-            (CHURN, FaultStep::Leave),
+        for (kind, op) in [
+            (CRASH, Op::Crash),
+            (PAUSE, Op::Pause),
+            (PARTITION, Op::Partition),
+            (FILL, Op::Fill),
+            (STEP, Op::Step),
+            (FREEZE, Op::Freeze),
+            (CHURN, Op::Leave),
         ] {
-            self.schedule_next(kind, step);
+            self.schedule_next(kind, op);
         }
     }
 
@@ -74,105 +71,91 @@ impl<P: Process> World<P> {
         self.begin_nemesis();
     }
 
-    pub(crate) fn nemesis_step(&mut self, epoch: u64, step: FaultStep) {
-        if epoch != self.nemesis.epoch_of(step) {
+    pub(crate) fn nemesis_op(&mut self, epoch: u64, op: Op) {
+        if epoch != self.nemesis.epoch_of(op) {
             return;
         }
-        match step {
-            FaultStep::Crash => {
-                let (count, victim) = self.begin(CRASH, step);
-                let Some(at) = victim else { return };
-                if self.nodes[at].machine.is_some() && self.may_end(at) {
-                    let (id, incarnation) = (self.nodes[at].id, self.nodes[at].incarnation);
+        match op {
+            Op::Crash => {
+                let (count, victim) = self.begin(CRASH, op);
+                let Some(node) = victim else { return };
+                if self.nodes[node].machine.is_some() && self.may_end(node) {
+                    let (id, incarnation) = (self.nodes[node].id, self.nodes[node].incarnation);
                     self.crash(id);
-                    self.schedule_end(
-                        CRASH,
-                        count,
-                        FaultStep::Restart {
-                            node: at,
-                            incarnation,
-                        },
-                    );
+                    self.schedule_end(CRASH, count, Op::Restart { node, incarnation });
                 }
             }
-            FaultStep::Restart { node, incarnation } => {
+            Op::Restart { node, incarnation } => {
                 if self.nodes[node].incarnation == incarnation {
                     self.restart(self.nodes[node].id);
                 }
             }
-            FaultStep::Pause => {
-                let (count, victim) = self.begin(PAUSE, step);
-                let Some(at) = victim else { return };
-                if self.nodes[at].is_running() {
-                    let (id, incarnation) = (self.nodes[at].id, self.nodes[at].incarnation);
+            Op::Pause => {
+                let (count, victim) = self.begin(PAUSE, op);
+                let Some(node) = victim else { return };
+                if self.nodes[node].is_running() {
+                    let (id, incarnation) = (self.nodes[node].id, self.nodes[node].incarnation);
                     self.pause(id);
-                    self.schedule_end(
-                        PAUSE,
-                        count,
-                        FaultStep::Resume {
-                            node: at,
-                            incarnation,
-                        },
-                    );
+                    self.schedule_end(PAUSE, count, Op::Resume { node, incarnation });
                 }
             }
-            FaultStep::Resume { node, incarnation } => {
+            Op::Resume { node, incarnation } => {
                 if self.nodes[node].incarnation == incarnation {
                     self.resume(self.nodes[node].id);
                 }
             }
-            FaultStep::Partition => {
-                let (count, _) = self.begin(PARTITION, step);
+            Op::Partition => {
+                let (count, _) = self.begin(PARTITION, op);
                 let links = self.shape(count);
                 if !links.is_empty() {
                     let partition = self.fabric.cut(links);
-                    self.schedule_end(PARTITION, count, FaultStep::Mend { partition });
+                    self.schedule_end(PARTITION, count, Op::Mend { partition });
                 }
             }
-            FaultStep::Mend { partition } => self.fabric.mend(partition),
-            FaultStep::Fill => {
-                let (count, victim) = self.begin(FILL, step);
-                let Some(at) = victim else { return };
-                if !self.nodes[at].is_full && self.may_end(at) {
-                    self.set_full(at, true);
-                    self.schedule_end(FILL, count, FaultStep::Empty { node: at });
+            Op::Mend { partition } => self.fabric.mend(partition),
+            Op::Fill => {
+                let (count, victim) = self.begin(FILL, op);
+                let Some(node) = victim else { return };
+                if !self.nodes[node].is_full && self.may_end(node) {
+                    self.set_full(node, true);
+                    self.schedule_end(FILL, count, Op::Empty { node });
                 }
             }
-            FaultStep::Empty { node } => self.set_full(node, false),
-            FaultStep::Step => {
-                let (count, victim) = self.begin(STEP, step);
-                let Some(at) = victim else { return };
-                self.step_clock(at, count);
+            Op::Empty { node } => self.set_full(node, false),
+            Op::Step => {
+                let (count, victim) = self.begin(STEP, op);
+                let Some(node) = victim else { return };
+                self.step_clock(node, count);
             }
-            FaultStep::Freeze => {
-                let (count, victim) = self.begin(FREEZE, step);
-                let Some(at) = victim else { return };
-                if self.nodes[at].clock_before_freeze.is_none() {
-                    self.freeze_clock(self.nodes[at].id);
-                    self.schedule_end(FREEZE, count, FaultStep::Thaw { node: at });
+            Op::Freeze => {
+                let (count, victim) = self.begin(FREEZE, op);
+                let Some(node) = victim else { return };
+                if self.nodes[node].clock_before_freeze.is_none() {
+                    self.freeze_clock(self.nodes[node].id);
+                    self.schedule_end(FREEZE, count, Op::Thaw { node });
                 }
             }
-            FaultStep::Thaw { node } => self.thaw_clock(self.nodes[node].id),
-            FaultStep::Leave => {
-                let (count, victim) = self.begin(CHURN, step);
-                let Some(at) = victim else { return };
+            Op::Thaw { node } => self.thaw_clock(self.nodes[node].id),
+            Op::Leave => {
+                let (count, victim) = self.begin(CHURN, op);
+                let Some(node) = victim else { return };
                 if self.fabric.ids.len() < MAX_NODES {
-                    self.leave(self.nodes[at].id);
-                    self.schedule_end(CHURN, count, FaultStep::Join);
+                    self.leave(self.nodes[node].id);
+                    self.schedule_end(CHURN, count, Op::Join);
                 }
             }
-            FaultStep::Join => {
+            Op::Join => {
                 let last = self.fabric.ids.iter().max().map_or(0, |id| id.0);
                 self.join(NodeId(last.saturating_add(1)));
             }
         }
     }
 
-    /// Counts the step, schedules the next one of its kind, and picks a node for this one.
-    fn begin(&mut self, kind: u64, step: FaultStep) -> (u64, Option<usize>) {
-        self.nemesis.steps[kind as usize] += 1;
-        self.schedule_next(kind, step);
-        let count = self.nemesis.steps[kind as usize];
+    /// Counts the operation, schedules the next one of its kind, and picks a node for this one.
+    fn begin(&mut self, kind: u64, op: Op) -> (u64, Option<usize>) {
+        self.nemesis.ops[kind as usize] += 1;
+        self.schedule_next(kind, op);
+        let count = self.nemesis.ops[kind as usize];
         (count, self.victim(kind, count))
     }
 
@@ -214,7 +197,7 @@ impl<P: Process> World<P> {
         self.set_clock(id, running.set(now, shown));
     }
 
-    /// The time between two steps of a kind. `None` if the fault is off.
+    /// The time between two operations of a kind. `None` if the fault is off.
     fn every(&self, kind: u64) -> Option<Span> {
         match kind {
             STEP => self.fabric.faults.clock_steps.map(|steps| steps.every),
@@ -235,30 +218,30 @@ impl<P: Process> World<P> {
         }
     }
 
-    fn schedule_next(&mut self, kind: u64, step: FaultStep) {
+    fn schedule_next(&mut self, kind: u64, op: Op) {
         if self.places().next().is_none() {
             return;
         }
         if let Some(span) = self.every(kind) {
-            let count = self.nemesis.steps[kind as usize];
+            let count = self.nemesis.ops[kind as usize];
             let wait = self.fabric.draws.within(EVERY, kind, kind, count, span);
-            // Without a pause, all steps would happen at the same instant, without end.
+            // Without a pause, all operations would happen at the same instant, without end.
             let wait = wait.max(Duration::from_micros(1));
-            self.schedule_step(wait, kind, count, step);
+            self.schedule_op(wait, kind, count, op);
         }
     }
 
-    fn schedule_end(&mut self, kind: u64, count: u64, step: FaultStep) {
+    fn schedule_end(&mut self, kind: u64, count: u64, op: Op) {
         if let Some(schedule) = self.schedule_of(kind) {
             let span = schedule.lasts;
             let wait = self.fabric.draws.within(LASTS, kind, kind, count, span);
-            self.schedule_step(wait, ENDS + kind, count, step);
+            self.schedule_op(wait, ENDS + kind, count, op);
         }
     }
 
-    pub(crate) fn schedule_step(&mut self, wait: Duration, kind: u64, count: u64, step: FaultStep) {
-        let epoch = self.nemesis.epoch_of(step);
-        let action = Action::Nemesis { epoch, step };
+    pub(crate) fn schedule_op(&mut self, wait: Duration, kind: u64, count: u64, op: Op) {
+        let epoch = self.nemesis.epoch_of(op);
+        let action = Action::Nemesis { epoch, op };
         let at = self.fabric.now + wait;
         self.fabric.schedule(at, (u64::MAX, kind), count, action);
     }

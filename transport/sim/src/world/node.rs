@@ -35,7 +35,7 @@ pub(crate) struct Node<P: Process> {
     pub(crate) stalled: Vec<Action<MessageOf<P>>>,
     /// The disk as the process sees it.
     pub(crate) disk: P::Disk,
-    /// What a crash leaves, if syncs have lied since.
+    /// The content that is really durable, once a sync has lied. A crash goes back to it.
     honest: Option<P::Disk>,
     pub(crate) unsynced: VecDeque<Write<WriteOf<P>>>,
     /// The number of writes in the running sync.

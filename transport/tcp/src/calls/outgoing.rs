@@ -46,7 +46,7 @@ struct Waiter {
 
 impl Waiter {
     fn finish(self, result: Result<Bytes, CallError>) {
-        // First, so that the caller's next call finds the room.
+        // Free the bytes before waking the caller, so that its next call fits.
         drop(self.charge);
         let _ = self.answer.send(result);
     }

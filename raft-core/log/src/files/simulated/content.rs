@@ -86,7 +86,7 @@ impl Content {
     /// independently of the sectors.
     pub(super) fn lose_power(&mut self, survival: Survival, random: &mut SplitMix64) {
         let mut size = self.durable.len();
-        // The cache goes through its versions once more.
+        // Replay the unsynced edits, starting from the durable content.
         self.cached.clone_from(&self.durable);
         for edit in self.unsynced.drain(..) {
             edit.apply(&mut self.cached);
