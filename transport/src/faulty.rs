@@ -62,8 +62,8 @@ struct Held<M> {
     received: Received<M>,
 }
 
-/// The most messages to receive in one poll. Otherwise a poll that loses everything might never
-/// end.
+/// Maximum number of messages to receive in one poll. Otherwise a poll that loses everything might
+/// never end.
 const BURST: usize = 64;
 
 impl<T: Transport> Faulty<T> {
@@ -234,7 +234,8 @@ pub struct Faults {
     pub delay_polls_max: u16,
     /// Messages that overtake others.
     pub reordered_per_mille: u16,
-    /// The most messages to hold back, at least 1. A duplicated message may exceed it by one.
+    /// Maximum number of messages to hold back, at least 1. A duplicated message may exceed it by
+    /// one.
     pub held_max: usize,
 }
 

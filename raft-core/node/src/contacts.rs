@@ -9,8 +9,8 @@ use quorate_transport::{Refused, Transmit, Transport};
 
 use crate::driver::Outlet;
 
-/// How long a removed member, or a node that is no member yet, stays connected. It needs the time
-/// to learn that.
+/// How long a removed member, or a node that is no member yet, stays connected. A removed member
+/// needs this time to learn of its removal.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 const CHECK_EVERY: Duration = Duration::from_millis(50);

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{Lane, Machine, Receipt, Transmit, Write};
 
-/// The most refusals that wait to be sent. If one is dropped, the sender offers again.
+/// Maximum number of refusals that wait to be sent. If one is dropped, the sender offers again.
 const REFUSALS: usize = 64;
 
 /// Sends and receives large data: see [the module](super).

@@ -13,13 +13,13 @@ use super::{Cue, Output, Plan, Report, Violation};
 use crate::{Machine, Receipt, Transmit};
 use quorate_clocks::SplitMix64;
 
-/// The most messages in flight. Beyond it, a random one is lost.
+/// Maximum number of messages in flight. Beyond it, a random one is lost.
 const IN_FLIGHT: usize = 256;
 
 /// If the polls return more than this without a call, they never end.
 const OUTPUTS: u64 = 10_000;
 
-/// The most calls of `handle_timeout` at the same time that a machine may need.
+/// Maximum number of calls of `handle_timeout` at the same time that a machine may need.
 const TIMEOUTS: u64 = 100;
 
 /// Deadlines that are farther away are skipped.

@@ -13,7 +13,7 @@ use quorate_clocks::NodeId;
 use super::{MuxCounts, Tagged};
 use crate::{Lane, Received, Refused, Transmit, Transport};
 
-/// The most messages for other channels that one poll receives.
+/// Maximum number of messages for other channels that one poll receives.
 const BURST: usize = 64;
 
 pub(super) struct Shared<T, M> {

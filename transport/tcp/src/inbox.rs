@@ -10,8 +10,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::counters::{Counters, count};
 
-/// The most messages to queue at once. Waking the other task costs about as much as a few small
-/// messages.
+/// Maximum number of messages to queue at once. Waking the other task costs about as much as a few
+/// small messages.
 const TOGETHER: usize = 64;
 
 /// The receiving end of a queue.
@@ -103,7 +103,7 @@ impl<M> Inbox<M> {
 }
 
 impl<M> Arrivals<M> {
-    /// The most messages to pass to [`put`](Self::put).
+    /// Maximum number of messages to pass to [`put`](Self::put).
     pub(crate) const fn together(&self) -> usize {
         self.together
     }

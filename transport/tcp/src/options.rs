@@ -170,7 +170,7 @@ impl TcpOptions {
 /// Below the sizes at which tokio's channels and semaphores panic.
 const MAX_QUEUE_FRAMES: usize = 1 << 24;
 
-/// The most permits that can be acquired from a semaphore at once.
+/// Maximum number of permits that can be acquired from a semaphore at once.
 const MAX_RECEIVE_BYTES: usize = u32::MAX as usize;
 
 /// Why [`TcpTransport::bind`](crate::TcpTransport::bind) failed.

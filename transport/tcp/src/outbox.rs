@@ -142,8 +142,8 @@ impl Outbox {
         Ok(())
     }
 
-    /// Replaces two batches that were written by the next ones. Write the urgent one first. If both
-    /// are empty, the next message wakes `cx`.
+    /// Takes back two written batches, and puts the next ones in their place. Write the urgent one
+    /// first. If both are empty, the next message wakes `cx`.
     pub(crate) fn poll_take(
         &self,
         cx: &mut Context<'_>,
@@ -250,7 +250,7 @@ impl Queue {
         &mut self.last.pieces
     }
 
-    /// Replaces a batch that was written by the next one.
+    /// Takes back a written batch, and puts the next one in its place.
     fn give(&mut self, written: &mut Batch) {
         match self.full.pop_front() {
             Some(next) => self.spare = mem::replace(written, next).pieces,

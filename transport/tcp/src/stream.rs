@@ -9,7 +9,8 @@ use rustix::fd::AsFd;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// The most slices in one write. Enough for 64 KiB in the smallest payloads that are not copied.
+/// Maximum number of slices in one write. Enough for 64 KiB in the smallest payloads that are not
+/// copied.
 const SLICES: usize = 64;
 
 #[derive(Debug)]

@@ -79,7 +79,7 @@ impl<C> Callers<C> {
             self.waiting.pop_front();
             self.holes -= 1;
         }
-        // An idle group keeps nothing of a burst.
+        // Free the memory of a burst, because a host has many idle groups.
         if self.waiting.is_empty() {
             self.waiting.shrink_to(4);
         }

@@ -10,7 +10,7 @@ use crate::command::{ChangeReply, HandoverReply, MembersRequest, RecoverReply};
 use crate::{ChangeFailed, Replicated, TransferFailed};
 
 /// How many election timeouts a handover waits for the next leader after this node has stepped
-/// down. Each attempt to elect one starts after one to two.
+/// down. Each election starts after one to two timeouts.
 const MAX_LEADERLESS: u32 = 5;
 
 #[derive(Default)]

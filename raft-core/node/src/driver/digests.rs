@@ -24,9 +24,9 @@ const TELL_VERSION_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Digests {
-    /// Those of this member, in ascending order.
+    /// This member's digests, ascending by index.
     own: VecDeque<StateDigest>,
-    /// Those that this member has not reached.
+    /// Digests of other members, at indexes that this member has not reached.
     ahead: VecDeque<(NodeId, StateDigest)>,
     /// The first index at which a member differed.
     diverged: BTreeMap<NodeId, Index>,
@@ -61,7 +61,7 @@ impl Digests {
         versions.map(|(id, version)| (*id, *version)).collect()
     }
 
-    /// Follows a change of the leader: the new one has been told nothing yet.
+    /// Call it when the leader changes: the followers must tell the new one their versions again.
     pub(super) fn forget_versions(&mut self) {
         self.versions.clear();
         self.told_version_at = None;
@@ -116,7 +116,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Tells the leader the version of this follower, unless it is 0, which a silent member has.
+    /// Tells the leader the version of this follower, unless it is 0: the leader assumes 0 by
+    /// default.
     pub(super) fn tell_version_when_due(&mut self) {
         let version = self.common.options.state_version;
         if version == 0 || self.raft.role() == Role::Leader {
@@ -136,8 +137,8 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Returns whether the leader can be reached. If the digest is lost, the next one tells the
-    /// same.
+    /// Returns whether the leader can be reached. A lost digest is not resent, because the next one
+    /// shows the same difference.
     fn send_digest(&mut self, digest: StateDigest) -> bool {
         let Some(to) = self
             .raft

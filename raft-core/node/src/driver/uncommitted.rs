@@ -11,7 +11,7 @@ use quorate_raft_core::{Index, Raft, Role};
 pub(super) struct Uncommitted {
     /// The last entry before them.
     before: Index,
-    /// For each turn that has appended some, the last one and the time.
+    /// For each turn that has appended entries, their last index and the time.
     appended: VecDeque<(Index, Instant)>,
 }
 

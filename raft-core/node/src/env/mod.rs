@@ -26,7 +26,7 @@ pub trait Env: Debug + Send + Sync {
     fn now(&self) -> Instant;
     /// The time of the calendar.
     fn wall(&self) -> WallTime;
-    /// The clock behind [`now`](Self::now). In a simulation, it has nothing to do with that.
+    /// The clock behind [`now`](Self::now). In a simulation, the two are unrelated.
     fn clock(&self) -> SystemClock;
     /// A timer that is not set. Call it inside a task.
     fn timer(&self) -> Box<dyn Timer>;
