@@ -47,7 +47,7 @@ impl fmt::Display for Operation {
 /// use quorate_clocks::Incarnation;
 /// use quorate_leases::{FencingToken, Operation, StrictFence, StrictError};
 ///
-/// let operation = |life, number| Operation { incarnation: Incarnation(life), number };
+/// let operation = |start, number| Operation { incarnation: Incarnation(start), number };
 /// let mut fence = StrictFence::new();
 /// fence.check_and_raise(FencingToken(34), operation(1, 1))?;
 /// fence.check_and_raise(FencingToken(34), operation(1, 2))?;
@@ -193,15 +193,15 @@ mod tests {
         ) {
             let mut fence = StrictFence::new();
             let mut passed: Vec<(u64, u64, u64)> = Vec::new();
-            for (token, life, number) in presented {
-                let operation = Operation { incarnation: Incarnation(life), number };
+            for (token, incarnation, number) in presented {
+                let operation = Operation { incarnation: Incarnation(incarnation), number };
                 let allowed = token > 0 && passed.iter().all(|&(its, whose, which)| {
-                    its < token || (its == token && whose == life && which < number)
+                    its < token || (its == token && whose == incarnation && which < number)
                 });
                 let before = fence.clone();
                 prop_assert_eq!(fence.check_and_raise(FencingToken(token), operation).is_ok(), allowed);
                 if allowed {
-                    passed.push((token, life, number));
+                    passed.push((token, incarnation, number));
                 } else {
                     prop_assert_eq!(&fence, &before);
                 }

@@ -416,7 +416,7 @@ mod loom_tests {
     /// A renewal races with a revocation. After the revocation every check fails, whichever was
     /// first, and the publisher learns of it at the next renewal.
     #[test]
-    fn trap_33_no_stale_true_after_revoke_returned() {
+    fn no_stale_true_after_revoke_returned() {
         loom::model(|| {
             let (mut publisher, flag) = LeaseFlag::new();
             publisher.publish(Some(standing(1, 33, 10))).unwrap();
@@ -449,7 +449,7 @@ mod loom_tests {
 
     /// A pass never has the token of one stretch and the deadline of another.
     #[test]
-    fn trap_33_no_pass_is_torn() {
+    fn no_pass_is_torn() {
         loom::model(|| {
             let (mut publisher, flag) = LeaseFlag::new();
             publisher.publish(Some(standing(1, 33, 10))).unwrap();
@@ -471,7 +471,7 @@ mod loom_tests {
 
     /// When a thread has seen the next stretch, work of the old one is refused.
     #[test]
-    fn trap_33_an_old_pass_is_not_revived_by_the_next_stretch() {
+    fn an_old_pass_is_not_revived_by_the_next_stretch() {
         loom::model(|| {
             let (mut publisher, flag) = LeaseFlag::new();
             publisher.publish(Some(standing(1, 33, 10))).unwrap();
@@ -494,7 +494,7 @@ mod loom_tests {
 
     /// Two threads check while the publisher is dropped. After one check has failed, all fail.
     #[test]
-    fn trap_33_nothing_is_held_once_the_publisher_is_gone() {
+    fn nothing_is_held_once_the_publisher_is_gone() {
         loom::model(|| {
             let (mut publisher, flag) = LeaseFlag::new();
             publisher.publish(Some(standing(1, 33, 10))).unwrap();

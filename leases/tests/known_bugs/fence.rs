@@ -15,7 +15,7 @@ const DISK: ResourceId = ResourceId(7);
 
 /// Ann is paused, and Bob writes. Then Ann wakes up after her check.
 #[test]
-fn trap_01_a_write_with_the_old_token_after_a_new_one_is_refused() {
+fn a_write_with_the_old_token_after_a_new_one_is_refused() {
     let mut fence = Fence::new();
     fence.check_and_raise(ANN).unwrap();
     fence.check_and_raise(BOB).unwrap();
@@ -25,7 +25,7 @@ fn trap_01_a_write_with_the_old_token_after_a_new_one_is_refused() {
 
 /// Bob has the lease, but has not written yet. Without a raise, the fence would let Ann in.
 #[test]
-fn trap_02_an_old_write_before_the_first_new_one_is_refused() {
+fn an_old_write_before_the_first_new_one_is_refused() {
     let mut hole = Fence::restore(ANN);
     assert!(hole.check_and_raise(ANN).is_ok());
     let mut raised = Fence::restore(ANN);
@@ -36,7 +36,7 @@ fn trap_02_an_old_write_before_the_first_new_one_is_refused() {
 
 /// Ann reads, is paused, and tries to write what she computed from the old data.
 #[test]
-fn trap_02_a_write_based_on_old_data_is_refused() {
+fn a_write_based_on_old_data_is_refused() {
     let mut account = Fenced::new(DISK, 70);
     let ann = account
         .raise(ANN, Mode::Exclusive)
@@ -59,7 +59,7 @@ fn trap_02_a_write_based_on_old_data_is_refused() {
 
 /// Bob has raised the fence of one disk. Ann is still writing to the other.
 #[test]
-fn trap_02_a_raise_at_one_resource_does_not_count_at_another() {
+fn a_raise_at_one_resource_does_not_count_at_another() {
     let mut one = Fenced::new(ResourceId(1), 0);
     let mut two = Fenced::new(ResourceId(2), 0);
     let bob = one.raise(BOB, Mode::Exclusive).unwrap().arm(BOB).unwrap();
@@ -74,7 +74,7 @@ fn trap_02_a_raise_at_one_resource_does_not_count_at_another() {
 
 /// The receipt for an earlier lease arrives late.
 #[test]
-fn trap_02_a_receipt_arms_the_token_that_was_raised() {
+fn a_receipt_arms_the_token_that_was_raised() {
     let mut fence = Fence::new();
     let late = fence.raise_at(DISK, ANN, Mode::Exclusive).unwrap();
     let late = Raised::from_bytes(&late.to_bytes()).unwrap();
@@ -87,7 +87,7 @@ fn trap_02_a_receipt_arms_the_token_that_was_raised() {
 
 /// Bob's raise was answered, so it is durable.
 #[test]
-fn trap_02_an_old_holder_is_refused_after_a_crash_between_raise_and_write() {
+fn an_old_holder_is_refused_after_a_crash_between_raise_and_write() {
     let mut disk = Fence::restore(ANN).to_bytes();
     let mut fence = DurableFence::restart(&disk).unwrap();
     let mut receipt = fence.raise_at(DISK, BOB, Mode::Exclusive);
@@ -106,7 +106,7 @@ fn trap_02_an_old_holder_is_refused_after_a_crash_between_raise_and_write() {
 
 /// An owner that lost its lease and got it again is a new holder.
 #[test]
-fn trap_03_the_same_owner_with_a_new_token_shuts_out_its_old_one() {
+fn the_same_owner_with_a_new_token_shuts_out_its_old_one() {
     let mut page = Fenced::new(DISK, "");
     let before = page.raise(ANN, Mode::Exclusive).unwrap().arm(ANN).unwrap();
     let again = page.raise(BOB, Mode::Exclusive).unwrap().arm(BOB).unwrap();
@@ -116,7 +116,7 @@ fn trap_03_the_same_owner_with_a_new_token_shuts_out_its_old_one() {
 
 /// The crate dlock deletes the row on release, and starts again at zero.
 #[test]
-fn trap_20_tokens_that_start_again_at_zero_are_refused() {
+fn tokens_that_start_again_at_zero_are_refused() {
     let mut fence = Fence::restore(BOB);
     let mut fences = FenceSet::with_floor(FenceSetLimits::default(), fence.clone());
     let mut strict = StrictFence::new();
@@ -134,7 +134,7 @@ fn trap_20_tokens_that_start_again_at_zero_are_refused() {
 }
 
 #[test]
-fn trap_20_no_token_is_smaller_than_every_token() {
+fn no_token_is_smaller_than_every_token() {
     for mode in [Mode::Exclusive, Mode::Shared] {
         let mut fence = Fence::new();
         assert!(fence.raise_as(FencingToken::NONE, mode).is_err());
@@ -144,7 +144,7 @@ fn trap_20_no_token_is_smaller_than_every_token() {
 }
 
 #[test]
-fn trap_21_the_last_token_passes_and_shuts_out_all_others() {
+fn the_last_token_passes_and_shuts_out_all_others() {
     let last = FencingToken(u64::MAX);
     let mut fence = Fence::new();
     fence.raise(last).unwrap();
@@ -156,7 +156,7 @@ fn trap_21_the_last_token_passes_and_shuts_out_all_others() {
 }
 
 #[test]
-fn trap_22_a_restarted_resource_refuses_the_same_tokens() {
+fn a_restarted_resource_refuses_the_same_tokens() {
     let mut fence = Fence::new();
     fence.raise(BOB).unwrap();
     let mut restarted = Fence::from_bytes(&fence.to_bytes()).unwrap();
@@ -172,7 +172,7 @@ fn trap_22_a_restarted_resource_refuses_the_same_tokens() {
 
 /// A file that was cut off is not an empty fence.
 #[test]
-fn trap_22_a_damaged_fence_is_an_error() {
+fn a_damaged_fence_is_an_error() {
     let stored = Fence::restore(BOB).to_bytes();
     for length in 0..stored.len() {
         let cut = DurableFence::restart(&stored[..length]);
@@ -185,7 +185,7 @@ fn trap_22_a_damaged_fence_is_an_error() {
 }
 
 #[test]
-fn trap_22_no_token_passes_before_the_fence_is_durable() {
+fn no_token_passes_before_the_fence_is_durable() {
     for mode in [Mode::Exclusive, Mode::Shared] {
         let mut fence = DurableFence::restart(&Fence::restore(ANN).to_bytes()).unwrap();
         let wait = Err(DurableFenceError::PersistFirst { token: BOB });
@@ -206,7 +206,7 @@ fn trap_22_no_token_passes_before_the_fence_is_durable() {
 }
 
 #[test]
-fn trap_22_no_report_of_another_write_makes_a_mark_durable() {
+fn no_report_of_another_write_makes_a_mark_durable() {
     let mut fence = DurableFence::new();
     assert!(fence.check_and_raise(ANN).is_err());
     let first = fence.poll_write().unwrap();
@@ -226,7 +226,7 @@ fn trap_22_no_report_of_another_write_makes_a_mark_durable() {
 
 /// `Stale` is final. A token that a crash may forget must not cause it.
 #[test]
-fn trap_22_a_refusal_is_final_only_when_the_fence_is_durable() {
+fn a_refusal_is_final_only_when_the_fence_is_durable() {
     let disk = Fence::restore(ANN).to_bytes();
     let mut fence = DurableFence::restart(&disk).unwrap();
     assert!(fence.check_and_raise(BOB).is_err());
@@ -241,7 +241,7 @@ fn trap_22_a_refusal_is_final_only_when_the_fence_is_durable() {
 
 /// One resource that crashes and restarts.
 #[test]
-fn trap_22_random_crashes_and_lost_writes() {
+fn random_crashes_and_lost_writes() {
     for seed in 0..300 {
         let mut random = SplitMix64::new(seed);
         let mut disk = Fence::new().to_bytes();
@@ -308,7 +308,7 @@ fn may_follow(token: FencingToken, mode: Mode, passed: &[(FencingToken, Mode)]) 
 }
 
 #[test]
-fn trap_23_writes_out_of_order_and_twice_pass_exactly_as_granted() {
+fn writes_out_of_order_and_twice_pass_exactly_as_granted() {
     let mut fence = Fence::new();
     let passes =
         [34, 33, 34, 33, 35, 34].map(|token| fence.check_and_raise(FencingToken(token)).is_ok());
@@ -317,14 +317,14 @@ fn trap_23_writes_out_of_order_and_twice_pass_exactly_as_granted() {
 
 /// A machine was cloned from a snapshot, and the network repeats what both send.
 #[test]
-fn trap_23_an_equal_token_passes_for_one_holder_and_in_its_order() {
-    let operation = |life, number| Operation {
-        incarnation: Incarnation(life),
+fn an_equal_token_passes_for_one_holder_and_in_its_order() {
+    let operation = |incarnation, number| Operation {
+        incarnation: Incarnation(incarnation),
         number,
     };
     let mut fence = StrictFence::new();
-    let mut passes = |token, life, number| {
-        let passes = fence.check_and_raise(FencingToken(token), operation(life, number));
+    let mut passes = |token, incarnation, number| {
+        let passes = fence.check_and_raise(FencingToken(token), operation(incarnation, number));
         // A restart between two operations makes no difference.
         fence = StrictFence::from_bytes(&fence.to_bytes()).unwrap();
         passes.is_ok()
@@ -340,7 +340,7 @@ fn trap_23_an_equal_token_passes_for_one_holder_and_in_its_order() {
 }
 
 #[test]
-fn trap_24_readers_and_writers_pass_in_the_order_of_their_grants() {
+fn readers_and_writers_pass_in_the_order_of_their_grants() {
     let (writer, reader) = (Mode::Exclusive, Mode::Shared);
     let mut fence = Fence::new();
     let mut passes = |token, mode| fence.check_and_raise_as(FencingToken(token), mode).is_ok();
@@ -360,7 +360,7 @@ fn trap_24_readers_and_writers_pass_in_the_order_of_their_grants() {
 }
 
 #[test]
-fn trap_24_a_reader_cannot_write() {
+fn a_reader_cannot_write() {
     let mut page = Fenced::new(DISK, "draft");
     let [one, two] = [ANN, BOB].map(|token| {
         let receipt = page.raise(token, Mode::Shared).unwrap();
@@ -372,7 +372,7 @@ fn trap_24_a_reader_cannot_write() {
 }
 
 #[test]
-fn trap_24_a_grant_has_only_one_mode() {
+fn a_grant_has_only_one_mode() {
     let mut fence = Fence::restore(BOB);
     assert!(fence.raise_as(BOB, Mode::Shared).is_err());
     fence.raise_as(FencingToken(35), Mode::Shared).unwrap();
@@ -386,7 +386,7 @@ const SMALL: FenceSetLimits = FenceSetLimits {
 
 /// The paused holder comes back after a million other names.
 #[test]
-fn trap_28_a_forgotten_fence_still_refuses_old_tokens() {
+fn a_forgotten_fence_still_refuses_old_tokens() {
     let mut fences = FenceSet::new(SMALL);
     fences.check_and_raise("disk", BOB).unwrap();
     for other in 0..10 {
@@ -410,7 +410,7 @@ fn trap_28_a_forgotten_fence_still_refuses_old_tokens() {
 
 /// Otherwise one young lease would lock out all names without a fence.
 #[test]
-fn trap_28_the_oldest_marks_are_forgotten_first() {
+fn the_oldest_marks_are_forgotten_first() {
     let mut fences = FenceSet::new(SMALL);
     for (name, token) in [("a", 31), ("b", 90), ("c", 32), ("a", 91), ("d", 92)] {
         fences.check_and_raise(name, FencingToken(token)).unwrap();
@@ -423,7 +423,7 @@ fn trap_28_the_oldest_marks_are_forgotten_first() {
 /// Three resources, five holders, any order, and crashes of the resource. For each resource the
 /// tokens of accepted writes never decrease, and a refused holder never gets in later.
 #[test]
-fn trap_32_random_interleavings_against_all_that_passed() {
+fn random_interleavings_against_all_that_passed() {
     for seed in 0..200 {
         let run = AssertUnwindSafe(|| random_interleaving(seed));
         assert!(catch_unwind(run).is_ok(), "seed {seed}");

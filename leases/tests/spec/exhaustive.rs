@@ -7,12 +7,12 @@
 //! deadlines and the fence are the real ones. The loop of a real holder is explored in
 //! `known_bugs/holder`.
 
-use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_leases::{Drift, Fence, FencingToken, Grant, LeaseTable, Limits, SafeUntil};
+use quorate_test_kit::search::{self, Fingerprint, Model, fingerprint};
 
 /// The limits of the world.
 #[derive(Clone, Copy)]
@@ -81,7 +81,7 @@ struct State {
     table: LeaseTable,
     fence: Fence,
     holders: [Holder; 2],
-    on_the_way: Vec<Message>,
+    in_flight: Vec<Message>,
     /// Writes on their way. Their holders were allowed to act when they sent them.
     writes: Vec<FencingToken>,
     /// The token of the newest write that passed.
@@ -95,7 +95,7 @@ struct State {
 struct Holder {
     sent: u8,
     /// The number of its latest request.
-    wish: u128,
+    request: u128,
     held: Option<(FencingToken, SafeUntil)>,
     /// Whether it raised the fence with its token.
     raised: bool,
@@ -134,7 +134,7 @@ impl State {
             table: table(FencingToken::NONE),
             fence: Fence::new(),
             holders: [Holder::default(), Holder::default()],
-            on_the_way: Vec::new(),
+            in_flight: Vec::new(),
             writes: Vec::new(),
             newest_write: FencingToken::NONE,
             doubled: 0,
@@ -175,7 +175,7 @@ impl State {
 
     fn send(&mut self, at: usize, ask: Ask) {
         self.holders[at].sent += 1;
-        self.on_the_way.push(Message {
+        self.in_flight.push(Message {
             holder: at,
             ask,
             sent_at: self.holder_now(),
@@ -194,7 +194,7 @@ impl State {
         let Some((token, remaining)) = answer else {
             if let Some(grant) = self.decide(at, ask) {
                 let answer = Some((grant.token, grant.remaining));
-                self.on_the_way.push(Message { answer, ..message });
+                self.in_flight.push(Message { answer, ..message });
             }
             return;
         };
@@ -208,7 +208,7 @@ impl State {
         let holder = &mut self.holders[at];
         match (ask, holder.held) {
             // Answers to earlier requests are ignored.
-            (Ask::Acquire(wish), None) if wish == holder.wish => {
+            (Ask::Acquire(request), None) if request == holder.request => {
                 holder.held = Some((token, safe));
                 holder.raised = false;
             }
@@ -225,9 +225,9 @@ impl State {
     fn decide(&mut self, at: usize, ask: Ask) -> Option<Grant> {
         let now = self.grantor_now();
         match ask {
-            Ask::Acquire(wish) => self
+            Ask::Acquire(request) => self
                 .table
-                .acquire_once(now, NAME, OWNERS[at], TTL, wish)
+                .acquire_once(now, NAME, OWNERS[at], TTL, request)
                 .ok(),
             Ask::Renew(token) => self.table.renew(now, NAME, token, TTL).ok(),
             Ask::Release(token) => {
@@ -270,97 +270,17 @@ impl State {
         Ok(true)
     }
 
-    /// All states that can follow. A lost message is one that is never delivered.
-    fn next(&self, bounds: Bounds, explored: &mut Explored) -> Result<Vec<Self>, String> {
-        let mut all = Vec::new();
-        let mut then = |change: &dyn Fn(&mut Self)| {
-            let mut next = self.clone();
-            change(&mut next);
-            all.push(next);
-        };
-        if self.second < bounds.seconds {
-            then(&|next| next.second += 1);
-        }
-        for at in 0..2 {
-            let holder = &self.holders[at];
-            let can_send = holder.sent < bounds.requests[at];
-            match holder.held {
-                None if can_send => {
-                    // A retry, and a new request.
-                    then(&|next| next.send(at, Ask::Acquire(next.holders[at].wish)));
-                    then(&|next| {
-                        next.holders[at].wish += 1;
-                        next.send(at, Ask::Acquire(next.holders[at].wish));
-                    });
-                }
-                Some((token, _)) => {
-                    if can_send {
-                        then(&|next| next.send(at, Ask::Renew(token)));
-                    }
-                    // The holder stops and releases the lease. The release may get lost.
-                    then(&|next| {
-                        next.holders[at].held = None;
-                        next.holders[at].wish += 1;
-                        next.send(at, Ask::Release(token));
-                    });
-                }
-                None => {}
-            }
-            if let Some(token) = self.may_act(at)
-                && (self.written < bounds.writes || !holder.raised)
-            {
-                then(&|next| next.act(at, token, bounds));
-            }
-        }
-        if self.restarts < bounds.restarts {
-            then(&|next| {
-                next.restarts += 1;
-                let bytes = next.table.snapshot();
-                next.table = match bounds.planted {
-                    Planted::TokensAgain => table(FencingToken::NONE),
-                    _ => LeaseTable::restore(next.table.limits(), &bytes)
-                        .expect("a snapshot that was taken"),
-                };
-            });
-            let held = self.table.get(self.grantor_now(), NAME).is_some();
-            explored.restarted += usize::from(held);
-        }
-        for place in 0..self.on_the_way.len() {
-            then(&|next| {
-                let message = next.on_the_way.remove(place);
-                next.deliver(message, bounds);
-            });
-            if self.doubled < bounds.doubled {
-                then(&|next| {
-                    next.doubled += 1;
-                    next.deliver(next.on_the_way[place], bounds);
-                });
-            }
-        }
-        for place in 0..self.writes.len() {
-            let mut next = self.clone();
-            let token = next.writes.remove(place);
-            if next.write(token, bounds)? {
-                explored.written += 1;
-            } else {
-                explored.refused += 1;
-            }
-            all.push(next);
-        }
-        Ok(all)
-    }
-
     /// Removes messages that can change nothing any more, so that equal states are recognized.
     fn remove_messages_without_effect(&mut self, bounds: Bounds) {
         let (now, grantor_now) = (self.holder_now(), self.grantor_now());
         let current = self.table.get(grantor_now, NAME).map(|lease| lease.token);
         let holders = self.holders.clone();
-        self.on_the_way.retain(|message| {
+        self.in_flight.retain(|message| {
             let holder = &holders[message.holder];
             match (message.answer, message.ask) {
                 (None, Ask::Acquire(_)) => true,
                 (None, Ask::Renew(token) | Ask::Release(token)) => current == Some(token),
-                (Some(_), Ask::Acquire(wish)) if wish != holder.wish => false,
+                (Some(_), Ask::Acquire(request)) if request != holder.request => false,
                 (Some((token, _)), Ask::Renew(_))
                     if holder.held.is_none_or(|(held, _)| held != token) =>
                 {
@@ -383,40 +303,146 @@ impl State {
             }
         }
     }
+}
 
-    fn fingerprint(&self) -> (u64, u64) {
-        let hash = |salt: u64| {
+/// The next event. A lost message is one that is never delivered.
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// A second passes.
+    Tick,
+    /// This holder sends its last `Acquire` again.
+    Retry(usize),
+    /// This holder sends an `Acquire` with a new request id.
+    Acquire(usize),
+    Renew(usize, FencingToken),
+    /// This holder stops, and sends a release.
+    Release(usize, FencingToken),
+    /// See [`State::act`].
+    Act(usize, FencingToken),
+    /// The lock service restarts from its snapshot.
+    Restart,
+    /// The message at this position arrives.
+    Deliver(usize),
+    /// The message arrives, and stays in flight.
+    Duplicate(usize),
+    /// The write at this position reaches the resource.
+    Write(usize),
+}
+
+struct World {
+    bounds: Bounds,
+    explored: Explored,
+}
+
+impl Model for World {
+    type State = State;
+    type Step = Step;
+    type Key = Fingerprint;
+    type Sent = ();
+
+    fn key(&self, state: &State) -> (Fingerprint, ()) {
+        (fingerprint(state), ())
+    }
+
+    fn check(&mut self, state: &State) -> Result<(), String> {
+        state.check(&mut self.explored)
+    }
+
+    fn steps(&self, state: &State) -> Vec<Step> {
+        let bounds = self.bounds;
+        let mut steps = Vec::new();
+        if state.second < bounds.seconds {
+            steps.push(Step::Tick);
+        }
+        for (at, holder) in state.holders.iter().enumerate() {
+            let can_send = holder.sent < bounds.requests[at];
+            match holder.held {
+                None if can_send => steps.extend([Step::Retry(at), Step::Acquire(at)]),
+                Some((token, _)) => {
+                    steps.extend(can_send.then_some(Step::Renew(at, token)));
+                    steps.push(Step::Release(at, token));
+                }
+                None => {}
+            }
+            if let Some(token) = state.may_act(at)
+                && (state.written < bounds.writes || !holder.raised)
+            {
+                steps.push(Step::Act(at, token));
+            }
+        }
+        if state.restarts < bounds.restarts {
+            steps.push(Step::Restart);
+        }
+        let places = 0..state.in_flight.len();
+        steps.extend(places.clone().map(Step::Deliver));
+        if state.doubled < bounds.doubled {
+            steps.extend(places.map(Step::Duplicate));
+        }
+        steps.extend((0..state.writes.len()).map(Step::Write));
+        steps
+    }
+
+    fn next(&mut self, state: &State, step: Step) -> Result<Option<State>, String> {
+        let mut next = state.clone();
+        let bounds = self.bounds;
+        match step {
+            Step::Tick => next.second += 1,
+            Step::Retry(at) => next.send(at, Ask::Acquire(next.holders[at].request)),
+            Step::Acquire(at) => {
+                next.holders[at].request += 1;
+                next.send(at, Ask::Acquire(next.holders[at].request));
+            }
+            Step::Renew(at, token) => next.send(at, Ask::Renew(token)),
+            Step::Release(at, token) => {
+                next.holders[at].held = None;
+                next.holders[at].request += 1;
+                next.send(at, Ask::Release(token));
+            }
+            Step::Act(at, token) => next.act(at, token, bounds),
+            Step::Restart => {
+                next.restarts += 1;
+                next.table = match bounds.planted {
+                    Planted::TokensAgain => table(FencingToken::NONE),
+                    _ => LeaseTable::restore(state.table.limits(), &state.table.snapshot())
+                        .expect("a snapshot that was taken"),
+                };
+                let held = state.table.get(state.grantor_now(), NAME).is_some();
+                self.explored.restarted += usize::from(held);
+            }
+            Step::Deliver(place) => {
+                let message = next.in_flight.remove(place);
+                next.deliver(message, bounds);
+            }
+            Step::Duplicate(place) => {
+                next.doubled += 1;
+                next.deliver(next.in_flight[place], bounds);
+            }
+            Step::Write(place) => {
+                let token = next.writes.remove(place);
+                if next.write(token, bounds)? {
+                    self.explored.written += 1;
+                } else {
+                    self.explored.refused += 1;
+                }
+            }
+        }
+        next.remove_messages_without_effect(bounds);
+        // The order of messages does not matter.
+        next.in_flight.sort_unstable_by_key(|message| {
             let mut hasher = DefaultHasher::new();
-            salt.hash(&mut hasher);
-            self.hash(&mut hasher);
+            message.hash(&mut hasher);
             hasher.finish()
-        };
-        (hash(1), hash(2))
+        });
+        Ok(Some(next))
     }
 }
 
-/// Visits every state that can be reached, or stops at the first that breaks a rule.
+/// Visits every state that can be reached. Fails at the first violation, with the steps to it.
 fn explore(bounds: Bounds) -> Result<Explored, String> {
-    let first = State::start();
-    let mut explored = Explored::default();
-    let mut seen = BTreeSet::from([first.fingerprint()]);
-    let mut left = vec![first];
-    while let Some(state) = left.pop() {
-        state.check(&mut explored)?;
-        for mut next in state.next(bounds, &mut explored)? {
-            next.remove_messages_without_effect(bounds);
-            // The order of messages does not matter.
-            next.on_the_way.sort_unstable_by_key(|message| {
-                let mut hasher = DefaultHasher::new();
-                message.hash(&mut hasher);
-                hasher.finish()
-            });
-            if seen.insert(next.fingerprint()) {
-                left.push(next);
-            }
-        }
-    }
-    Ok(explored)
+    let explored = Explored::default();
+    let mut world = World { bounds, explored };
+    search::explore(&mut world, State::start(), usize::MAX)?;
+    Ok(world.explored)
 }
 
 /// Small enough for every build. One more of anything means ten times as many states.

@@ -296,7 +296,7 @@ const SEEDS: u64 = 300;
 /// messages that are lost, late and repeated. Two holders never believe at the same time that they
 /// may act.
 #[test]
-fn trap_32_two_holders_never_act_at_the_same_time() {
+fn two_holders_never_act_at_the_same_time() {
     let mut all = Seen::default();
     for seed in 0..SEEDS {
         let mut world = World::new(seed, DECLARED_PPM);
@@ -346,7 +346,7 @@ fn trap_32_two_holders_never_act_at_the_same_time() {
 
 /// With clocks outside the bound two holders may act, but the fence protects the resource.
 #[test]
-fn trap_01_beyond_the_bound_the_fence_still_holds() {
+fn beyond_the_bound_the_fence_still_holds() {
     let mut all = Seen::default();
     for seed in 0..SEEDS / 3 {
         let mut world = World::new(seed, 40 * DECLARED_PPM);
@@ -362,7 +362,7 @@ fn trap_01_beyond_the_bound_the_fence_still_holds() {
 
 /// Outside of any bound: a clock that does not count suspended time, without a second clock.
 #[test]
-fn trap_13_an_unnoticed_sleep_is_beyond_the_bound() {
+fn an_unnoticed_sleep_is_beyond_the_bound() {
     let mut both = 0;
     for seed in 0..SEEDS {
         let mut world = World::new(seed, DECLARED_PPM);

@@ -73,7 +73,7 @@ impl Paxos {
         let step = task.map_or(Step::Idle, |task| match task.attempt.phase {
             _ if task.operation.asker == Asker::Removal => Step::Removing,
             Phase::Resting => Step::Resting,
-            Phase::Querying(_) | Phase::Listing { .. } | Phase::Greeting => Step::Querying,
+            Phase::Querying(_) | Phase::Listing { .. } | Phase::Pinging => Step::Querying,
             Phase::Preparing(_) => Step::Preparing,
             Phase::Proposing { .. } => Step::Proposing,
             Phase::Forgetting => Step::Removing,
@@ -81,7 +81,9 @@ impl Paxos {
         let heard = task.map(|task| task.attempt.heard).unwrap_or_default();
         let change = self.reconfiguration.as_ref();
         let asked = task.map_or(&self.members, |task| {
-            task.attempt.phase.asked(&self.members, change)
+            task.attempt
+                .phase
+                .asked(&self.members, change.map(|change| &change.joint))
         });
         let members = asked.all().iter().enumerate();
         let silent = members.filter(|(at, _)| task.is_some() && !heard.contains(*at));

@@ -15,7 +15,7 @@ pub struct Members {
     pub(crate) next: Option<QuorumSet>,
     /// Up to this round, versions of deleted keys may have been used.
     pub(crate) floor: u64,
-    /// All voters, by id. A [`Few`] has a bit for each.
+    /// All voters, by id. A [`MemberSet`] has a bit for each.
     all: Vec<NodeId>,
     /// For each of them, the epoch in which it joined. What it has accepted before does not count
     /// any more: the key may have been deleted while it was away.
@@ -131,14 +131,14 @@ impl Members {
     }
 
     /// Whether these members can decide.
-    pub(crate) fn is_quorum(&self, few: Few) -> bool {
-        let has = |id| self.position(id).is_some_and(|at| few.contains(at));
+    pub(crate) fn is_quorum(&self, set: MemberSet) -> bool {
+        let has = |id| self.position(id).is_some_and(|at| set.contains(at));
         self.voters.is_quorum(has) && self.next.as_ref().is_none_or(|next| next.is_quorum(has))
     }
 
     /// Whether these are all voters.
-    pub(crate) fn is_all(&self, few: Few) -> bool {
-        few.0.count_ones() as usize == self.all.len()
+    pub(crate) fn is_all(&self, set: MemberSet) -> bool {
+        set.0.count_ones() as usize == self.all.len()
     }
 
     pub(crate) fn position(&self, id: NodeId) -> Option<usize> {
@@ -173,9 +173,9 @@ impl fmt::Display for Members {
 
 /// Some of the members of one epoch: one bit for each position in [`Members::all`].
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
-pub(crate) struct Few(u64);
+pub(crate) struct MemberSet(u64);
 
-impl Few {
+impl MemberSet {
     pub(crate) const fn add(&mut self, at: usize) {
         self.0 |= 1 << at;
     }

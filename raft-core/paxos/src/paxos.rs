@@ -23,7 +23,7 @@ use crate::{
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Paxos {
     pub(crate) config: Config,
-    pub(crate) life: Incarnation,
+    pub(crate) incarnation: Incarnation,
     pub(crate) members: Members,
     /// The write of `members`.
     pub(crate) members_written: Receipt,
@@ -64,7 +64,7 @@ pub struct Paxos {
 }
 
 impl Paxos {
-    /// Starts a node. `life` must be higher than at every start before, and durable.
+    /// Starts a node. `incarnation` must be higher than at every start before, and durable.
     ///
     /// # Errors
     ///
@@ -72,7 +72,7 @@ impl Paxos {
     pub fn new(
         config: Config,
         recovered: Recovered,
-        life: Incarnation,
+        incarnation: Incarnation,
         now: Instant,
     ) -> Result<Self, StartError> {
         config.check()?;
@@ -93,7 +93,7 @@ impl Paxos {
         let rounds = slots.iter().map(|(_, slot)| slot.promised.round);
         let floor = floor.max(members.floor);
         let mut paxos = Self {
-            life,
+            incarnation,
             members,
             members_written: Receipt::default(),
             now,
@@ -106,7 +106,7 @@ impl Paxos {
             tasks: BTreeMap::new(),
             timers: BTreeSet::new(),
             round_trip: Duration::ZERO,
-            random: SplitMix64::new(config.id.0 ^ life.0.rotate_left(32)),
+            random: SplitMix64::new(config.id.0 ^ incarnation.0.rotate_left(32)),
             deleted: BTreeSet::new(),
             remove_at: now,
             reconfiguration: None,
@@ -289,7 +289,7 @@ impl Paxos {
             | Body::Refused(_)
             | Body::Forgotten
             | Body::Listed(_) => self.hear(from, &key, ballot, body),
-            Body::Behind if ballot.epoch == NO_EPOCH => self.greeted(from, ballot),
+            Body::Behind if ballot.epoch == NO_EPOCH => self.handle_ping_reply(from, ballot),
             Body::Behind => self.introduce(from, key, ballot),
             Body::Members(members) => {
                 self.adopt(*members);

@@ -19,7 +19,7 @@ use quorate_clocks::NodeId;
 use quorate_transport::Receipt;
 
 use crate::acceptor::Slot;
-use crate::members::Few;
+use crate::members::MemberSet;
 use crate::reconfigure::NO_EPOCH;
 use crate::task::{Answers, Asker, Attempt, Command, Duel, Operation, Phase, Task};
 use crate::{Ballot, Body, Change, Event, Listed, Message, Outcome, Paxos, Read};
@@ -111,14 +111,14 @@ impl Paxos {
             (Command::Copy, slot) if slot.is_some() || task.attempt.is_refused => {
                 (None, Phase::Querying(Answers::default()))
             }
-            (Command::Greet, _) => {
+            (Command::Ping, _) => {
                 let ballot = Ballot {
                     epoch: NO_EPOCH,
                     round: self.round,
                     node: self.config.id,
-                    life: self.life,
+                    life: self.incarnation,
                 };
-                (Some(ballot), Phase::Greeting)
+                (Some(ballot), Phase::Pinging)
             }
             // Comparisons that fail do not disturb the writers.
             (Command::Change { expected, .. }, _) if is_first && !expected.fits(version) => {
@@ -159,7 +159,7 @@ impl Paxos {
             epoch: self.members.epoch,
             round: self.round,
             node: self.config.id,
-            life: self.life,
+            life: self.incarnation,
         }
     }
 
@@ -168,7 +168,7 @@ impl Paxos {
         if let Some(task) = self.tasks.get_mut(key) {
             task.attempt.ballot = ballot;
             task.attempt.phase = phase;
-            task.attempt.heard = Few::default();
+            task.attempt.heard = MemberSet::default();
             task.attempt.is_refused = false;
         }
         self.ask_missing(key);
@@ -179,8 +179,8 @@ impl Paxos {
         if let Some(task) = self.tasks.get_mut(key) {
             let attempt = &mut task.attempt;
             attempt.sent_at = self.now;
-            let change = self.reconfiguration.as_ref();
-            let asked = attempt.phase.asked(&self.members, change);
+            let joint = self.reconfiguration.as_ref().map(|change| &change.joint);
+            let asked = attempt.phase.asked(&self.members, joint);
             for (at, &to) in asked.all().iter().enumerate() {
                 if attempt.heard.contains(at) {
                     continue;
@@ -238,7 +238,7 @@ impl Paxos {
             Phase::Proposing { .. } => self.accepted(key, ballot, heard),
             Phase::Forgetting => self.forgotten(key, heard),
             Phase::Listing { .. } => self.listed(key),
-            Phase::Resting | Phase::Greeting => {}
+            Phase::Resting | Phase::Pinging => {}
         }
     }
 
@@ -266,7 +266,7 @@ impl Paxos {
     }
 
     /// A quorum has answered a query.
-    fn queried(&mut self, key: &Bytes, heard: Few) {
+    fn queried(&mut self, key: &Bytes, heard: MemberSet) {
         let Some(task) = self.tasks.get_mut(key) else {
             return;
         };
@@ -362,7 +362,7 @@ impl Paxos {
     }
 
     /// A quorum has accepted the change.
-    fn accepted(&mut self, key: &Bytes, ballot: Ballot, heard: Few) {
+    fn accepted(&mut self, key: &Bytes, ballot: Ballot, heard: MemberSet) {
         let removes = self.removes();
         let Some(task) = self.tasks.get_mut(key) else {
             return;

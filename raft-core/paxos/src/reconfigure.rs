@@ -173,12 +173,12 @@ impl Paxos {
             None if self.members.epoch >= change.joint.epoch => {
                 self.end_reconfiguration(Outcome::Differs(None));
             }
-            None => self.submit(&MEMBERS, Asker::Members, Command::Greet),
+            None => self.submit(&MEMBERS, Asker::Members, Command::Ping),
         }
     }
 
     /// A voter of the coming joint epoch is there. The epoch begins once a quorum is.
-    pub(crate) fn greeted(&mut self, from: NodeId, ballot: Ballot) {
+    pub(crate) fn handle_ping_reply(&mut self, from: NodeId, ballot: Ballot) {
         if let Some(task) = self.tasks.get_mut(&MEMBERS)
             && task.attempt.ballot == ballot
             && let Some(Reconfiguration { joint, .. }) = &self.reconfiguration
@@ -300,7 +300,7 @@ impl Paxos {
             match self.tasks.get(&key) {
                 Some(task) if task.operation.asker == Asker::Removal => self.leave(&key),
                 // Another node has begun a change before.
-                Some(task) if task.attempt.phase == Phase::Greeting => {
+                Some(task) if task.attempt.phase == Phase::Pinging => {
                     self.end(&key, Outcome::Unknown);
                 }
                 _ => self.attempt(&key, false),

@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::acceptor::Slot;
-use crate::members::Few;
+use crate::members::MemberSet;
 use crate::task::{Operation, Phase};
 use crate::{Ballot, Paxos};
 
@@ -98,7 +98,7 @@ impl Paxos {
     pub(crate) fn begin_forgetting(&mut self, key: &Bytes) {
         if let Some(task) = self.tasks.get_mut(key) {
             task.attempt.phase = Phase::Forgetting;
-            task.attempt.heard = Few::default();
+            task.attempt.heard = MemberSet::default();
             if let Some(at) = self.members.position(self.config.id) {
                 task.attempt.heard.add(at);
             }
@@ -109,7 +109,7 @@ impl Paxos {
     }
 
     /// Some members have removed the key. This node does so after the others.
-    pub(crate) fn forgotten(&mut self, key: &Bytes, heard: Few) {
+    pub(crate) fn forgotten(&mut self, key: &Bytes, heard: MemberSet) {
         if self.members.is_all(heard)
             && let Some(task) = self.tasks.get(key)
         {

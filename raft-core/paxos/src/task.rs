@@ -6,8 +6,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::Instant;
 
-use crate::members::Few;
-use crate::reconfigure::Reconfiguration;
+use crate::members::MemberSet;
 use crate::{Ballot, Body, Change, Expected, Listed, Members, Outcome, Read, Ticket};
 
 /// The operations of this node on one key. One is under way, and the others wait for it.
@@ -80,7 +79,7 @@ pub(crate) enum Command {
     /// the key to the new voters.
     Copy,
     /// Asks the voters of the coming joint epoch whether they are there.
-    Greet,
+    Ping,
 }
 
 /// One ballot of an operation.
@@ -89,7 +88,7 @@ pub(crate) struct Attempt {
     pub(crate) ballot: Ballot,
     pub(crate) phase: Phase,
     /// The members that have answered.
-    pub(crate) heard: Few,
+    pub(crate) heard: MemberSet,
     /// Whether a member has refused the ballot. The others may still form a quorum until `due`.
     pub(crate) is_refused: bool,
     pub(crate) sent_at: Instant,
@@ -114,14 +113,14 @@ pub(crate) enum Phase {
         after: Bytes,
         listed: Listed,
     },
-    Greeting,
+    Pinging,
 }
 
 impl Phase {
     pub(crate) fn question(&self) -> Option<Body> {
         match self {
             Self::Resting => None,
-            Self::Querying(_) | Self::Greeting => Some(Body::Query),
+            Self::Querying(_) | Self::Pinging => Some(Body::Query),
             Self::Preparing(_) => Some(Body::Prepare),
             Self::Proposing { change, and_next } => Some(Body::Accept {
                 change: change.clone(),
@@ -132,14 +131,14 @@ impl Phase {
         }
     }
 
-    /// The members that are asked.
+    /// The members that get the question. `joint` is the epoch that a change of the members will begin.
     pub(crate) const fn asked<'a>(
         &self,
         members: &'a Members,
-        change: Option<&'a Reconfiguration>,
+        joint: Option<&'a Members>,
     ) -> &'a Members {
-        match (self, change) {
-            (Self::Greeting, Some(change)) => &change.joint,
+        match (self, joint) {
+            (Self::Pinging, Some(joint)) => joint,
             _ => members,
         }
     }
@@ -183,8 +182,8 @@ impl Operation {
 /// With more members, a read sometimes writes although a quorum agrees.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Answers {
-    highest: (Change, Few),
-    other: (Change, Few),
+    highest: (Change, MemberSet),
+    other: (Change, MemberSet),
 }
 
 impl Answers {
@@ -199,7 +198,7 @@ impl Answers {
             *origin = change.origin.max(*origin);
             self.highest.1.add(at);
         } else if change.accepted > self.other.0.accepted {
-            self.other = (change, Few::default());
+            self.other = (change, MemberSet::default());
             self.other.1.add(at);
         } else if change.accepted == self.other.0.accepted {
             self.other.1.add(at);
@@ -218,7 +217,7 @@ impl Answers {
     /// The change that a quorum has accepted in the same ballot.
     pub(crate) fn settled(&self, members: &Members) -> Option<&Change> {
         let mut both = [&self.highest, &self.other].into_iter();
-        let settled = both.find(|(_, few)| members.is_quorum(*few));
+        let settled = both.find(|(_, set)| members.is_quorum(*set));
         settled.map(|(change, _)| change)
     }
 }

@@ -1,4 +1,4 @@
-//! Visits every reachable state, breadth-first.
+//! The states and steps of a Raft cluster, as a model for the exhaustive search.
 //!
 //! A member is deterministic, so the real machine runs only once for each pair of a member's state
 //! and an input. Member states, messages and histories are numbered, and a state of the cluster is
@@ -16,22 +16,22 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::rc::Rc;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::vec::Vec;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use quorate_clocks::NodeId;
+use quorate_test_kit::search::bits::{add, contains, is_subset, iter};
+use quorate_test_kit::search::{self, Map, Model, Numbered};
 
 use super::member::{Input, Member, Noticed};
 use super::names::{self, Names};
-use super::number::{Map, Numbered, Set, Visited, add, contains, iter};
 use super::properties::{History, Summary};
 use super::{Bounds, Explored};
 use crate::{Message, Role};
 
 /// A state of the cluster without its messages.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
-pub(super) struct Standing {
+pub(super) struct Cluster {
     pub(super) members: [u32; 3],
     pub(super) history: u32,
     pub(super) used: Used,
@@ -40,7 +40,7 @@ pub(super) struct Standing {
 /// A state of the cluster.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct State {
-    pub(super) standing: Standing,
+    pub(super) cluster: Cluster,
     /// The set of all messages that were ever sent.
     pub(super) messages: u32,
 }
@@ -68,8 +68,9 @@ pub(super) enum Step {
     Compact,
 }
 
+/// The result of one step of one member.
 pub(super) struct After {
-    /// Its own position among them.
+    /// Identifies this result, for `World::later`.
     number: u32,
     pub(super) member: u32,
     pub(super) sent: Box<[u32]>,
@@ -83,7 +84,7 @@ struct Arrivals {
     /// The messages whose effect is known.
     known: Vec<u64>,
     /// The messages that change nothing except which messages are sent.
-    dull: Vec<u64>,
+    harmless: Vec<u64>,
     /// The answers to these messages.
     answered: Vec<(u32, Box<[u32]>)>,
 }
@@ -103,7 +104,8 @@ pub(super) struct World {
     pub(super) inboxes: [Vec<u64>; 3],
     /// Their effect on each member state.
     arrivals: Vec<Arrivals>,
-    pub(super) sets: Numbered<Set>,
+    /// Sets of message numbers, as bits.
+    pub(super) sets: Numbered<Rc<[u64]>>,
     pub(super) histories: Numbered<History>,
     pub(super) after: Map<(u32, Step), Rc<After>>,
     /// The results of [`deliver_what_changes_nothing`](Self::deliver_what_changes_nothing).
@@ -112,6 +114,7 @@ pub(super) struct World {
     later: Map<(u32, u32), u32>,
     pub(super) names: Names,
     first: State,
+    explored: Explored,
 }
 
 impl World {
@@ -130,13 +133,14 @@ impl World {
             later: Map::default(),
             names: Names::new(bounds.members),
             first: State::default(),
+            explored: Explored::default(),
         };
         let mut first = State::default();
-        for (id, member) in (1..=bounds.members).zip(&mut first.standing.members) {
+        for (id, member) in (1..=bounds.members).zip(&mut first.cluster.members) {
             *member = world.member(Member::new(NodeId(id), &bounds), None);
         }
         first.messages = world.sets.number(Rc::from([]));
-        first.standing.history = world.histories.number(History::default());
+        first.cluster.history = world.histories.number(History::default());
         world.first = first;
         world
     }
@@ -176,9 +180,7 @@ impl World {
             Step::Crash(written) => Input::Crash(usize::from(written)),
             Step::Compact => Input::Compact,
         };
-        let bounds = &self.bounds;
-        let run = catch_unwind(AssertUnwindSafe(|| member.after(input, bounds)));
-        let (next, mut noticed) = run.map_err(|_| "the machine panics".to_string())??;
+        let (next, mut noticed) = member.after(input, &self.bounds)?;
         let sent = core::mem::take(&mut noticed.sent).into_iter();
         let sent = sent.map(|transmit| {
             let message = without_marks(transmit.message);
@@ -190,7 +192,7 @@ impl World {
         });
         let after = Rc::new(After {
             sent: sent.collect::<BTreeSet<_>>().into_iter().collect(),
-            number: u32::try_from(self.after.len()).expect("less than four billions"),
+            number: u32::try_from(self.after.len()).expect("fewer than 2^32 results"),
             member: self.member(next, Some((number, step))),
             noticed,
             has_crashed: matches!(step, Step::Crash(_)),
@@ -200,7 +202,7 @@ impl World {
             let arrivals = &mut self.arrivals[number as usize];
             add(&mut arrivals.known, message);
             if after.changes_nothing_for(number) {
-                add(&mut arrivals.dull, message);
+                add(&mut arrivals.harmless, message);
                 if !after.sent.is_empty() {
                     arrivals.answered.push((message, after.sent.clone()));
                 }
@@ -209,9 +211,132 @@ impl World {
         Ok(after)
     }
 
-    /// All events that can happen next.
+    /// Whether the member must wait for its disk.
+    fn is_full(&self, member: u32) -> bool {
+        let limit = self.bounds.waiting_writes;
+        limit > 0 && self.members.get(member).writing.len() >= limit
+    }
+
+    /// The state after a step, before its members are renamed.
+    fn apply(&mut self, state: &State, at: usize, step: Step) -> Result<State, String> {
+        let after = self.step(state.cluster.members[at], step)?;
+        let mut next = *state;
+        next.cluster.members[at] = after.member;
+        let used = &mut next.cluster.used;
+        match step {
+            Step::Propose => used.proposals += 1,
+            Step::Read => used.reads += 1,
+            Step::Crash(_) => used.crashes += 1,
+            Step::Beat => used.beats += 1,
+            Step::Compact => used.compactions += 1,
+            Step::Deliver(_) | Step::Timeout | Step::Written => {}
+        }
+        next.cluster.history = self.later(state.cluster.history, at, &after)?;
+        next.messages = self.deliver_what_changes_nothing(&next, &after.sent)?;
+        Ok(next)
+    }
+
+    fn later(&mut self, history: u32, at: usize, after: &After) -> Result<u32, String> {
+        if let Some(&later) = self.later.get(&(history, after.number)) {
+            return Ok(later);
+        }
+        let summary = &self.summaries[after.member as usize];
+        let id = NodeId(at as u64 + 1);
+        let before = self.histories.get(history);
+        let later = before.after(id, summary, &after.noticed, after.has_crashed)?;
+        let later = self.histories.number(later);
+        self.later.insert((history, after.number), later);
+        Ok(later)
+    }
+
+    /// Adds sent messages, and the answers of all members that do not change when they answer.
+    fn deliver_what_changes_nothing(&mut self, state: &State, sent: &[u32]) -> Result<u32, String> {
+        let before = Rc::clone(self.sets.get(state.messages));
+        let mut all = before.to_vec();
+        for &message in sent {
+            add(&mut all, message);
+        }
+        let key = (state.cluster.members, self.sets.number(Rc::from(&*all)));
+        if let Some(&closed) = self.closed.get(&key) {
+            return Ok(closed);
+        }
+        let mut is_new = true;
+        while core::mem::take(&mut is_new) {
+            for (at, member) in state
+                .cluster
+                .members
+                .into_iter()
+                .enumerate()
+                .take(self.count())
+            {
+                if self.is_full(member) {
+                    continue;
+                }
+                let known = &self.arrivals[member as usize].known;
+                let new: Vec<u32> = iter(&all, &self.inboxes[at], known).collect();
+                for message in new {
+                    self.step(member, Step::Deliver(message))?;
+                }
+                for (message, answers) in &self.arrivals[member as usize].answered {
+                    if contains(&all, *message) {
+                        for &answer in answers {
+                            is_new |= add(&mut all, answer);
+                        }
+                    }
+                }
+            }
+        }
+        let closed = self.sets.number(Rc::from(all));
+        self.closed.insert(key, closed);
+        Ok(closed)
+    }
+
+    /// `names` has the original position of each member.
+    fn describe(&self, at: usize, step: Step, names: [usize; 3]) -> String {
+        let name = |at: usize| names[at] + 1;
+        match step {
+            Step::Deliver(message) => {
+                let (from, _, message) = self.messages.get(message);
+                let from = name(from.0 as usize - 1);
+                format!("n{} gets from n{from}: {message:?}\n", name(at))
+            }
+            _ => format!("n{}: {step:?}\n", name(at)),
+        }
+    }
+}
+
+impl Model for World {
+    type State = State;
+    /// The position of a member, and its event.
+    type Step = (usize, Step);
+    type Key = Cluster;
+    type Sent = u32;
+
+    const SKIPS_SUPERSEDED: bool = true;
+
+    fn key(&self, state: &State) -> (Cluster, u32) {
+        (state.cluster, state.messages)
+    }
+
+    fn is_subset(&self, small: &u32, large: &u32) -> bool {
+        is_subset(self.sets.get(*small), self.sets.get(*large))
+    }
+
+    fn check(&mut self, state: &State) -> Result<(), String> {
+        let members = &state.cluster.members[..self.count()];
+        let summaries = members
+            .iter()
+            .map(|&member| &self.summaries[member as usize]);
+        let summaries: Vec<&Summary> = summaries.collect();
+        let history = self.histories.get(state.cluster.history);
+        let explored = &mut self.explored;
+        explored.most_terms_led = explored.most_terms_led.max(history.terms_led());
+        explored.most_committed = explored.most_committed.max(history.committed());
+        history.check(&summaries)
+    }
+
     fn steps(&self, state: &State) -> Vec<(usize, Step)> {
-        let Standing { members, used, .. } = state.standing;
+        let Cluster { members, used, .. } = state.cluster;
         let sent = self.sets.get(state.messages);
         let mut steps = Vec::new();
         for (at, member) in members.into_iter().enumerate().take(self.count()) {
@@ -247,192 +372,56 @@ impl World {
             let arriving = iter(
                 sent,
                 &self.inboxes[at],
-                &self.arrivals[member as usize].dull,
+                &self.arrivals[member as usize].harmless,
             );
             steps.extend(arriving.map(|message| (at, Step::Deliver(message))));
         }
         steps
     }
 
-    /// Whether the member must wait for its disk.
-    fn is_full(&self, member: u32) -> bool {
-        let limit = self.bounds.waiting_writes;
-        limit > 0 && self.members.get(member).writing.len() >= limit
+    fn next(&mut self, state: &State, (at, step): (usize, Step)) -> Result<Option<State>, String> {
+        let next = self.apply(state, at, step)?;
+        if next == *state {
+            return Ok(None);
+        }
+        Ok(Some(self.name(&next)?.0))
     }
 
-    fn next(&mut self, state: &State, at: usize, step: Step) -> Result<State, String> {
-        let after = self.step(state.standing.members[at], step)?;
-        let mut next = *state;
-        next.standing.members[at] = after.member;
-        let used = &mut next.standing.used;
-        match step {
-            Step::Propose => used.proposals += 1,
-            Step::Read => used.reads += 1,
-            Step::Crash(_) => used.crashes += 1,
-            Step::Beat => used.beats += 1,
-            Step::Compact => used.compactions += 1,
-            Step::Deliver(_) | Step::Timeout | Step::Written => {}
-        }
-        next.standing.history = self.later(state.standing.history, at, &after)?;
-        next.messages = self.deliver_what_changes_nothing(&next, &after.sent)?;
-        Ok(next)
-    }
-
-    fn later(&mut self, history: u32, at: usize, after: &After) -> Result<u32, String> {
-        if let Some(&later) = self.later.get(&(history, after.number)) {
-            return Ok(later);
-        }
-        let summary = &self.summaries[after.member as usize];
-        let id = NodeId(at as u64 + 1);
-        let before = self.histories.get(history);
-        let later = before.after(id, summary, &after.noticed, after.has_crashed)?;
-        let later = self.histories.number(later);
-        self.later.insert((history, after.number), later);
-        Ok(later)
-    }
-
-    /// Adds sent messages, and the answers of all members that do not change when they answer.
-    fn deliver_what_changes_nothing(&mut self, state: &State, sent: &[u32]) -> Result<u32, String> {
-        let before = Rc::clone(self.sets.get(state.messages));
-        let mut all = before.to_vec();
-        for &message in sent {
-            add(&mut all, message);
-        }
-        let key = (state.standing.members, self.sets.number(Rc::from(&*all)));
-        if let Some(&closed) = self.closed.get(&key) {
-            return Ok(closed);
-        }
-        let mut is_new = true;
-        while core::mem::take(&mut is_new) {
-            for (at, member) in state
-                .standing
-                .members
-                .into_iter()
-                .enumerate()
-                .take(self.count())
-            {
-                if self.is_full(member) {
-                    continue;
-                }
-                let known = &self.arrivals[member as usize].known;
-                let new: Vec<u32> = iter(&all, &self.inboxes[at], known).collect();
-                for message in new {
-                    self.step(member, Step::Deliver(message))?;
-                }
-                for (message, answers) in &self.arrivals[member as usize].answered {
-                    if contains(&all, *message) {
-                        for &answer in answers {
-                            is_new |= add(&mut all, answer);
-                        }
-                    }
-                }
+    /// Each step may rename the members. Replays the steps, so that a member has one id in all lines.
+    fn trace(&mut self, steps: &[(usize, Step)]) -> String {
+        let (mut state, mut first_names) = (self.first, [0, 1, 2]);
+        let mut lines = String::new();
+        for (count, &(at, step)) in (1..).zip(steps) {
+            lines += &self.describe(at, step, first_names);
+            // The last step may be the one that fails.
+            if count < steps.len() {
+                let next = self
+                    .apply(&state, at, step)
+                    .and_then(|next| self.name(&next));
+                let (next, names) = next.expect("the search has made this step");
+                (state, first_names) = (next, names::before(names, first_names));
             }
         }
-        let closed = self.sets.number(Rc::from(all));
-        self.closed.insert(key, closed);
-        Ok(closed)
-    }
-
-    fn check(&self, state: &State, explored: &mut Explored) -> Result<(), String> {
-        let members = &state.standing.members[..self.count()];
-        let summaries = members
-            .iter()
-            .map(|&member| &self.summaries[member as usize]);
-        let summaries: Vec<&Summary> = summaries.collect();
-        let history = self.histories.get(state.standing.history);
-        explored.most_terms_led = explored.most_terms_led.max(history.terms_led());
-        explored.most_committed = explored.most_committed.max(history.committed());
-        history.check(&summaries)
-    }
-
-    fn tell(&self, at: usize, step: Step, names: [usize; 3]) -> String {
-        let name = |at: usize| names[at] + 1;
-        match step {
-            Step::Deliver(message) => {
-                let (from, _, message) = self.messages.get(message);
-                let from = name(from.0 as usize - 1);
-                format!("n{} gets from n{from}: {message:?}\n", name(at))
-            }
-            _ => format!("n{}: {step:?}\n", name(at)),
-        }
+        lines
     }
 }
 
-/// Visits all states within the bounds. Fails at the first violation, with a shortest way to it.
+/// Visits all states within the bounds. Fails at the first violation, with the steps to it.
 pub(super) fn explore(bounds: Bounds) -> Result<Explored, String> {
     let mut world = World::new(bounds);
-    let mut explored = Explored::default();
-    let mut visited = Visited::default();
-    let mut states = Vec::from([(world.first, 0_u32)]);
-    let mut at = 0;
-    while let Some(&(state, _)) = states.get(at) {
-        if visited.is_covered(&state.standing, state.messages) {
-            at += 1;
-            continue;
-        }
-        if let Err(what) = world.check(&state, &mut explored) {
-            return Err(format!("{what}\n{}", way(&mut world, &states, at).0));
-        }
-        if states.len() >= bounds.most_states {
-            explored.is_cut = true;
-            break;
-        }
-        for (member, step) in world.steps(&state) {
-            explored.steps += 1;
-            let next = match world.next(&state, member, step) {
-                Ok(next) => next,
-                Err(what) => {
-                    let (told, names) = way(&mut world, &states, at);
-                    let last = world.tell(member, step, names);
-                    return Err(format!("{what}\n{told}{last}"));
-                }
-            };
-            if next == state {
-                continue;
-            }
-            let (next, _) = world.name(&next)?;
-            if visited.add(next.standing, next.messages, &world.sets) {
-                states.push((next, at as u32));
-            }
-        }
-        at += 1;
-    }
+    let first = world.first;
+    let searched = search::explore(&mut world, first, bounds.most_states)?;
     if bounds.checks_names {
         world.check_names()?;
     }
-    explored.standings = visited.sets.len();
-    explored.states = states.len();
-    explored.member_states = world.members.all.len();
-    explored.runs = world.after.len();
-    explored.messages = world.messages.all.len();
-    explored.sets = world.sets.all.len();
-    Ok(explored)
-}
-
-/// The events that led to a state, with the first ids of the members, and their ids in that state.
-fn way(world: &mut World, states: &[(State, u32)], to: usize) -> (String, [usize; 3]) {
-    let mut numbers = Vec::from([to]);
-    while let Some(&to) = numbers.last().filter(|to| **to > 0) {
-        numbers.push(states[to].1 as usize);
-    }
-    numbers.reverse();
-    let mut told = String::new();
-    let mut first_names = [0, 1, 2];
-    for pair in numbers.windows(2) {
-        let (before, after) = (states[pair[0]].0, states[pair[1]].0);
-        for (at, step) in world.steps(&before) {
-            let next = world.next(&before, at, step);
-            if let Ok(next) = next
-                && let Ok((named, names)) = world.name(&next)
-                && named == after
-            {
-                told += &world.tell(at, step, first_names);
-                first_names = names::before(names, first_names);
-                break;
-            }
-        }
-    }
-    (told, first_names)
+    Ok(Explored {
+        searched,
+        member_states: world.members.count(),
+        runs: world.after.len(),
+        messages: world.messages.count(),
+        sets: world.sets.count(),
+        ..world.explored
+    })
 }
 
 /// Numbers a message, and notes its receiver.

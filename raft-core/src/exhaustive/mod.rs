@@ -18,10 +18,11 @@
 mod explore;
 mod member;
 mod names;
-mod number;
 mod properties;
 
 use std::println;
+
+use quorate_test_kit::search::Searched;
 
 use explore::explore;
 
@@ -59,12 +60,9 @@ struct Bounds {
 
 /// The size of a completed search.
 #[derive(Clone, Copy, Debug, Default)]
+#[allow(dead_code, reason = "printed")]
 struct Explored {
-    states: usize,
-    /// The number of states, where states that differ only in their messages count as one.
-    standings: usize,
-    /// Transitions.
-    steps: u64,
+    searched: Searched,
     /// States of single members, and how often the machine was run.
     member_states: usize,
     runs: usize,
@@ -72,8 +70,6 @@ struct Explored {
     sets: usize,
     most_terms_led: usize,
     most_committed: usize,
-    /// The search stopped at `most_states`.
-    is_cut: bool,
 }
 
 const BOUNDS: Bounds = Bounds {
@@ -95,7 +91,7 @@ fn no_state_is_wrong(bounds: Bounds) {
     let explored = explore(bounds).unwrap_or_else(|wrong| panic!("{wrong}"));
     println!("{bounds:?}\n{explored:?}");
     assert!(
-        !explored.is_cut,
+        !explored.searched.is_cut,
         "there are more than {}",
         bounds.most_states
     );

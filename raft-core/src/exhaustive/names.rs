@@ -10,9 +10,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use quorate_clocks::NodeId;
+use quorate_test_kit::search::Map;
+use quorate_test_kit::search::bits::{add, iter};
 
-use super::explore::{Standing, State, Step, World, number_message};
-use super::number::{Map, add, iter};
+use super::explore::{Cluster, State, Step, World, number_message};
 
 /// A permutation of the ids.
 type Renamed = [usize; 3];
@@ -67,7 +68,7 @@ impl World {
             let mut members = [0; 3];
             let names = self.names.all[to];
             for (at, new) in names.into_iter().enumerate().take(self.count()) {
-                members[new] = self.rename_member(state.standing.members[at], to)?;
+                members[new] = self.rename_member(state.cluster.members[at], to)?;
             }
             by_members.push((members, to));
         }
@@ -75,16 +76,16 @@ impl World {
         by_members.retain(|(members, _)| Some(*members) == least);
         // Usually the member states decide the order.
         let named = by_members.into_iter().map(|(members, to)| {
-            let standing = Standing {
+            let cluster = Cluster {
                 members,
-                history: self.rename_history(state.standing.history, to),
-                ..state.standing
+                history: self.rename_history(state.cluster.history, to),
+                ..state.cluster
             };
             let messages = self.rename_set(state.messages, to);
-            let named = State { standing, messages };
+            let named = State { cluster, messages };
             (named, self.names.all[to])
         });
-        let chosen = named.min_by_key(|(named, _)| (named.standing.history, named.messages));
+        let chosen = named.min_by_key(|(named, _)| (named.cluster.history, named.messages));
         Ok(chosen.expect("there are names"))
     }
 

@@ -1,4 +1,4 @@
-//! What the tests of this workspace share when they use real threads, sockets and processes.
+//! What the tests of this workspace share.
 //!
 //! | to | use |
 //! |---|---|
@@ -9,6 +9,7 @@
 //! | cut a node off from the others | [`Cable`] |
 //! | cut a TCP connection at a certain request | [`Proxy`] |
 //! | let the caller choose the seeds of a simulation | [`seeds`] |
+//! | check every state of a small system | [`search`] |
 //!
 //! Random numbers come from `quorate_clocks::SplitMix64`, and database servers from
 //! `quorate-test-servers`.
@@ -22,6 +23,7 @@ mod cable;
 mod ports;
 mod process;
 mod proxy;
+pub mod search;
 mod seeds;
 mod wait;
 

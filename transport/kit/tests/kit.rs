@@ -10,6 +10,7 @@ use std::process::{Command, Stdio};
 use std::task::{Context, Poll, Waker};
 
 use quorate_clocks::NodeId;
+use quorate_test_kit::search::{Model, explore};
 use quorate_test_kit::{Cable, Process, Switch, free_address, this_test, until};
 use quorate_transport::{Lane, Memory, Transmit, Transport};
 use rustix::process::{Pid, test_kill_process};
@@ -85,4 +86,100 @@ fn a_cut_cable_loses_messages_in_both_directions() {
     assert!(!arrives(&mut one, 2, &mut two) && !arrives(&mut two, 1, &mut one));
     switch.mend();
     assert!(arrives(&mut one, 2, &mut two) && arrives(&mut two, 1, &mut one));
+}
+
+/// A number that grows by 1 or doubles, up to 20.
+struct Numbers {
+    forbidden: u8,
+    /// The step that arrives at this number panics.
+    fatal: u8,
+}
+
+impl Model for Numbers {
+    type State = u8;
+    type Step = char;
+    type Key = u8;
+    type Sent = ();
+
+    fn key(&self, number: &u8) -> (u8, ()) {
+        (*number, ())
+    }
+
+    fn check(&mut self, number: &u8) -> Result<(), String> {
+        if *number == self.forbidden {
+            return Err("forbidden".into());
+        }
+        Ok(())
+    }
+
+    fn steps(&self, _: &u8) -> Vec<char> {
+        vec!['+', '*']
+    }
+
+    fn next(&mut self, number: &u8, step: char) -> Result<Option<u8>, String> {
+        let next = if step == '+' { number + 1 } else { number * 2 };
+        assert!(next != self.fatal, "fatal");
+        Ok((next <= 20).then_some(next))
+    }
+}
+
+#[test]
+fn a_search_visits_each_state_once_and_reports_a_shortest_trace() {
+    let search = |forbidden, fatal, limit| explore(&mut Numbers { forbidden, fatal }, 3, limit);
+    let all = search(0, 0, usize::MAX).unwrap();
+    assert_eq!((all.states, all.steps, all.is_cut), (18, 36, false));
+    assert!(search(0, 0, 5).unwrap().is_cut);
+    let trace = "'*'\n'+'\n'*'\n";
+    let violation = search(14, 0, usize::MAX).unwrap_err();
+    assert_eq!(violation, format!("forbidden\n{trace}"));
+    let panic = search(0, 14, usize::MAX).unwrap_err();
+    assert_eq!(panic, format!("a step panics: fatal\n{trace}"));
+}
+
+/// A set of three messages as bits. Step `n` sends the messages `n`.
+struct Messages<const SKIPS: bool> {
+    checked: Vec<u8>,
+}
+
+impl<const SKIPS: bool> Model for Messages<SKIPS> {
+    type State = u8;
+    type Step = u8;
+    type Key = ();
+    type Sent = u8;
+
+    const SKIPS_SUPERSEDED: bool = SKIPS;
+
+    fn key(&self, sent: &u8) -> ((), u8) {
+        ((), *sent)
+    }
+
+    fn is_subset(&self, small: &u8, large: &u8) -> bool {
+        small & !large == 0
+    }
+
+    fn check(&mut self, sent: &u8) -> Result<(), String> {
+        self.checked.push(*sent);
+        Ok(())
+    }
+
+    fn steps(&self, _: &u8) -> Vec<u8> {
+        vec![0b001, 0b011, 0b010, 0b100]
+    }
+
+    fn next(&mut self, sent: &u8, more: u8) -> Result<Option<u8>, String> {
+        Ok(Some(sent | more))
+    }
+}
+
+#[test]
+fn a_search_skips_states_with_fewer_messages() {
+    fn checked<const SKIPS: bool>() -> Vec<u8> {
+        let checked = Vec::new();
+        let mut model = Messages::<SKIPS> { checked };
+        explore(&mut model, 0, usize::MAX).unwrap();
+        model.checked
+    }
+    // 0b010 is found after 0b011, and never queued.
+    assert_eq!(checked::<false>(), [0, 0b001, 0b011, 0b100, 0b101, 0b111]);
+    assert_eq!(checked::<true>(), [0, 0b011, 0b111]);
 }

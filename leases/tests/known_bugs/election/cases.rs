@@ -74,7 +74,7 @@ fn deposed(candidate: &mut Candidate) -> Option<DeposedReason> {
 
 /// A lease lapses and comes back. Nobody else has led, but the work was told to stop.
 #[test]
-fn trap_03_no_term_is_led_twice() {
+fn no_term_is_led_twice() {
     let mut ann = leader("ann", 33, 0);
     let (renewal, ask) = asks(&mut ann, 5_000).unwrap();
     assert!(matches!(ask, Ask::Renew { .. }));
@@ -100,7 +100,7 @@ fn trap_03_no_term_is_led_twice() {
 
 /// By its clock the old leader still has time.
 #[test]
-fn trap_05_a_leader_steps_down_when_it_learns_of_a_newer_term() {
+fn a_leader_steps_down_when_it_learns_of_a_newer_term() {
     let mut ann = leader("ann", 33, 0);
     ann.handle_leader(FencingToken(32), "bob", at(100)).unwrap(); // from a replica that is behind
     assert!(ann.standing(at(100)).is_some());
@@ -119,7 +119,7 @@ fn trap_05_a_leader_steps_down_when_it_learns_of_a_newer_term() {
 
 /// The grant was on its way for so long that there is a newer leader.
 #[test]
-fn trap_10_a_grant_of_an_old_term_elects_nobody() {
+fn a_grant_of_an_old_term_elects_nobody() {
     let mut ann = candidate("ann");
     ann.campaign(at(0));
     let ticket = acquires(&mut ann, 0);
@@ -138,7 +138,7 @@ fn trap_10_a_grant_of_an_old_term_elects_nobody() {
 
 /// The candidate was elected and deposed before anybody polled its events.
 #[test]
-fn trap_10_an_election_that_was_lost_before_the_poll_is_not_reported() {
+fn an_election_that_was_lost_before_the_poll_is_not_reported() {
     let mut ann = candidate("ann");
     ann.campaign(at(0));
     let ticket = acquires(&mut ann, 0);
@@ -161,7 +161,7 @@ fn trap_10_an_election_that_was_lost_before_the_poll_is_not_reported() {
 }
 
 #[test]
-fn trap_18_a_leader_that_resigned_does_not_campaign() {
+fn a_leader_that_resigned_does_not_campaign() {
     let mut ann = candidate("ann");
     ann.campaign(at(0));
     let ticket = acquires(&mut ann, 0);
@@ -181,7 +181,7 @@ fn trap_18_a_leader_that_resigned_does_not_campaign() {
 
 /// A candidate finds its own name in the record.
 #[test]
-fn trap_19_a_restarted_leader_does_not_take_the_old_record_for_its_own() {
+fn a_restarted_leader_does_not_take_the_old_record_for_its_own() {
     let mut before = leader("ann", 33, 0);
     let mut after = Candidate::new(config("ann"), Incarnation(2), 7).unwrap();
     after.campaign(at(1_000));
@@ -210,7 +210,7 @@ fn trap_19_a_restarted_leader_does_not_take_the_old_record_for_its_own() {
 
 /// News arrive out of order.
 #[test]
-fn trap_20_observers_never_go_back() {
+fn observers_never_go_back() {
     let mut view = LeaderView::new(255);
     let changed = |leader: &str, term| {
         Some(LeaderEvent::Changed {
@@ -249,7 +249,7 @@ fn trap_20_observers_never_go_back() {
 
 /// Kubernetes' client, PR #139991: the lease was released while the callback was still running.
 #[test]
-fn trap_30_a_leader_releases_the_lease_after_the_work_has_stopped() {
+fn a_leader_releases_the_lease_after_the_work_has_stopped() {
     let mut ann = leader("ann", 33, 0);
     ann.resign(at(1_000));
     assert!(ann.standing(at(1_000)).is_none());
@@ -276,7 +276,7 @@ fn trap_30_a_leader_releases_the_lease_after_the_work_has_stopped() {
 
 /// Otherwise it could be elected while it still works in the term before.
 #[test]
-fn trap_30_a_candidate_waits_until_its_old_work_has_stopped() {
+fn a_candidate_waits_until_its_old_work_has_stopped() {
     let mut ann = leader("ann", 33, 0);
     let (renewal, _) = asks(&mut ann, 5_000).unwrap();
     ann.handle_refused(renewal, Refusal::Ended, at(5_001));
@@ -294,7 +294,7 @@ fn trap_30_a_candidate_waits_until_its_old_work_has_stopped() {
 
 /// LavinMQ #2151: the heartbeat was healthy while the disk hung.
 #[test]
-fn trap_30_a_leader_without_progress_resigns() {
+fn a_leader_without_progress_resigns() {
     let mut config = config("ann");
     config.holder.progress_within = Some(Duration::from_secs(4));
     let mut ann = Candidate::new(config, Incarnation(1), 7).unwrap();
@@ -432,7 +432,7 @@ fn a_waiting_candidate_campaigns_when_it_learns_that_there_is_no_leader() {
 /// Candidates that drift, pause, restart, resign and hand over, a bad network, a fence, and
 /// observers.
 #[test]
-fn trap_32_random_elections() {
+fn random_elections() {
     let (mut terms, mut refused) = (0, 0);
     for seed in 0..30 {
         let (these, late) = world::run(seed);

@@ -2,8 +2,6 @@
 //! takes the lease whenever it is free, the lease table, late news about the leader, messages that
 //! are lost, late and reordered, and clocks that drift as far as allowed.
 
-use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use quorate_clocks::{Incarnation, Instant};
@@ -11,6 +9,7 @@ use quorate_leases::{
     Ask, Candidate, CandidateConfig, Drift, ElectionEvent, FencingToken, HolderConfig,
     HolderRequest, LeaseTable, Limits, Refusal,
 };
+use quorate_test_kit::search::{self, Fingerprint, Model, fingerprint};
 
 /// The limits of the world. True time passes in steps of a second.
 #[derive(Clone, Copy)]
@@ -56,7 +55,7 @@ struct State {
     newest_led: FencingToken,
     terms_led: u8,
     newest_told: FencingToken,
-    on_the_way: Vec<Message>,
+    in_flight: Vec<Message>,
     /// The record of the leader, as somebody has seen it.
     seen: Option<(FencingToken, bool)>,
     changes: u8,
@@ -91,17 +90,24 @@ impl State {
     }
 
     /// If the candidate believes that it leads, it holds the lease, and works in that term only.
-    fn check(&self, explored: &mut Explored) {
+    fn check(&self, explored: &mut Explored) -> Result<(), String> {
         explored.states += 1;
         let record = self.record();
         if let Some(standing) = self.candidate.standing(self.now()) {
             let term = standing.token;
-            assert_eq!(record, Some((term, false)), "after {} s", self.second);
-            assert_eq!((self.working, self.told_to_stop), (Some(term), false));
+            if record != Some((term, false)) {
+                return Err(format!(
+                    "the candidate leads in {term}, and the table has {record:?}"
+                ));
+            }
+            if self.working != Some(term) || self.told_to_stop {
+                return Err(format!("the candidate leads in {term} without its work"));
+            }
             explored.leads += 1;
             explored.again += usize::from(self.terms_led > 1);
         }
         explored.rival += usize::from(record.is_some_and(|(_, rival)| rival));
+        Ok(())
     }
 
     /// The candidate runs: it handles the time and its events, and sends what is due.
@@ -138,11 +144,11 @@ impl State {
             if let Ask::Release { token } = request.ask {
                 assert_ne!(self.working, Some(token), "it releases what it works under");
             }
-            if self.on_the_way.len() >= bounds.messages {
-                self.on_the_way.remove(0);
+            if self.in_flight.len() >= bounds.messages {
+                self.in_flight.remove(0);
             }
             let answer = None;
-            self.on_the_way.push(Message { request, answer });
+            self.in_flight.push(Message { request, answer });
         }
     }
 
@@ -183,7 +189,7 @@ impl State {
         let (ticket, ask) = (request.ticket, request.ask);
         let Some(answer) = answer else {
             let answer = Some(self.decide(ask));
-            return self.on_the_way.push(Message { request, answer });
+            return self.in_flight.push(Message { request, answer });
         };
         let candidate = &mut self.candidate;
         match (answer, ask) {
@@ -197,87 +203,121 @@ impl State {
             (Answer::Granted(..), Ask::Release { .. }) => candidate.handle_released(ticket, now),
         };
     }
+}
 
-    /// The candidate gets the news.
-    fn hear(&mut self, (term, rival): (FencingToken, bool)) {
-        self.news += 1;
-        let name = if rival { RIVAL } else { "ann" };
-        let _ = self.candidate.handle_leader(term, name, self.now());
+/// The next event. A lost message is one that is never delivered.
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// A second passes.
+    Tick,
+    /// See [`State::turn`].
+    Turn,
+    WorkStops,
+    RivalTakes,
+    /// The candidate resigns if it is running, and otherwise campaigns.
+    Change,
+    Yield,
+    /// Somebody reads the record of the leader. The candidate may hear of it at any later time.
+    Observe,
+    /// The candidate hears who leads in this term: the rival if true.
+    HearLeader(FencingToken, bool),
+    HearVacant(FencingToken),
+    /// The message at this position arrives.
+    Deliver(usize),
+}
+
+struct World {
+    bounds: Bounds,
+    explored: Explored,
+}
+
+impl Model for World {
+    type State = State;
+    type Step = Step;
+    type Key = Fingerprint;
+    type Sent = ();
+
+    fn key(&self, state: &State) -> (Fingerprint, ()) {
+        (fingerprint(state), ())
     }
 
-    /// The candidate hears that the term has ended.
-    fn hear_the_end(&mut self, (term, _): (FencingToken, bool)) {
-        self.news += 1;
-        self.candidate.handle_vacant(term, self.now());
+    fn check(&mut self, state: &State) -> Result<(), String> {
+        state.check(&mut self.explored)
     }
 
-    /// All states that can follow. A lost message is one that is never delivered.
-    fn next(&self, bounds: Bounds) -> Vec<Self> {
-        let mut all = Vec::new();
-        let mut then = |change: &dyn Fn(&mut Self)| {
-            let mut next = self.clone();
-            change(&mut next);
-            all.push(next);
-        };
-        if self.second < bounds.seconds {
-            then(&|next| next.second += 1);
+    fn steps(&self, state: &State) -> Vec<Step> {
+        let bounds = self.bounds;
+        let mut steps = Vec::new();
+        if state.second < bounds.seconds {
+            steps.push(Step::Tick);
         }
-        then(&|next| next.turn(bounds));
-        if self.told_to_stop {
-            then(&Self::stop);
+        steps.push(Step::Turn);
+        if state.told_to_stop {
+            steps.push(Step::WorkStops);
         }
-        let record = self.record();
+        let record = state.record();
         if record.is_none() {
-            then(&|next| {
+            steps.push(Step::RivalTakes);
+        }
+        if state.changes < bounds.changes {
+            steps.extend([Step::Change, Step::Yield]);
+        }
+        if state.news < bounds.news {
+            if record.is_some() && record != state.seen {
+                steps.push(Step::Observe);
+            }
+            if let Some((term, rival)) = state.seen {
+                steps.push(Step::HearLeader(term, rival));
+                if record != state.seen {
+                    steps.push(Step::HearVacant(term));
+                }
+            }
+        }
+        steps.extend((0..state.in_flight.len()).map(Step::Deliver));
+        steps
+    }
+
+    fn next(&mut self, state: &State, step: Step) -> Result<Option<State>, String> {
+        let mut next = state.clone();
+        let now = state.now();
+        match step {
+            Step::Tick => next.second += 1,
+            Step::Turn => next.turn(self.bounds),
+            Step::WorkStops => next.stop(),
+            Step::RivalTakes => {
                 next.rivals += 1;
-                let now = next.table_now();
+                let now = state.table_now();
                 let taken = next.table.acquire_once(now, NAME, RIVAL, TTL, next.rivals);
                 assert!(taken.is_ok());
-            });
-        }
-        if self.changes < bounds.changes {
-            let now = self.now();
-            then(&|next| {
+            }
+            Step::Change => {
                 next.changes += 1;
                 if next.candidate.is_running() {
                     next.candidate.resign(now);
                 } else {
                     next.candidate.campaign(now);
                 }
-            });
-            then(&|next| {
+            }
+            Step::Yield => {
                 next.changes += 1;
                 next.candidate.yield_to(RIVAL, now);
-            });
-        }
-        if self.news < bounds.news {
-            if record.is_some() && record != self.seen {
-                then(&|next| next.seen = record);
             }
-            if let Some(seen) = self.seen {
-                then(&|next| next.hear(seen));
-                if record != Some(seen) {
-                    then(&|next| next.hear_the_end(seen));
-                }
+            Step::Observe => next.seen = state.record(),
+            Step::HearLeader(term, rival) => {
+                next.news += 1;
+                let name = if rival { RIVAL } else { "ann" };
+                let _ = next.candidate.handle_leader(term, name, now);
             }
-        }
-        for place in 0..self.on_the_way.len() {
-            then(&|next| {
-                let message = next.on_the_way.remove(place);
+            Step::HearVacant(term) => {
+                next.news += 1;
+                next.candidate.handle_vacant(term, now);
+            }
+            Step::Deliver(place) => {
+                let message = next.in_flight.remove(place);
                 next.deliver(message);
-            });
+            }
         }
-        all
-    }
-
-    fn fingerprint(&self) -> (u64, u64) {
-        let hash = |salt: u64| {
-            let mut hasher = DefaultHasher::new();
-            salt.hash(&mut hasher);
-            self.hash(&mut hasher);
-            hasher.finish()
-        };
-        (hash(1), hash(2))
+        Ok(Some(next))
     }
 }
 
@@ -305,22 +345,16 @@ pub(crate) fn explore(bounds: Bounds) -> Explored {
         newest_led: FencingToken::NONE,
         terms_led: 0,
         newest_told: FencingToken::NONE,
-        on_the_way: Vec::new(),
+        in_flight: Vec::new(),
         seen: None,
         changes: 0,
         news: 0,
     };
     first.candidate.campaign(first.now());
-    let mut explored = Explored::default();
-    let mut seen = BTreeSet::from([first.fingerprint()]);
-    let mut left = std::vec![first];
-    while let Some(state) = left.pop() {
-        state.check(&mut explored);
-        for next in state.next(bounds) {
-            if seen.insert(next.fingerprint()) {
-                left.push(next);
-            }
-        }
+    let explored = Explored::default();
+    let mut world = World { bounds, explored };
+    if let Err(violation) = search::explore(&mut world, first, usize::MAX) {
+        panic!("{violation}");
     }
-    explored
+    world.explored
 }

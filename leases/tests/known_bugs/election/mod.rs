@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// Everything that a candidate, a rival, the table and a network can do within these limits.
 #[test]
-fn trap_32_every_schedule_of_a_small_election() {
+fn every_schedule_of_a_small_election() {
     let explore = |seconds, messages, changes, news| {
         explore(Bounds {
             seconds,

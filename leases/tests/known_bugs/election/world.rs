@@ -32,7 +32,7 @@ enum Message {
 
 struct Player {
     candidate: Candidate,
-    life: Incarnation,
+    incarnation: Incarnation,
     paused_until: u64,
     /// The term in which it works, and when that work stops.
     working: Option<(FencingToken, Option<u64>)>,
@@ -63,9 +63,9 @@ fn clock(number: usize, truth: u64) -> Instant {
 
 const GRANTOR: usize = 3;
 
-fn candidate(number: usize, life: Incarnation, seed: u64) -> Candidate {
+fn candidate(number: usize, incarnation: Incarnation, seed: u64) -> Candidate {
     let config = CandidateConfig::new(NAMES[number], TTL);
-    Candidate::new(config, life, seed).expect("a sound configuration")
+    Candidate::new(config, incarnation, seed).expect("a sound configuration")
 }
 
 /// Two minutes with faults, and one without, after which somebody leads. Returns the number of
@@ -75,7 +75,7 @@ pub(crate) fn run(seed: u64) -> (usize, usize) {
     let players = (0..NAMES.len())
         .map(|number| Player {
             candidate: candidate(number, Incarnation(1), random.next_u64()),
-            life: Incarnation(1),
+            incarnation: Incarnation(1),
             paused_until: 0,
             working: None,
             about_to_write: None,
@@ -150,16 +150,16 @@ impl World {
             }
             1 => {
                 // The write was sent before the crash.
-                player.life = Incarnation(player.life.0 + 1);
-                player.candidate = candidate(number, player.life, seed);
+                player.incarnation = Incarnation(player.incarnation.0 + 1);
+                player.candidate = candidate(number, player.incarnation, seed);
                 player.candidate.campaign(now);
                 player.working = None;
             }
             2 => player.candidate.resign(now),
             3 | 4 => drop(player.candidate.yield_to(other, now)),
             5 => {
-                player.life = Incarnation(player.life.0 + 1);
-                player.candidate.handle_disruption(player.life, now);
+                player.incarnation = Incarnation(player.incarnation.0 + 1);
+                player.candidate.handle_disruption(player.incarnation, now);
             }
             _ => player.candidate.campaign(now),
         }
@@ -197,8 +197,8 @@ impl World {
                 let works = player.working.map(|(term, _)| term);
                 assert_ne!(works, Some(token), "it releases what it works under");
             }
-            let life = player.life;
-            self.send(number, Message::Ask(life, request));
+            let incarnation = player.incarnation;
+            self.send(number, Message::Ask(incarnation, request));
         }
         panic!("it asks without a pause");
     }
@@ -283,8 +283,8 @@ impl World {
     }
 
     fn deliver(&mut self, to: usize, message: Message) {
-        if let Message::Ask(life, request) = message {
-            let answer = self.decide(to, life, request);
+        if let Message::Ask(incarnation, request) = message {
+            let answer = self.decide(to, incarnation, request);
             return self.send(to, answer);
         }
         if let Some(observer) = to.checked_sub(NAMES.len()) {
@@ -299,9 +299,9 @@ impl World {
             self.on_the_way.insert((at, self.sent), (to, message));
             return;
         }
-        let (candidate, own) = (&mut player.candidate, player.life);
+        let (candidate, own) = (&mut player.candidate, player.incarnation);
         match message {
-            Message::Granted(life, request, term, remaining) if life == own => {
+            Message::Granted(incarnation, request, term, remaining) if incarnation == own => {
                 let ticket = request.ticket;
                 match request.ask {
                     Ask::Acquire { .. } => candidate.handle_granted(ticket, term, remaining, now),
@@ -309,7 +309,7 @@ impl World {
                     Ask::Release { .. } => candidate.handle_released(ticket, now),
                 };
             }
-            Message::Refused(life, request, refusal) if life == own => {
+            Message::Refused(incarnation, request, refusal) if incarnation == own => {
                 candidate.handle_refused(request.ticket, refusal, now);
             }
             Message::Record(term, leader) => {
@@ -319,7 +319,7 @@ impl World {
             Message::HandOver(after, preferred) => {
                 candidate.handle_hand_over(after, NAMES[preferred], now);
             }
-            _ => {} // of a former life
+            _ => {} // of a former incarnation
         }
     }
 
@@ -348,23 +348,30 @@ impl World {
         *newest = term;
     }
 
-    fn decide(&mut self, number: usize, life: Incarnation, request: HolderRequest) -> Message {
+    fn decide(
+        &mut self,
+        number: usize,
+        incarnation: Incarnation,
+        request: HolderRequest,
+    ) -> Message {
         let now = clock(GRANTOR, self.truth);
         let table = &mut self.table;
         match request.ask {
             Ask::Acquire { request: id, ttl } => {
                 match table.acquire_once(now, ELECTION, NAMES[number], ttl, id.as_u128()) {
-                    Ok(grant) => Message::Granted(life, request, grant.token, grant.remaining),
-                    Err(error) => Message::Refused(life, request, (&error).into()),
+                    Ok(grant) => {
+                        Message::Granted(incarnation, request, grant.token, grant.remaining)
+                    }
+                    Err(error) => Message::Refused(incarnation, request, (&error).into()),
                 }
             }
             Ask::Renew { token, ttl } => match table.renew(now, ELECTION, token, ttl) {
-                Ok(grant) => Message::Granted(life, request, token, grant.remaining),
-                Err(error) => Message::Refused(life, request, (&error).into()),
+                Ok(grant) => Message::Granted(incarnation, request, token, grant.remaining),
+                Err(error) => Message::Refused(incarnation, request, (&error).into()),
             },
             Ask::Release { token } => match table.release(now, ELECTION, token) {
-                Ok(()) => Message::Granted(life, request, token, Duration::ZERO),
-                Err(_) => Message::Refused(life, request, Refusal::Ended),
+                Ok(()) => Message::Granted(incarnation, request, token, Duration::ZERO),
+                Err(_) => Message::Refused(incarnation, request, Refusal::Ended),
             },
         }
     }

@@ -65,7 +65,7 @@ fn granted(config: HolderConfig, now: Instant) -> LeaseHolder {
 
 /// Oban #1488, River #197: a holder continued although it was told that another one has the lease.
 #[test]
-fn trap_05_a_renewal_after_a_takeover_ends_the_stretch_immediately() {
+fn a_renewal_after_a_takeover_ends_the_stretch_immediately() {
     for refusal in [Refusal::Held { remaining: TTL }, Refusal::Ended] {
         let mut holder = granted(config(), at(0));
         begun(&mut holder);
@@ -123,7 +123,7 @@ fn overlaps(bound: Drift, holders: u64, grantors: u64) -> bool {
 
 /// The holder stops first whatever the clocks do within the bound, and the bound is tight.
 #[test]
-fn trap_09_drift_within_the_bound_keeps_two_holders_apart_and_a_percent_more_does_not() {
+fn drift_within_the_bound_keeps_two_holders_apart_and_a_percent_more_does_not() {
     for ppm in [1, 50, 100, 200, 600, 5_000, 100_000, 300_000] {
         let bound = Drift::from_ppm(ppm).unwrap();
         let ppb = u64::from(ppm) * 1_000;
@@ -140,7 +140,7 @@ fn trap_09_drift_within_the_bound_keeps_two_holders_apart_and_a_percent_more_doe
 /// `kube-leader-election` compares the time in the record with its own clock, and takes leases that
 /// are held. client-go and DynamoDB's client count from when they saw the record.
 #[test]
-fn trap_09_an_observer_counts_from_the_last_change_and_adds_the_drift() {
+fn an_observer_counts_from_the_last_change_and_adds_the_drift() {
     for ppm in [0, 1, 100, 600, 100_000] {
         let drift = Drift::from_ppm(ppm).unwrap();
         let ppb = ppm as i32 * 1_000;
@@ -167,7 +167,7 @@ fn trap_09_an_observer_counts_from_the_last_change_and_adds_the_drift() {
 
 /// etcd's client counted from the answer. Here the answer takes longer than the lease lasts.
 #[test]
-fn trap_10_a_grant_that_took_too_long_is_never_held() {
+fn a_grant_that_took_too_long_is_never_held() {
     let mut holder = new_holder(config(), Incarnation(1), 7);
     holder.acquire(at(0));
     let late = ask(&mut holder, at(0)).ticket;
@@ -194,7 +194,7 @@ fn trap_10_a_grant_that_took_too_long_is_never_held() {
 
 /// The work was aborted in the gap, so a new stretch must begin.
 #[test]
-fn trap_11_a_slow_renewal_leaves_a_gap_and_reports_it() {
+fn a_slow_renewal_leaves_a_gap_and_reports_it() {
     let mut holder = granted(config(), at(0));
     let before = begun(&mut holder);
     let renewal = ask(&mut holder, at(4_000));
@@ -216,7 +216,7 @@ fn trap_11_a_slow_renewal_leaves_a_gap_and_reports_it() {
 /// M. Kleppmann, 2016: the pause comes between the check and the write. The margin covers the known
 /// duration of a write. Only a fence helps against a pause.
 #[test]
-fn trap_12_a_check_is_good_for_the_margin_and_no_longer() {
+fn a_check_is_good_for_the_margin_and_no_longer() {
     let margin = Duration::from_millis(250);
     let config = HolderConfig { margin, ..config() };
     let holder = granted(config, at(0));
@@ -240,7 +240,7 @@ fn trap_12_a_check_is_good_for_the_margin_and_no_longer() {
 
 /// A laptop sleeps. One clock counts that time, the other does not (Firezone #14143).
 #[test]
-fn trap_13_a_suspension_that_one_clock_did_not_count_ends_the_stretch() {
+fn a_suspension_that_one_clock_did_not_count_ends_the_stretch() {
     let mut holder = new_holder(config(), Incarnation(1), 7);
     holder.handle_clocks(at(0), at(500_000));
     holder.acquire(at(0));
@@ -286,7 +286,7 @@ fn trap_13_a_suspension_that_one_clock_did_not_count_ends_the_stretch() {
 
 /// Each suspension is shorter than the tolerance, but together they are longer.
 #[test]
-fn trap_13_many_short_suspensions_also_end_the_stretch() {
+fn many_short_suspensions_also_end_the_stretch() {
     let config = config();
     let tolerance = config.clock_tolerance.as_millis() as u64;
     let mut holder = new_holder(config, Incarnation(1), 7);
@@ -303,7 +303,7 @@ fn trap_13_many_short_suspensions_also_end_the_stretch() {
 
 /// A suspension of a tenth of a second is tolerated, but shortens the lease.
 #[test]
-fn trap_13_a_tolerated_suspension_shortens_the_lease() {
+fn a_tolerated_suspension_shortens_the_lease() {
     let mut holder = new_holder(config(), Incarnation(1), 7);
     holder.handle_clocks(at(0), at(70_000));
     holder.acquire(at(0));
@@ -327,7 +327,7 @@ fn trap_13_a_tolerated_suspension_shortens_the_lease() {
 /// Two machines were restored from one snapshot, and both believe to be the holder (Firecracker
 /// #5575).
 #[test]
-fn trap_13_after_a_restore_the_holder_neither_acts_nor_releases() {
+fn after_a_restore_the_holder_neither_acts_nor_releases() {
     let mut original = granted(config(), at(0));
     begun(&mut original);
     let renewal = ask(&mut original, at(4_000));
@@ -365,7 +365,7 @@ fn trap_13_after_a_restore_the_holder_neither_acts_nor_releases() {
 
 /// After that the clock can be wrong by any amount.
 #[test]
-fn trap_13_a_clock_that_goes_back_ends_the_stretch() {
+fn a_clock_that_goes_back_ends_the_stretch() {
     let mut holder = granted(config(), at(60_000));
     begun(&mut holder);
     // A small step back is tolerated: two threads may have read the clock at the same time. But the
@@ -397,7 +397,7 @@ fn trap_13_a_clock_that_goes_back_ends_the_stretch() {
 /// Ongaro's dissertation, figure 6.2: a client is locked out by its own request, because the answer
 /// was lost.
 #[test]
-fn trap_17_a_retry_is_the_same_request_with_a_new_ticket() {
+fn a_retry_is_the_same_request_with_a_new_ticket() {
     let mut holder = new_holder(config(), Incarnation(1), 7);
     holder.acquire(at(0));
     let first = ask(&mut holder, at(0));
@@ -441,7 +441,7 @@ fn trap_17_a_retry_is_the_same_request_with_a_new_ticket() {
 /// CURATOR-62: a client gave up while it waited, was granted the lease, and blocked it for
 /// everybody.
 #[test]
-fn trap_18_a_late_grant_is_released() {
+fn a_late_grant_is_released() {
     let mut holder = new_holder(config(), Incarnation(1), 7);
     holder.acquire(at(0));
     let ticket = ask(&mut holder, at(0)).ticket;
@@ -458,7 +458,7 @@ fn trap_18_a_late_grant_is_released() {
 
 /// LavinMQ #2151: the heartbeat was healthy while the disk hung.
 #[test]
-fn trap_30_a_holder_without_progress_releases_the_lease() {
+fn a_holder_without_progress_releases_the_lease() {
     let config = HolderConfig {
         progress_within: Some(Duration::from_secs(3)),
         ..config()
@@ -502,7 +502,7 @@ fn trap_30_a_holder_without_progress_releases_the_lease() {
 
 /// Kubernetes' client, PR #139991: the lease was released before the work had stopped.
 #[test]
-fn trap_30_the_lease_is_released_after_the_work_has_stopped() {
+fn the_lease_is_released_after_the_work_has_stopped() {
     let mut holder = granted(config(), at(0));
     let standing = begun(&mut holder);
     holder.release(at(1_000));
@@ -532,7 +532,7 @@ fn trap_30_the_lease_is_released_after_the_work_has_stopped() {
 /// cut, pauses, suspensions, and holders that give up. A holder never believes that it may act when
 /// the lock service has freed the lease.
 #[test]
-fn trap_32_random_schedules_keep_holders_apart() {
+fn random_schedules_keep_holders_apart() {
     let mut held = 0;
     for seed in 0..24 {
         held += random_schedule(seed, 30);

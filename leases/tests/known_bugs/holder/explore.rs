@@ -4,8 +4,6 @@
 //!
 //! The rival may do anything, so what holds against it holds for any two holders.
 
-use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use quorate_clocks::{Incarnation, Instant};
@@ -13,6 +11,7 @@ use quorate_leases::{
     Ask, Drift, FencingToken, HolderConfig, HolderEvent, HolderRequest, LeaseHolder, Refusal,
     RequestId,
 };
+use quorate_test_kit::search::{self, Fingerprint, Model, fingerprint};
 
 use super::cases::{at, new_holder};
 
@@ -51,7 +50,7 @@ struct State {
     grantor: Grantor,
     holder: LeaseHolder,
     resumed: bool,
-    on_the_way: Vec<Message>,
+    in_flight: Vec<Message>,
     doubled: u8,
     changes: u8,
 }
@@ -131,16 +130,19 @@ impl State {
     }
 
     /// If the holder believes that it may act, it holds the lease at the lock service.
-    fn check(&self, explored: &mut Explored) {
+    fn check(&self, explored: &mut Explored) -> Result<(), String> {
         explored.states += 1;
         let held = self.grantor.holds(self.grantor_now());
         if let Some(standing) = self.holder.standing(self.now()) {
-            assert_eq!(held, Some(standing.token), "after {} s", self.second);
+            if held != Some(standing.token) {
+                return Err(format!("{} may act, and {held:?} holds", standing.token));
+            }
             explored.held += 1;
             explored.resumed += usize::from(self.resumed);
         } else {
             explored.taken += usize::from(held.is_some() && self.grantor.request.is_none());
         }
+        Ok(())
     }
 
     /// The holder runs: it handles the time and its events, and sends what is due.
@@ -160,11 +162,11 @@ impl State {
             let Some(request) = self.holder.poll_transmit(now) else {
                 break;
             };
-            if self.on_the_way.len() >= bounds.messages {
-                self.on_the_way.remove(0);
+            if self.in_flight.len() >= bounds.messages {
+                self.in_flight.remove(0);
             }
             let answer = None;
-            self.on_the_way.push(Message { request, answer });
+            self.in_flight.push(Message { request, answer });
         }
     }
 
@@ -176,7 +178,7 @@ impl State {
             (None, ask) => {
                 let grantor_now = self.grantor_now();
                 let answer = Some(self.grantor.decide(ask, grantor_now));
-                self.on_the_way.push(Message { request, answer });
+                self.in_flight.push(Message { request, answer });
             }
             (Some(Answer::Refused(refusal)), _) => {
                 holder.handle_refused(ticket, refusal, now);
@@ -192,56 +194,88 @@ impl State {
             }
         }
     }
+}
 
-    /// All states that can follow. A lost message is one that is never delivered.
-    fn next(&self, bounds: Bounds) -> Vec<Self> {
-        let mut all = Vec::new();
-        let mut then = |change: &dyn Fn(&mut Self)| {
-            let mut next = self.clone();
-            change(&mut next);
-            all.push(next);
-        };
-        if self.second < bounds.seconds {
-            then(&|next| next.second += 1);
-        }
-        then(&|next| next.turn(bounds));
-        if self.grantor.holds(self.grantor_now()).is_none() {
-            then(&|next| next.grantor.take(next.grantor_now()));
-        }
-        if self.changes < bounds.changes {
-            let now = self.now();
-            then(&|next| {
-                next.changes += 1;
-                if next.holder.is_wanted() {
-                    next.holder.release(now);
-                } else {
-                    next.holder.acquire(now);
-                }
-            });
-        }
-        for place in 0..self.on_the_way.len() {
-            then(&|next| {
-                let message = next.on_the_way.remove(place);
-                next.deliver(message);
-            });
-            if self.doubled < bounds.doubled {
-                then(&|next| {
-                    next.doubled += 1;
-                    next.deliver(next.on_the_way[place]);
-                });
-            }
-        }
-        all
+/// The next event. A lost message is one that is never delivered.
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// A second passes.
+    Tick,
+    /// See [`State::turn`].
+    Turn,
+    RivalTakes,
+    /// The holder releases the lease if it wants it, and otherwise acquires it.
+    Change,
+    /// The message at this position arrives.
+    Deliver(usize),
+    /// The message arrives, and stays in flight.
+    Duplicate(usize),
+}
+
+struct World {
+    bounds: Bounds,
+    explored: Explored,
+}
+
+impl Model for World {
+    type State = State;
+    type Step = Step;
+    type Key = Fingerprint;
+    type Sent = ();
+
+    fn key(&self, state: &State) -> (Fingerprint, ()) {
+        (fingerprint(state), ())
     }
 
-    fn fingerprint(&self) -> (u64, u64) {
-        let hash = |salt: u64| {
-            let mut hasher = DefaultHasher::new();
-            salt.hash(&mut hasher);
-            self.hash(&mut hasher);
-            hasher.finish()
-        };
-        (hash(1), hash(2))
+    fn check(&mut self, state: &State) -> Result<(), String> {
+        state.check(&mut self.explored)
+    }
+
+    fn steps(&self, state: &State) -> Vec<Step> {
+        let bounds = self.bounds;
+        let mut steps = Vec::new();
+        if state.second < bounds.seconds {
+            steps.push(Step::Tick);
+        }
+        steps.push(Step::Turn);
+        if state.grantor.holds(state.grantor_now()).is_none() {
+            steps.push(Step::RivalTakes);
+        }
+        if state.changes < bounds.changes {
+            steps.push(Step::Change);
+        }
+        let places = 0..state.in_flight.len();
+        steps.extend(places.clone().map(Step::Deliver));
+        if state.doubled < bounds.doubled {
+            steps.extend(places.map(Step::Duplicate));
+        }
+        steps
+    }
+
+    fn next(&mut self, state: &State, step: Step) -> Result<Option<State>, String> {
+        let mut next = state.clone();
+        match step {
+            Step::Tick => next.second += 1,
+            Step::Turn => next.turn(self.bounds),
+            Step::RivalTakes => next.grantor.take(state.grantor_now()),
+            Step::Change => {
+                next.changes += 1;
+                if next.holder.is_wanted() {
+                    next.holder.release(state.now());
+                } else {
+                    next.holder.acquire(state.now());
+                }
+            }
+            Step::Deliver(place) => {
+                let message = next.in_flight.remove(place);
+                next.deliver(message);
+            }
+            Step::Duplicate(place) => {
+                next.doubled += 1;
+                next.deliver(next.in_flight[place]);
+            }
+        }
+        Ok(Some(next))
     }
 }
 
@@ -264,21 +298,15 @@ pub(crate) fn explore(bounds: Bounds) -> Explored {
         },
         holder: new_holder(config, Incarnation(1), 7),
         resumed: false,
-        on_the_way: Vec::new(),
+        in_flight: Vec::new(),
         doubled: 0,
         changes: 0,
     };
     first.holder.acquire(first.now());
-    let mut explored = Explored::default();
-    let mut seen = BTreeSet::from([first.fingerprint()]);
-    let mut left = std::vec![first];
-    while let Some(state) = left.pop() {
-        state.check(&mut explored);
-        for next in state.next(bounds) {
-            if seen.insert(next.fingerprint()) {
-                left.push(next);
-            }
-        }
+    let explored = Explored::default();
+    let mut world = World { bounds, explored };
+    if let Err(violation) = search::explore(&mut world, first, usize::MAX) {
+        panic!("{violation}");
     }
-    explored
+    world.explored
 }

@@ -15,7 +15,7 @@ use quorate_leases::{FencingToken, LeaseFlag, LeaseHolder, Refusal};
 
 /// Everything that a holder, a rival, a lock service and a network can do within these limits.
 #[test]
-fn trap_32_every_schedule_of_a_small_world() {
+fn every_schedule_of_a_small_world() {
     let explore = |seconds, messages, doubled, changes| {
         let bounds = Bounds {
             seconds,
@@ -55,7 +55,7 @@ fn holder() -> LeaseHolder {
 /// Cilium #42920: the callback that should stop the work blocked, and so did the thread that would
 /// have noticed.
 #[test]
-fn trap_31_a_blocked_event_loop_cannot_keep_the_flag_true() {
+fn a_blocked_event_loop_cannot_keep_the_flag_true() {
     let holder = holder();
     let (mut publisher, flag) = LeaseFlag::new();
     publisher.publish(holder.standing(at(0))).unwrap();
@@ -74,7 +74,7 @@ fn trap_31_a_blocked_event_loop_cannot_keep_the_flag_true() {
 
 /// A pass from before a gap stays invalid when the lease comes back.
 #[test]
-fn trap_33_a_pass_from_before_a_gap_is_not_revived() {
+fn a_pass_from_before_a_gap_is_not_revived() {
     let mut holder = holder();
     let (mut publisher, flag) = LeaseFlag::new();
     publisher.publish(holder.standing(at(0))).unwrap();
@@ -95,7 +95,7 @@ fn trap_33_a_pass_from_before_a_gap_is_not_revived() {
 /// With real threads: a withdrawn stretch never comes back, and no pass mixes two grants.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "threads are what is tested")]
-fn trap_33_threads_never_see_a_stale_or_a_torn_answer() {
+fn threads_never_see_a_stale_or_a_torn_answer() {
     let mut holder = holder();
     let (mut publisher, flag) = LeaseFlag::new();
     let done = AtomicBool::new(false);

@@ -43,7 +43,7 @@ fn delayed(table: &mut LeaseTable, seconds: u64, owner: &str) -> Option<Instant>
 
 /// Chubby's lock-delay: only after a crash.
 #[test]
-fn trap_25_the_lock_delay_applies_if_the_lease_was_not_released() {
+fn the_lock_delay_applies_if_the_lease_was_not_released() {
     for is_noticed in [false, true] {
         let mut table = LeaseTable::new(Limits::default());
         let asked = request("ann", 1).lock_delay(DELAY);
@@ -65,7 +65,7 @@ fn trap_25_the_lock_delay_applies_if_the_lease_was_not_released() {
 }
 
 #[test]
-fn trap_25_a_release_causes_no_lock_delay() {
+fn a_release_causes_no_lock_delay() {
     let mut table = LeaseTable::new(Limits::default());
     let asked = request("ann", 1).lock_delay(DELAY);
     let ann = table.acquire_with(at(0), &asked).unwrap().grant().unwrap();
@@ -74,7 +74,7 @@ fn trap_25_a_release_causes_no_lock_delay() {
 }
 
 #[test]
-fn trap_25_a_lock_delay_survives_a_snapshot_and_applies_to_the_queue() {
+fn a_lock_delay_survives_a_snapshot_and_applies_to_the_queue() {
     let mut table = LeaseTable::new(Limits::default());
     let asked = request("ann", 1).lock_delay(DELAY);
     let ann = table.acquire_with(at(0), &asked).unwrap().grant().unwrap();
@@ -93,7 +93,7 @@ fn trap_25_a_lock_delay_survives_a_snapshot_and_applies_to_the_queue() {
 }
 
 #[test]
-fn trap_25_a_reader_that_crashed_delays_the_writer() {
+fn a_reader_that_crashed_delays_the_writer() {
     let mut table = LeaseTable::new(Limits::default());
     let asked = request("ann", 1).shared().lock_delay(DELAY);
     table.acquire_with(at(0), &asked).unwrap();
@@ -108,7 +108,7 @@ fn trap_25_a_reader_that_crashed_delays_the_writer() {
 /// One of several readers crashes. The others keep the lease, and more can join them. When the last
 /// one has left, the lock delay of the crashed one applies.
 #[test]
-fn trap_25_the_lock_delay_of_a_crashed_reader_starts_after_the_last_reader() {
+fn the_lock_delay_of_a_crashed_reader_starts_after_the_last_reader() {
     for is_noticed in [false, true] {
         let mut table = LeaseTable::new(Limits::default());
         let ann = request("ann", 1).shared();

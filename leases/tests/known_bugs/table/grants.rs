@@ -36,7 +36,7 @@ fn taken_over() -> (LeaseTable, Grant, Grant) {
 /// M. Kleppmann, "How to do distributed locking", 2016: a garbage collection takes longer than the
 /// lease.
 #[test]
-fn trap_01_a_pause_past_expiry_then_a_write_with_the_old_token() {
+fn a_pause_past_expiry_then_a_write_with_the_old_token() {
     let (_, old, new) = taken_over();
     let mut fence = Fence::new();
     fence.check_and_raise(old.token).unwrap();
@@ -47,7 +47,7 @@ fn trap_01_a_pause_past_expiry_then_a_write_with_the_old_token() {
 
 /// Without a raise, a late write can land between the grant and the first write of the new holder.
 #[test]
-fn trap_02_an_old_write_before_the_first_new_one_lands_unless_the_fence_was_raised() {
+fn an_old_write_before_the_first_new_one_lands_unless_the_fence_was_raised() {
     let (_, old, new) = taken_over();
     let mut hole = Fence::restore(old.token);
     assert!(hole.check_and_raise(old.token).is_ok());
@@ -60,7 +60,7 @@ fn trap_02_an_old_write_before_the_first_new_one_lands_unless_the_fence_was_rais
 /// PaxosLease revisited, "stale owner open": the owner of the last lease does not hold the current
 /// one.
 #[test]
-fn trap_03_expired_then_acquired_again_by_the_same_owner_is_a_new_grant() {
+fn expired_then_acquired_again_by_the_same_owner_is_a_new_grant() {
     let mut table = table();
     let old = acquire(&mut table, 0, "ann", 1);
     let new = acquire(&mut table, 10, "ann", 2);
@@ -75,7 +75,7 @@ fn trap_03_expired_then_acquired_again_by_the_same_owner_is_a_new_grant() {
 
 /// redlock-rb #36: an extension revived an expired lock.
 #[test]
-fn trap_04_an_expired_lease_cannot_be_renewed_even_if_it_is_free() {
+fn an_expired_lease_cannot_be_renewed_even_if_it_is_free() {
     let mut table = table();
     let grant = acquire(&mut table, 0, "ann", 1);
     let last_moment = Instant::from_nanos(at(10).as_nanos() - 1);
@@ -93,7 +93,7 @@ fn trap_04_an_expired_lease_cannot_be_renewed_even_if_it_is_free() {
 
 /// Oban #1488, River #197: renewals by name kept two leaders for days.
 #[test]
-fn trap_05_a_renewal_after_a_takeover_names_the_holder_and_changes_nothing() {
+fn a_renewal_after_a_takeover_names_the_holder_and_changes_nothing() {
     let (mut table, old, new) = taken_over();
     let before = table.get(at(12), NAME).unwrap().expires_at;
     let lost = table.renew(at(12), NAME, old.token, TTL).unwrap_err();
@@ -108,7 +108,7 @@ fn trap_05_a_renewal_after_a_takeover_names_the_holder_and_changes_nothing() {
 
 /// PaxosLease revisited, "owner only release".
 #[test]
-fn trap_06_a_release_delayed_past_reacquisition_by_the_same_owner_has_no_effect() {
+fn a_release_delayed_past_reacquisition_by_the_same_owner_has_no_effect() {
     let mut table = table();
     let old = acquire(&mut table, 0, "ann", 1);
     let new = acquire(&mut table, 10, "ann", 2);
@@ -118,7 +118,7 @@ fn trap_06_a_release_delayed_past_reacquisition_by_the_same_owner_has_no_effect(
 }
 
 #[test]
-fn trap_07_a_clock_that_jumps_forward_ends_all_leases_in_one_order_and_tokens_keep_growing() {
+fn a_clock_that_jumps_forward_ends_all_leases_in_one_order_and_tokens_keep_growing() {
     let mut table = table();
     for (second, name) in [(3, "c"), (1, "a"), (1, "b")] {
         // The instants go back, and count as the latest one.
@@ -136,7 +136,7 @@ fn trap_07_a_clock_that_jumps_forward_ends_all_leases_in_one_order_and_tokens_ke
 }
 
 #[test]
-fn trap_08_a_clock_that_jumps_back_neither_revives_nor_extends_a_lease() {
+fn a_clock_that_jumps_back_neither_revives_nor_extends_a_lease() {
     let mut table = table();
     let grant = acquire(&mut table, 100, "ann", 1);
     assert!(table.get(at(50), NAME).is_some());
@@ -151,7 +151,7 @@ fn trap_08_a_clock_that_jumps_back_neither_revives_nor_extends_a_lease() {
 /// The etcd client, Curator's LOST timer and the PaxosLease of 2012 count from the answer. See also
 /// node-redlock #166.
 #[test]
-fn trap_10_a_grant_that_arrives_after_its_safe_time_is_never_valid() {
+fn a_grant_that_arrives_after_its_safe_time_is_never_valid() {
     let mut table = table();
     let grant = acquire(&mut table, 0, "ann", 1);
     let sent_at = at(1_000);
@@ -163,7 +163,7 @@ fn trap_10_a_grant_that_arrives_after_its_safe_time_is_never_valid() {
 /// A retry gets the grant of the first attempt, which has been running since. If the holder counted
 /// the full time to live from the retry, it would outlast its lease.
 #[test]
-fn trap_17_the_answer_to_a_retry_has_the_remaining_time() {
+fn the_answer_to_a_retry_has_the_remaining_time() {
     let mut table = table();
     let first = acquire(&mut table, 0, "ann", 1);
     let retried = acquire(&mut table, 6, "ann", 1);
@@ -175,7 +175,7 @@ fn trap_17_the_answer_to_a_retry_has_the_remaining_time() {
 /// The answer took longer than the old deadline. The holder held nothing in between, and the
 /// renewal has a new deadline.
 #[test]
-fn trap_11_a_slow_renewal_leaves_a_gap_in_which_the_holder_is_not_valid() {
+fn a_slow_renewal_leaves_a_gap_in_which_the_holder_is_not_valid() {
     let mut table = table();
     let grant = acquire(&mut table, 0, "ann", 1);
     let first = SafeUntil::new(at(0), grant.remaining, Drift::NONE, Duration::ZERO);
@@ -187,7 +187,7 @@ fn trap_11_a_slow_renewal_leaves_a_gap_in_which_the_holder_is_not_valid() {
 
 /// Cockroach PR #23122: a promised end must not move back.
 #[test]
-fn trap_08_a_renewal_with_a_shorter_time_to_live_keeps_the_promised_end() {
+fn a_renewal_with_a_shorter_time_to_live_keeps_the_promised_end() {
     let mut table = table();
     let grant = acquire(&mut table, 0, "ann", 1);
     let renewed = table
@@ -199,7 +199,7 @@ fn trap_08_a_renewal_with_a_shorter_time_to_live_keeps_the_promised_end() {
 
 /// etcd #9888 and #9526, and a monotonic clock that starts at zero on every machine.
 #[test]
-fn trap_14_a_change_of_leader_ends_no_lease_early() {
+fn a_change_of_leader_ends_no_lease_early() {
     for new_leaders_own_clock in [at(0), at(86_400)] {
         let mut table = table();
         acquire(&mut table, 3_600, "ann", 1);
@@ -214,7 +214,7 @@ fn trap_14_a_change_of_leader_ends_no_lease_early() {
 /// etcd #9496, #9699: a change of leader does no work for any lease, and extends each by at most
 /// the outage.
 #[test]
-fn trap_14_a_change_of_leader_touches_no_lease_and_adds_no_more_than_the_outage() {
+fn a_change_of_leader_touches_no_lease_and_adds_no_more_than_the_outage() {
     let mut table = many(200, |number| Duration::from_secs(10 + number));
     // The last command of the old leader was at 4 s. The outage is not counted.
     let old = LeaseClock::continue_from(table.now(), at(0));
@@ -237,7 +237,7 @@ fn trap_14_a_change_of_leader_touches_no_lease_and_adds_no_more_than_the_outage(
 /// Leaders change more often than a lease expires, and there are no commands but those for the name
 /// of a dead holder.
 #[test]
-fn trap_14_the_lease_of_the_dead_ends_however_often_leaders_change() {
+fn the_lease_of_the_dead_ends_however_often_leaders_change() {
     const EVERY: Duration = Duration::from_secs(60);
     const OUTAGE: u64 = 30;
     let mut table = table();
@@ -271,7 +271,7 @@ fn trap_14_the_lease_of_the_dead_ends_however_often_leaders_change() {
 /// Commands of an old leader arrive late, with instants of the past. They end nothing, not even a
 /// lease that was renewed meanwhile.
 #[test]
-fn trap_15_late_commands_of_an_old_leader_end_no_lease() {
+fn late_commands_of_an_old_leader_end_no_lease() {
     let mut table = table();
     let grant = acquire(&mut table, 0, "ann", 1);
     let old = LeaseClock::continue_from(table.now(), at(500));
@@ -289,7 +289,7 @@ fn trap_15_late_commands_of_an_old_leader_end_no_lease() {
 
 /// etcd #15247: a paused former leader ends a lease that was renewed since.
 #[test]
-fn trap_15_an_expiry_decided_before_a_renewal_has_no_effect() {
+fn an_expiry_decided_before_a_renewal_has_no_effect() {
     let mut table = table();
     let grant = acquire(&mut table, 0, "ann", 1);
     table.renew(at(9), NAME, grant.token, TTL).unwrap();
@@ -298,7 +298,7 @@ fn trap_15_an_expiry_decided_before_a_renewal_has_no_effect() {
 }
 
 #[test]
-fn trap_16_an_expiry_and_a_renewal_in_either_order_have_one_winner_on_all_replicas() {
+fn an_expiry_and_a_renewal_in_either_order_have_one_winner_on_all_replicas() {
     for renew_first in [true, false] {
         let mut replicas = [table(), table()];
         for table in &mut replicas {
@@ -318,7 +318,7 @@ fn trap_16_an_expiry_and_a_renewal_in_either_order_have_one_winner_on_all_replic
 /// Ongaro's dissertation, figure 6.2, and Hazelcast's invocation ids: a lost answer must not lock
 /// the client out of its own lease.
 #[test]
-fn trap_17_a_retry_of_acquire_gets_the_same_grant() {
+fn a_retry_of_acquire_gets_the_same_grant() {
     let mut table = table();
     let first = acquire(&mut table, 0, "ann", 7);
     let retried = acquire(&mut table, 0, "ann", 7);
@@ -332,7 +332,7 @@ fn trap_17_a_retry_of_acquire_gets_the_same_grant() {
 
 /// A late duplicate must not acquire a lease that nobody knows of.
 #[test]
-fn trap_17_a_retry_after_its_grant_has_ended_is_not_a_new_grant() {
+fn a_retry_after_its_grant_has_ended_is_not_a_new_grant() {
     for released in [true, false] {
         let mut table = table();
         let grant = acquire(&mut table, 0, "ann", 1);
@@ -357,7 +357,7 @@ fn trap_17_a_retry_after_its_grant_has_ended_is_not_a_new_grant() {
 
 /// CURATOR-62: a lease that was granted to a client that has gone expires.
 #[test]
-fn trap_18_an_abandoned_grant_expires() {
+fn an_abandoned_grant_expires() {
     let mut table = table();
     acquire(&mut table, 0, "gone", 1);
     let refused = table.acquire_once(at(3), NAME, "bob", TTL, 1).unwrap_err();
@@ -371,15 +371,15 @@ fn trap_18_an_abandoned_grant_expires() {
 
 /// An owner that adds its incarnation to its name is not its former self after a restart.
 #[test]
-fn trap_19_a_restarted_owner_has_no_leases_of_its_old_incarnation() {
+fn a_restarted_owner_has_no_leases_of_its_old_incarnation() {
     let mut table = table();
-    let former = acquire(&mut table, 0, "ann/life 1", 1);
+    let former = acquire(&mut table, 0, "ann/incarnation 1", 1);
     assert!(
         table
-            .acquire_once(at(1), NAME, "ann/life 2", TTL, 1)
+            .acquire_once(at(1), NAME, "ann/incarnation 2", TTL, 1)
             .is_err()
     );
-    let new = acquire(&mut table, 10, "ann/life 2", 1);
+    let new = acquire(&mut table, 10, "ann/incarnation 2", 1);
     assert!(table.renew(at(11), NAME, former.token, TTL).is_err());
     assert!(table.release(at(11), NAME, former.token).is_err());
     assert_eq!(table.get(at(11), NAME).unwrap().token, new.token);
@@ -387,7 +387,7 @@ fn trap_19_a_restarted_owner_has_no_leases_of_its_old_incarnation() {
 
 /// The crate dlock starts again at token 0 when the row of a released lock is deleted.
 #[test]
-fn trap_20_no_release_expiry_forgetting_or_restore_brings_a_token_back() {
+fn no_release_expiry_forgetting_or_restore_brings_a_token_back() {
     let limits = Limits {
         remember_for: Duration::ZERO,
         ..Limits::default()
@@ -411,7 +411,7 @@ fn trap_20_no_release_expiry_forgetting_or_restore_brings_a_token_back() {
 
 /// CURATOR-653: a counter wrapped around, and there were two leaders.
 #[test]
-fn trap_21_no_lease_is_granted_after_the_last_token() {
+fn no_lease_is_granted_after_the_last_token() {
     let mut table = LeaseTable::with_tokens_after(Limits::default(), FencingToken(u64::MAX - 1));
     let last = acquire(&mut table, 0, "ann", 1);
     assert_eq!(last.token, FencingToken(u64::MAX));
@@ -424,7 +424,7 @@ fn trap_21_no_lease_is_granted_after_the_last_token() {
 }
 
 #[test]
-fn trap_22_a_restarted_resource_refuses_the_same_tokens() {
+fn a_restarted_resource_refuses_the_same_tokens() {
     let (_, old, new) = taken_over();
     let mut fence = Fence::new();
     fence.raise(new.token).unwrap();
@@ -435,7 +435,7 @@ fn trap_22_a_restarted_resource_refuses_the_same_tokens() {
 }
 
 #[test]
-fn trap_23_fenced_writes_that_arrive_out_of_order_and_twice() {
+fn fenced_writes_that_arrive_out_of_order_and_twice() {
     let mut fence = Fence::new();
     let passes =
         [34, 33, 34, 33, 35, 34].map(|token| fence.check_and_raise(FencingToken(token)).is_ok());
@@ -444,7 +444,7 @@ fn trap_23_fenced_writes_that_arrive_out_of_order_and_twice() {
 
 /// The answer to a release is lost. The retry gets the same answer.
 #[test]
-fn trap_06_a_repeated_release_gets_the_same_answer_and_ends_no_other_grant() {
+fn a_repeated_release_gets_the_same_answer_and_ends_no_other_grant() {
     let mut table = table();
     let ann = acquire(&mut table, 0, "ann", 1);
     assert_eq!(table.release(at(1), NAME, ann.token), Ok(()));
@@ -477,7 +477,7 @@ fn many(count: u64, ttl: impl Fn(u64) -> Duration) -> LeaseTable {
 /// etcd ends at most 500 leases per tick. Here the caller chooses how many to end. The others have
 /// expired all the same, and renewals continue in between.
 #[test]
-fn trap_28_a_million_leases_that_expire_together_end_in_slices() {
+fn a_million_leases_that_expire_together_end_in_slices() {
     const COUNT: u64 = 4_000;
     let mut table = many(COUNT, |_| TTL);
     let other = table
@@ -511,7 +511,7 @@ fn trap_28_a_million_leases_that_expire_together_end_in_slices() {
 
 /// tokio #5536 and restate #5017: a timer more than two years away panicked.
 #[test]
-fn trap_28_a_lease_can_last_until_the_last_instant() {
+fn a_lease_can_last_until_the_last_instant() {
     let table = &mut many(64, |number| {
         Duration::from_nanos(u64::MAX >> number).max(Duration::from_secs(1))
     });
@@ -523,7 +523,7 @@ fn trap_28_a_lease_can_last_until_the_last_instant() {
 
 /// tokio #3270, #849, #868 and #2473: moving and removing a timer that is just firing.
 #[test]
-fn trap_29_leases_that_are_renewed_released_and_acquired_while_they_expire() {
+fn leases_that_are_renewed_released_and_acquired_while_they_expire() {
     let mut table = many(4, |_| TTL);
     let just_before = Instant::from_nanos(at(10).as_nanos() - 1);
     assert!(

@@ -50,7 +50,7 @@ fn events(table: &mut LeaseTable) -> Vec<LeaseEvent> {
 
 /// A stream of readers must not keep a writer waiting for ever.
 #[test]
-fn trap_24_a_stream_of_readers_does_not_starve_a_writer() {
+fn a_stream_of_readers_does_not_starve_a_writer() {
     let mut table = table();
     let first = granted(&mut table, 0, &reader("ann"));
     let second = granted(&mut table, 0, &reader("bob"));
@@ -78,7 +78,7 @@ fn trap_24_a_stream_of_readers_does_not_starve_a_writer() {
 }
 
 #[test]
-fn trap_24_a_reader_that_expires_under_a_waiting_writer_grants_once() {
+fn a_reader_that_expires_under_a_waiting_writer_grants_once() {
     let mut table = table();
     let ann = granted(&mut table, 0, &reader("ann"));
     granted(&mut table, 5, &reader("bob"));
@@ -101,7 +101,7 @@ fn trap_24_a_reader_that_expires_under_a_waiting_writer_grants_once() {
 }
 
 #[test]
-fn trap_24_a_writer_alone_and_readers_together() {
+fn a_writer_alone_and_readers_together() {
     let mut table = table();
     let writer_token = granted(&mut table, 0, &writer("wim"));
     for mode in [reader("ann"), writer("bob")] {
@@ -135,7 +135,7 @@ fn trap_24_a_writer_alone_and_readers_together() {
 
 /// ZooKeeper's recipes warn of the herd effect: a thousand clients wake up for one lock.
 #[test]
-fn trap_07_only_the_next_waiting_client_is_woken() {
+fn only_the_next_waiting_client_is_woken() {
     let mut table = table();
     let mut token = granted(&mut table, 0, &writer("first"));
     let owners: Vec<_> = (0..20).map(|number| format!("owner {number}")).collect();
@@ -165,7 +165,7 @@ fn trap_07_only_the_next_waiting_client_is_woken() {
 
 /// A lost answer must neither cost the place in the queue, nor take a second one.
 #[test]
-fn trap_17_a_retry_keeps_its_one_place() {
+fn a_retry_keeps_its_one_place() {
     let mut table = table();
     let token = granted(&mut table, 0, &writer("ann"));
     let bob = writer("bob").wait(Duration::from_secs(5));
@@ -189,7 +189,7 @@ fn trap_17_a_retry_keeps_its_one_place() {
 
 /// CURATOR-62: a client gave up, but its place in the queue stayed, and later blocked the lock.
 #[test]
-fn trap_18_a_request_can_be_cancelled_in_every_state() {
+fn a_request_can_be_cancelled_in_every_state() {
     let mut table = table();
     let ann = granted(&mut table, 0, &writer("ann"));
     queued(&mut table, 1, &writer("bob").wait(WAIT));
@@ -212,7 +212,7 @@ fn trap_18_a_request_can_be_cancelled_in_every_state() {
 }
 
 #[test]
-fn trap_18_a_grant_to_a_client_that_has_gone_expires() {
+fn a_grant_to_a_client_that_has_gone_expires() {
     let mut table = table();
     let ann = granted(&mut table, 0, &writer("ann"));
     queued(&mut table, 1, &writer("gone").wait(WAIT));
@@ -225,7 +225,7 @@ fn trap_18_a_grant_to_a_client_that_has_gone_expires() {
 
 /// A request that has stopped waiting is not granted the lease, even if it was not removed yet.
 #[test]
-fn trap_18_a_request_that_stopped_waiting_is_not_granted() {
+fn a_request_that_stopped_waiting_is_not_granted() {
     for is_noticed in [false, true] {
         let mut table = table();
         let ann = granted(&mut table, 0, &writer("ann"));
@@ -245,7 +245,7 @@ fn trap_18_a_request_that_stopped_waiting_is_not_granted() {
 /// A lease has expired, but was not ended. The next request ends it, and the first in the queue
 /// gets the lease.
 #[test]
-fn trap_16_a_new_request_after_an_expiry_comes_after_the_queue() {
+fn a_new_request_after_an_expiry_comes_after_the_queue() {
     let mut table = table();
     granted(&mut table, 0, &writer("ann"));
     queued(&mut table, 1, &writer("bob").wait(WAIT));
@@ -328,7 +328,7 @@ fn waiting_requests_count_towards_the_limit_of_leases() {
 
 /// The request is behind another one that still waits, so it was not removed yet.
 #[test]
-fn trap_18_a_request_that_stopped_waiting_starts_again_at_the_end() {
+fn a_request_that_stopped_waiting_starts_again_at_the_end() {
     for is_noticed in [false, true] {
         let mut table = table();
         let ann = granted(&mut table, 0, &writer("ann"));
@@ -346,7 +346,7 @@ fn trap_18_a_request_that_stopped_waiting_starts_again_at_the_end() {
 /// The lease of the other name has expired, but was not ended. Making room grants it to a waiting
 /// request, which uses up a token.
 #[test]
-fn trap_20_making_room_grants_no_token_twice() {
+fn making_room_grants_no_token_twice() {
     let limits = Limits {
         max_leases: 2,
         ..Limits::default()

@@ -33,7 +33,7 @@ fn with_leases(limits: Limits, count: u32) -> (LeaseTable, SessionId) {
 
 /// From the deadline on, none of its leases is held, even if they were not freed yet.
 #[test]
-fn trap_28_the_leases_of_a_session_end_with_it_and_are_freed_in_slices() {
+fn the_leases_of_a_session_end_with_it_and_are_freed_in_slices() {
     let (mut table, session) = with_leases(Limits::default(), 1_000);
     table.keep_alive(at(5), session).unwrap();
     assert_eq!(table.leases(at(14)).count(), 1_000);
@@ -65,7 +65,7 @@ fn trap_28_the_leases_of_a_session_end_with_it_and_are_freed_in_slices() {
 /// A session loses its last lease while it is being cleaned up. A replica that was restored in
 /// between must continue in the same order.
 #[test]
-fn trap_16_slices_are_the_same_on_a_replica_that_was_restored_between_them() {
+fn slices_are_the_same_on_a_replica_that_was_restored_between_them() {
     let mut table = LeaseTable::new(Limits::default());
     for (request, name) in (0..).zip(["a", "b", "c"]) {
         let session = table.open_session(at(0), TTL).unwrap().session;
@@ -84,7 +84,7 @@ fn trap_16_slices_are_the_same_on_a_replica_that_was_restored_between_them() {
 }
 
 #[test]
-fn trap_04_an_expired_session_does_not_come_back() {
+fn an_expired_session_does_not_come_back() {
     let (mut table, session) = with_leases(Limits::default(), 2);
     let ended = Err(SessionError::Ended { session });
     assert_eq!(table.keep_alive(at(10), session).map(drop), ended);
@@ -101,7 +101,7 @@ fn trap_04_an_expired_session_does_not_come_back() {
 
 /// A late message of an old client must not extend the session of another.
 #[test]
-fn trap_19_no_session_has_the_id_of_another() {
+fn no_session_has_the_id_of_another() {
     let (mut table, first) = with_leases(Limits::default(), 1);
     table.close_session(at(2), first).unwrap();
     table.expire(at(2));
@@ -115,7 +115,7 @@ fn trap_19_no_session_has_the_id_of_another() {
 /// Closing a session releases its leases: there is no lock delay, and the next holder gets them
 /// immediately.
 #[test]
-fn trap_25_closing_a_session_releases_its_leases() {
+fn closing_a_session_releases_its_leases() {
     let (mut table, session) = with_leases(Limits::default(), 1);
     let delayed = Acquire::in_session("disk", "ann", session)
         .request(9)
@@ -145,7 +145,7 @@ fn trap_25_closing_a_session_releases_its_leases() {
 }
 
 #[test]
-fn trap_18_the_end_of_a_session_removes_its_waiting_requests() {
+fn the_end_of_a_session_removes_its_waiting_requests() {
     let (mut table, session) = with_leases(Limits::default(), 0);
     let wait = Duration::from_secs(1_000);
     let long = Duration::from_secs(20);

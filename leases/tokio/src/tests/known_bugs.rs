@@ -57,7 +57,7 @@ async fn one_process_holds_the_lease_and_the_next_gets_it_with_a_larger_token() 
 
 /// One slow call used up the whole budget: 90 lost leaderships in six days (kopiur #324).
 #[tokio::test(start_paused = true)]
-async fn l2_one_call_that_hangs_does_not_cost_the_lease() {
+async fn one_call_that_hangs_does_not_cost_the_lease() {
     for store in stores() {
         let lease = process(&store).acquire("job").await.unwrap();
         store.set(State::Hangs);
@@ -73,7 +73,7 @@ async fn l2_one_call_that_hangs_does_not_cost_the_lease() {
 
 /// Blocking code starves the runtime, and with it the renewal.
 #[tokio::test]
-async fn l3_the_lease_is_renewed_while_the_program_blocks_its_runtime() {
+async fn the_lease_is_renewed_while_the_program_blocks_its_runtime() {
     let store = BreakableCells::new(MemoryCells::new());
     let leases = Leases::new(store.clone()).with_ttl(Duration::from_secs(3));
     let _lease = leases.acquire("job").await.unwrap();
@@ -94,7 +94,7 @@ async fn take_over(store: &BreakableCells, lease: &Lease) {
 
 /// The record has the time at which the store answered before, which may be seconds ago.
 #[tokio::test(start_paused = true)]
-async fn t1_slow_answers_do_not_make_the_holder_believe_in_a_longer_lease() {
+async fn slow_answers_do_not_make_the_holder_believe_in_a_longer_lease() {
     for store in stores() {
         store.set(State::Slow(Duration::from_millis(1_500)));
         let lease = process(&store).acquire("job").await.unwrap();
@@ -110,7 +110,7 @@ async fn t1_slow_answers_do_not_make_the_holder_believe_in_a_longer_lease() {
 
 /// Without a store clock, others count from the first write, although its answer was lost.
 #[tokio::test(start_paused = true)]
-async fn t2_a_repeated_request_does_not_make_the_holder_believe_in_a_longer_lease() {
+async fn a_repeated_request_does_not_make_the_holder_believe_in_a_longer_lease() {
     for store in stores() {
         let (ann, other) = (process(&store), BreakableCells::new(store.inner.clone()));
         store.set(State::LosesAnswers);
@@ -137,7 +137,7 @@ async fn t2_a_repeated_request_does_not_make_the_holder_believe_in_a_longer_leas
 /// Renewals that share the connections of the application wait behind its queries
 /// (controller-runtime #3092, kueue #15537, cilium #24267).
 #[tokio::test]
-async fn l1_the_store_is_opened_on_the_renewing_thread() {
+async fn the_store_is_opened_on_the_renewing_thread() {
     let own = std::thread::current().id();
     let leases = Leases::connect(async move {
         assert_ne!(std::thread::current().id(), own);
@@ -157,7 +157,7 @@ async fn l1_the_store_is_opened_on_the_renewing_thread() {
 
 /// Renewing stopped after one error, also for later locks (redisson #775, #2515, #3194).
 #[tokio::test(start_paused = true)]
-async fn l4_errors_do_not_end_the_renewals() {
+async fn errors_do_not_end_the_renewals() {
     for store in stores() {
         for broken in [State::Refuses, State::LosesAnswers] {
             let leases = process(&store);
@@ -177,7 +177,7 @@ async fn l4_errors_do_not_end_the_renewals() {
 /// A failed renewal was only logged (redisson #4698), and a flag still said "leader" (wolverine
 /// #2602).
 #[tokio::test(start_paused = true)]
-async fn l5_l12_work_is_dropped_before_somebody_else_can_hold_the_lease() {
+async fn work_is_dropped_before_somebody_else_can_hold_the_lease() {
     for store in stores() {
         let (ann, bob) = (process(&store), BreakableCells::new(store.inner.clone()));
         let lease = ann.acquire("job").await.unwrap();
@@ -204,7 +204,7 @@ async fn l5_l12_work_is_dropped_before_somebody_else_can_hold_the_lease() {
 /// Release and renewal crossed, and successors waited for a whole lease (kubernetes #131867,
 /// #112023).
 #[tokio::test(start_paused = true)]
-async fn l6_a_release_during_a_renewal_frees_the_lease() {
+async fn a_release_during_a_renewal_frees_the_lease() {
     for store in stores() {
         let (ann, bob) = (process(&store), process(&store));
         let lease = ann.acquire("job").await.unwrap();
@@ -236,7 +236,7 @@ async fn a_term_ends_before_its_release_is_answered() {
 
 /// The work was still running when the lease was released (kubernetes #139991).
 #[tokio::test(start_paused = true)]
-async fn l7_the_work_is_dropped_before_the_release() {
+async fn the_work_is_dropped_before_the_release() {
     struct Writes(BreakableCells, Arc<AtomicU32>);
     impl Drop for Writes {
         fn drop(&mut self) {
@@ -262,7 +262,7 @@ async fn l7_the_work_is_dropped_before_the_release() {
 /// Two replicas on one host both led, because the host's name was their identity (kubernetes
 /// #22775, #61151). Two tasks of one process are two holders, too.
 #[tokio::test(start_paused = true)]
-async fn l8_l20_nobody_shares_a_lease_by_having_the_same_name() {
+async fn nobody_shares_a_lease_by_having_the_same_name() {
     for store in stores() {
         let leases = process(&store);
         let lease = leases.acquire("job").await.unwrap();
@@ -276,7 +276,7 @@ async fn l8_l20_nobody_shares_a_lease_by_having_the_same_name() {
 
 /// The observer used its own setting for the duration (kubernetes #47671, fabric8 #7249).
 #[tokio::test(start_paused = true)]
-async fn l9_the_record_says_how_long_the_lease_lasts() {
+async fn the_record_says_how_long_the_lease_lasts() {
     for store in stores() {
         let lease = process(&store)
             .with_ttl(12 * TTL)
@@ -296,7 +296,7 @@ async fn l9_the_record_says_how_long_the_lease_lasts() {
 /// The record was renewed while somebody waited, who did not start to count again
 /// (dynamodb-lock-client #94).
 #[tokio::test(start_paused = true)]
-async fn l10_a_lease_that_is_renewed_is_never_taken_over() {
+async fn a_lease_that_is_renewed_is_never_taken_over() {
     for store in stores() {
         let (ann, bob) = (process(&store), process(&store));
         let lease = ann.acquire("job").await.unwrap();
@@ -308,7 +308,7 @@ async fn l10_a_lease_that_is_renewed_is_never_taken_over() {
 /// Each call without waiting began a new observation, and never got a dead lease
 /// (dynamodb-lock-client #93, #114).
 #[tokio::test(start_paused = true)]
-async fn l11_callers_that_never_wait_get_a_dead_lease() {
+async fn callers_that_never_wait_get_a_dead_lease() {
     for store in stores() {
         let dead = process(&store).acquire("job").await.unwrap();
         let bob = process(&BreakableCells::new(store.inner.clone()));
@@ -325,7 +325,7 @@ async fn l11_callers_that_never_wait_get_a_dead_lease() {
 /// Advisory locks stack, so a renewal made them unreleasable (wolverine #2691), and a cancelled
 /// task leaked one (greptimedb #7670).
 #[tokio::test(start_paused = true)]
-async fn l14_one_release_is_enough_and_cancelled_requests_leave_nothing() {
+async fn one_release_is_enough_and_cancelled_requests_leave_nothing() {
     for store in stores() {
         let (ann, bob) = (process(&store), process(&store));
         let lease = ann.acquire("job").await.unwrap();
@@ -348,7 +348,7 @@ async fn l14_one_release_is_enough_and_cancelled_requests_leave_nothing() {
 
 /// An upgrade changed the kind of lock, and old and new instances both led (kruise #1407).
 #[tokio::test(start_paused = true)]
-async fn l15_a_record_of_a_newer_release_is_an_error_and_not_a_free_lease() {
+async fn a_record_of_a_newer_release_is_an_error_and_not_a_free_lease() {
     let cells = MemoryCells::new();
     cells
         .swap(&Swap::new("lease/job", None, vec![200, 1, 2, 3]))
@@ -368,7 +368,7 @@ async fn l15_a_record_of_a_newer_release_is_an_error_and_not_a_free_lease() {
 /// A job of a dead node stayed locked for 12 hours (ShedLock #1587). And `Drop` cannot wait, so it
 /// hands the release over.
 #[tokio::test(start_paused = true)]
-async fn l17_l19_a_panic_releases_the_lease_at_once() {
+async fn a_panic_releases_the_lease_at_once() {
     for store in stores() {
         let leases = process(&store);
         let task = tokio::spawn(async move {
@@ -382,7 +382,7 @@ async fn l17_l19_a_panic_releases_the_lease_at_once() {
 
 /// All candidates woke at the same instant.
 #[tokio::test(start_paused = true)]
-async fn l21_a_hundred_that_wait_ask_about_once_a_second_and_all_get_their_turn() {
+async fn a_hundred_that_wait_ask_about_once_a_second_and_all_get_their_turn() {
     let store = BreakableCells::new(MemoryCells::new());
     let lease = process(&store).acquire("job").await.unwrap();
     let turns = Arc::new(Mutex::new(Vec::new()));
@@ -408,7 +408,7 @@ async fn l21_a_hundred_that_wait_ask_about_once_a_second_and_all_get_their_turn(
 
 /// The new leader started before it had raised the fence.
 #[tokio::test(start_paused = true)]
-async fn l22_the_fence_is_raised_before_the_lease_is_handed_out() {
+async fn the_fence_is_raised_before_the_lease_is_handed_out() {
     let store = BreakableCells::new(MemoryCells::new());
     let raised = Arc::new(Mutex::new(Vec::new()));
     let is_down = Arc::new(AtomicBool::new(true));

@@ -143,7 +143,7 @@ impl World {
     /// The operator has a bad connection and wrong clocks too, and acts some time after the look.
     async fn revoke_for_ever(&self, mut random: SplitMix64) {
         loop {
-            let operator = Life::begin(self, &mut random).leases;
+            let operator = Incarnation::begin(self, &mut random).leases;
             sleep(Duration::from_millis(random.below(20_000))).await;
             if let Ok(Some(holder)) = operator.holder("job").await {
                 sleep(Duration::from_millis(random.below(10_000))).await;
@@ -181,13 +181,13 @@ impl World {
     }
 }
 
-/// One life of a process. Dies when the store hangs.
-struct Life {
+/// One incarnation of a process. Dies when the store hangs.
+struct Incarnation {
     store: BreakableCells<Arc<dyn CellStore>>,
     leases: Leases,
 }
 
-impl Life {
+impl Incarnation {
     fn begin(world: &World, random: &mut SplitMix64) -> Self {
         // At most three calls of this length fit into the time that a request may take.
         let longest_delay = Duration::from_millis([20, 1_000][random.index(2)]);
@@ -204,14 +204,14 @@ impl Life {
 }
 
 async fn run_process(world: Arc<World>, number: u64, mut random: SplitMix64) {
-    let mut life = Life::begin(&world, &mut random);
+    let mut incarnation = Incarnation::begin(&world, &mut random);
     for round in 0..ROUNDS {
         // An operation without an answer may still be executed, so the next one belongs to another
         // client.
         let process = number * 1_000 + round;
         sleep(Duration::from_millis(random.below(5_000))).await;
         let called = world.now();
-        let Some(lease) = acquire(&world, &life.leases, process, &mut random).await else {
+        let Some(lease) = acquire(&world, &incarnation.leases, process, &mut random).await else {
             continue;
         };
         world.begin(Term::clone(&lease), called);
@@ -221,8 +221,8 @@ async fn run_process(world: Arc<World>, number: u64, mut random: SplitMix64) {
             0 => release(&world, lease, process).await,
             1 => drop(lease),
             _ => {
-                life.store.set(State::Hangs);
-                life = Life::begin(&world, &mut random);
+                incarnation.store.set(State::Hangs);
+                incarnation = Incarnation::begin(&world, &mut random);
             }
         }
     }

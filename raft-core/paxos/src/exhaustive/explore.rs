@@ -1,7 +1,7 @@
-//! Visits every reachable state, breadth-first.
+//! The states and steps of a Paxos cluster, as a model for the exhaustive search.
 //!
 //! A node is deterministic, so the real machine runs only once for each pair of a node's state and
-//! an input. Node states, messages and histories are numbered, and a state of the cluster is five
+//! an input. Node states, messages and histories are numbered, and a state of the cluster is a few
 //! numbers. So millions of them fit in memory.
 //!
 //! Two rules reduce the number of states without missing a violation. They rely on this: a sent
@@ -14,21 +14,21 @@
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::rc::Rc;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::vec::Vec;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use quorate_clocks::NodeId;
+use quorate_test_kit::search::bits::{add, contains, is_subset, iter};
+use quorate_test_kit::search::{self, Map, Model, Numbered};
 
 use super::history::History;
 use super::node::{Input, KEY, Node};
-use super::number::{Map, Numbered, Set, Visited, add, contains, iter};
 use super::{Bounds, Explored};
 use crate::{Ballot, Body, Change, Message};
 
 /// A state of the cluster without its messages.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
-struct Standing {
+struct Cluster {
     nodes: [u32; 4],
     history: u32,
     crashes: u8,
@@ -37,7 +37,7 @@ struct Standing {
 /// A state of the cluster.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 struct State {
-    standing: Standing,
+    cluster: Cluster,
     /// The set of all messages that were ever sent.
     messages: u32,
 }
@@ -46,7 +46,7 @@ struct State {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 enum Step {
     Deliver(u32),
-    /// The attempt of the key, or of the register of the members.
+    /// An attempt times out: that of the key if true, otherwise that of the members' register.
     Expire(bool),
     Remove,
     Ask(u8),
@@ -54,6 +54,7 @@ enum Step {
     Crash(u8),
 }
 
+/// The result of one step of one node.
 struct After {
     node: u32,
     sent: Box<[u32]>,
@@ -66,7 +67,7 @@ struct Arrivals {
     /// The messages whose effect is known.
     known: Vec<u64>,
     /// The messages that change nothing except which messages are sent.
-    dull: Vec<u64>,
+    harmless: Vec<u64>,
     /// The answers to these messages.
     answered: Vec<(u32, Box<[u32]>)>,
 }
@@ -79,11 +80,13 @@ struct World {
     inboxes: [Vec<u64>; 4],
     /// Their effect on each node state.
     arrivals: Vec<Arrivals>,
-    sets: Numbered<Set>,
+    /// Sets of message numbers, as bits.
+    sets: Numbered<Rc<[u64]>>,
     histories: Numbered<History>,
     after: Map<(u32, Step), Rc<After>>,
     /// The results of [`deliver_what_changes_nothing`](Self::deliver_what_changes_nothing).
     closed: Map<([u32; 4], u32), u32>,
+    explored: Explored,
 }
 
 impl World {
@@ -98,10 +101,11 @@ impl World {
             histories: Numbered::default(),
             after: Map::default(),
             closed: Map::default(),
+            explored: Explored::default(),
         };
         let mut first = State::default();
-        first.standing.nodes = [1, 2, 3, 4].map(|id| world.node(Node::new(NodeId(id))));
-        first.standing.history = world.histories.number(History::default());
+        first.cluster.nodes = [1, 2, 3, 4].map(|id| world.node(Node::new(NodeId(id))));
+        first.cluster.history = world.histories.number(History::default());
         first.messages = world.sets.number(Rc::from([]));
         (world, first)
     }
@@ -132,9 +136,7 @@ impl World {
             Step::Written => Input::Written,
             Step::Crash(written) => Input::Crash(written),
         };
-        let bounds = &self.bounds;
-        let run = catch_unwind(AssertUnwindSafe(|| node.after(input, bounds)));
-        let (next, mut noticed) = run.map_err(|_| "the machine panics".to_string())??;
+        let (next, mut noticed) = node.after(input, &self.bounds)?;
         let mut sent = Vec::new();
         for transmit in core::mem::take(&mut noticed.sent) {
             let number = self.messages.number((id, transmit.to, transmit.message));
@@ -151,74 +153,13 @@ impl World {
             let arrivals = &mut self.arrivals[number as usize];
             add(&mut arrivals.known, message);
             if after.node == number && after.noticed.is_nothing() {
-                add(&mut arrivals.dull, message);
+                add(&mut arrivals.harmless, message);
                 if !after.sent.is_empty() {
                     arrivals.answered.push((message, after.sent.clone()));
                 }
             }
         }
         Ok(after)
-    }
-
-    /// All events that can happen next.
-    fn steps(&self, state: &State) -> Vec<(usize, Step)> {
-        let sent = self.sets.get(state.messages);
-        let history = self.histories.get(state.standing.history);
-        let mut steps = Vec::new();
-        for (at, number) in state.standing.nodes.into_iter().enumerate() {
-            let node = self.nodes.get(number);
-            let writing = node.writing.len() as u8;
-            if writing > 0 {
-                steps.push((at, Step::Written));
-            }
-            let has_joined = node.paxos.members.epoch() > 0;
-            if has_joined && state.standing.crashes < self.bounds.crashes {
-                steps.extend((0..=writing).map(|written| (at, Step::Crash(written))));
-            }
-            let tasks = node.paxos.tasks.keys();
-            steps.extend(tasks.map(|key| (at, Step::Expire(*key == KEY))));
-            let removes = self.bounds.removers.contains(&(at as u8 + 1));
-            if removes && !node.paxos.deleted.is_empty() {
-                steps.push((at, Step::Remove));
-            }
-            for (ask, (by, _)) in self.bounds.asks.iter().enumerate() {
-                let is_new = history.operations.get(ask).is_none_or(Option::is_none);
-                if *by as usize == at + 1 && is_new {
-                    steps.push((at, Step::Ask(ask as u8)));
-                }
-            }
-            let dull = &self.arrivals[number as usize].dull;
-            // `deliver_what_changes_nothing` has delivered the others.
-            let arriving = iter(sent, &self.inboxes[at], dull);
-            steps.extend(arriving.map(|message| (at, Step::Deliver(message))));
-        }
-        steps
-    }
-
-    /// The state after a step, or `None` if it is beyond the bounds.
-    fn next(&mut self, state: &State, at: usize, step: Step) -> Result<Option<State>, String> {
-        let after = self.step(state.standing.nodes[at], step)?;
-        if self.nodes.get(after.node).paxos.round > self.bounds.rounds {
-            return Ok(None);
-        }
-        let mut next = *state;
-        next.standing.nodes[at] = after.node;
-        next.standing.crashes += u8::from(matches!(step, Step::Crash(_)));
-        if !after.noticed.is_nothing() {
-            let mut history = self.histories.get(state.standing.history).clone();
-            if let Some((number, change)) = &after.noticed.begun {
-                history.begin(usize::from(*number), change.clone());
-            }
-            for (number, outcome) in &after.noticed.ended {
-                history.end(usize::from(*number), outcome.clone());
-            }
-            if !history.is_linearizable() {
-                return Err(format!("not linearizable: {history:#?}"));
-            }
-            next.standing.history = self.histories.number(history);
-        }
-        next.messages = self.deliver_what_changes_nothing(&next, &after.sent)?;
-        Ok(Some(next))
     }
 
     /// Adds sent messages, and the answers of all nodes that do not change when they answer.
@@ -229,13 +170,13 @@ impl World {
                 self.check_proposal(&all, message)?;
             }
         }
-        let key = (state.standing.nodes, self.sets.number(Rc::from(&*all)));
+        let key = (state.cluster.nodes, self.sets.number(Rc::from(&*all)));
         if let Some(&closed) = self.closed.get(&key) {
             return Ok(closed);
         }
         let mut is_new = true;
         while core::mem::take(&mut is_new) {
-            for (at, node) in state.standing.nodes.into_iter().enumerate() {
+            for (at, node) in state.cluster.nodes.into_iter().enumerate() {
                 let known = &self.arrivals[node as usize].known;
                 let new: Vec<u32> = iter(&all, &self.inboxes[at], known).collect();
                 for message in new {
@@ -275,9 +216,9 @@ impl World {
     }
 
     /// What a caller was told is on the disks of a quorum.
-    fn check(&self, state: &State) -> Result<(), String> {
-        let told = self.histories.get(state.standing.history).told();
-        let disks = state.standing.nodes.map(|node| &self.nodes.get(node).disk);
+    fn check_durable(&self, state: &State) -> Result<(), String> {
+        let told = self.histories.get(state.cluster.history).told();
+        let disks = state.cluster.nodes.map(|node| &self.nodes.get(node).disk);
         let holds = |id: NodeId| {
             let disk = disks[id.0 as usize - 1];
             let held = disk.held.get(&KEY).map(|(_, change)| change);
@@ -290,7 +231,7 @@ impl World {
             Some(members) => members.voters().is_quorum(holds),
             None => self
                 .nodes
-                .get(state.standing.nodes[0])
+                .get(state.cluster.nodes[0])
                 .paxos
                 .config
                 .founders
@@ -304,7 +245,7 @@ impl World {
         Ok(())
     }
 
-    fn tell(&self, at: usize, step: Step) -> String {
+    fn describe(&self, at: usize, step: Step) -> String {
         match step {
             Step::Deliver(message) => {
                 let (from, _, message) = self.messages.get(message);
@@ -323,6 +264,102 @@ impl World {
     }
 }
 
+impl Model for World {
+    type State = State;
+    /// The position of a node, and its event.
+    type Step = (usize, Step);
+    type Key = Cluster;
+    type Sent = u32;
+
+    const SKIPS_SUPERSEDED: bool = true;
+
+    fn key(&self, state: &State) -> (Cluster, u32) {
+        (state.cluster, state.messages)
+    }
+
+    fn is_subset(&self, small: &u32, large: &u32) -> bool {
+        is_subset(self.sets.get(*small), self.sets.get(*large))
+    }
+
+    fn check(&mut self, state: &State) -> Result<(), String> {
+        let explored = &mut self.explored;
+        let history = self.histories.get(state.cluster.history);
+        explored.most_ended = explored.most_ended.max(history.ended());
+        for number in state.cluster.nodes {
+            let epoch = self.nodes.get(number).paxos.members.epoch();
+            explored.last_epoch = explored.last_epoch.max(epoch);
+        }
+        self.check_durable(state)
+    }
+
+    fn steps(&self, state: &State) -> Vec<(usize, Step)> {
+        let sent = self.sets.get(state.messages);
+        let history = self.histories.get(state.cluster.history);
+        let mut steps = Vec::new();
+        for (at, number) in state.cluster.nodes.into_iter().enumerate() {
+            let node = self.nodes.get(number);
+            let writing = node.writing.len() as u8;
+            if writing > 0 {
+                steps.push((at, Step::Written));
+            }
+            let has_joined = node.paxos.members.epoch() > 0;
+            if has_joined && state.cluster.crashes < self.bounds.crashes {
+                steps.extend((0..=writing).map(|written| (at, Step::Crash(written))));
+            }
+            let tasks = node.paxos.tasks.keys();
+            steps.extend(tasks.map(|key| (at, Step::Expire(*key == KEY))));
+            let removes = self.bounds.removers.contains(&(at as u8 + 1));
+            if removes && !node.paxos.deleted.is_empty() {
+                steps.push((at, Step::Remove));
+            }
+            for (ask, (by, _)) in self.bounds.asks.iter().enumerate() {
+                let is_new = history.operations.get(ask).is_none_or(Option::is_none);
+                if *by as usize == at + 1 && is_new {
+                    steps.push((at, Step::Ask(ask as u8)));
+                }
+            }
+            let harmless = &self.arrivals[number as usize].harmless;
+            // `deliver_what_changes_nothing` has delivered the others.
+            let arriving = iter(sent, &self.inboxes[at], harmless);
+            steps.extend(arriving.map(|message| (at, Step::Deliver(message))));
+        }
+        steps
+    }
+
+    /// Ignores a step that exceeds the bound on rounds.
+    fn next(&mut self, state: &State, (at, step): (usize, Step)) -> Result<Option<State>, String> {
+        let after = self.step(state.cluster.nodes[at], step)?;
+        if self.nodes.get(after.node).paxos.round > self.bounds.rounds {
+            return Ok(None);
+        }
+        let mut next = *state;
+        next.cluster.nodes[at] = after.node;
+        next.cluster.crashes += u8::from(matches!(step, Step::Crash(_)));
+        if !after.noticed.is_nothing() {
+            let mut history = self.histories.get(state.cluster.history).clone();
+            if let Some((number, change)) = &after.noticed.begun {
+                history.begin(usize::from(*number), change.clone());
+            }
+            for (number, outcome) in &after.noticed.ended {
+                history.end(usize::from(*number), outcome.clone());
+            }
+            if !history.is_linearizable() {
+                return Err(format!("not linearizable: {history:#?}"));
+            }
+            next.cluster.history = self.histories.number(history);
+        }
+        next.messages = self.deliver_what_changes_nothing(&next, &after.sent)?;
+        Ok(Some(next))
+    }
+
+    fn trace(&mut self, steps: &[(usize, Step)]) -> String {
+        steps
+            .iter()
+            .map(|&(at, step)| self.describe(at, step))
+            .collect()
+    }
+}
+
 /// The state after the first operations, on a perfect network.
 fn after_the_first(world: &mut World, mut state: State) -> Result<State, String> {
     let mut delivered = Vec::new();
@@ -331,7 +368,7 @@ fn after_the_first(world: &mut World, mut state: State) -> Result<State, String>
         let mut next = Some((usize::from(node) - 1, Step::Ask(ask as u8)));
         while let Some((at, step)) = next {
             state = world
-                .next(&state, at, step)?
+                .next(&state, (at, step))?
                 .ok_or("more rounds are needed")?;
             let sent = Rc::clone(world.sets.get(state.messages));
             let message = iter(&sent, &sent, &delivered).next();
@@ -345,65 +382,16 @@ fn after_the_first(world: &mut World, mut state: State) -> Result<State, String>
     Ok(state)
 }
 
-/// Visits all states within the bounds. Fails at the first violation, with a shortest way to it.
+/// Visits all states within the bounds. Fails at the first violation, with the steps to it.
 pub(super) fn explore(bounds: Bounds) -> Result<Explored, String> {
     let (mut world, first) = World::new(bounds);
     let first = after_the_first(&mut world, first)?;
-    let mut explored = Explored::default();
-    let mut visited = Visited::default();
-    let mut states = Vec::from([(first, 0_u32, 0, Step::Written)]);
-    let mut at = 0;
-    while let Some(&(state, ..)) = states.get(at) {
-        if visited.is_covered(&state.standing, state.messages) {
-            at += 1;
-            continue;
-        }
-        let way = |world: &World| {
-            let mut told = Vec::new();
-            let mut to = at;
-            while to > 0 {
-                let (_, before, node, step) = states[to];
-                told.push(world.tell(node, step));
-                to = before as usize;
-            }
-            told.into_iter().rev().collect::<String>()
-        };
-        let history = world.histories.get(state.standing.history);
-        explored.most_ended = explored.most_ended.max(history.ended());
-        for number in state.standing.nodes {
-            let epoch = world.nodes.get(number).paxos.members.epoch();
-            explored.last_epoch = explored.last_epoch.max(epoch);
-        }
-        if let Err(what) = world.check(&state) {
-            return Err(format!("{what}\n{}", way(&world)));
-        }
-        if states.len() >= bounds.most_states {
-            explored.is_cut = true;
-            break;
-        }
-        let mut found = Vec::new();
-        for (node, step) in world.steps(&state) {
-            explored.steps += 1;
-            match world.next(&state, node, step) {
-                Ok(Some(next)) if next != state => found.push((next, at as u32, node, step)),
-                Ok(_) => {}
-                Err(what) => {
-                    return Err(format!("{what}\n{}{}", way(&world), world.tell(node, step)));
-                }
-            }
-        }
-        for next in found {
-            let (State { standing, messages }, ..) = next;
-            if visited.add(standing, messages, &world.sets) {
-                states.push(next);
-            }
-        }
-        at += 1;
-    }
-    explored.states = states.len();
-    explored.node_states = world.nodes.all.len();
-    explored.runs = world.after.len();
-    explored.messages = world.messages.all.len();
-    explored.histories = world.histories.all.len();
-    Ok(explored)
+    Ok(Explored {
+        searched: search::explore(&mut world, first, bounds.most_states)?,
+        node_states: world.nodes.count(),
+        runs: world.after.len(),
+        messages: world.messages.count(),
+        histories: world.histories.count(),
+        ..world.explored
+    })
 }

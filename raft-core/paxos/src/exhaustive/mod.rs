@@ -17,14 +17,14 @@
 mod explore;
 mod history;
 mod node;
-#[path = "../../../src/exhaustive/number.rs"]
-mod number;
 mod walk;
 
 use alloc::vec::Vec;
 use core::ops::Range;
 use std::println;
 use std::time::Instant;
+
+use quorate_test_kit::search::Searched;
 
 use crate::Read;
 use explore::explore;
@@ -66,9 +66,7 @@ struct Bounds {
 #[derive(Clone, Copy, Debug, Default)]
 #[allow(dead_code, reason = "printed")]
 struct Explored {
-    states: usize,
-    /// Transitions.
-    steps: u64,
+    searched: Searched,
     /// States of single nodes, and how often the machine was run.
     node_states: usize,
     runs: usize,
@@ -77,8 +75,6 @@ struct Explored {
     /// The most operations that have ended in a state, and the last epoch.
     most_ended: usize,
     last_epoch: u64,
-    /// The search stopped at `most_states`.
-    is_cut: bool,
 }
 
 const BOUNDS: Bounds = Bounds {
@@ -117,7 +113,7 @@ fn no_state_is_wrong(bounds: Bounds) {
         "the last epoch"
     );
     assert!(
-        !explored.is_cut,
+        !explored.searched.is_cut,
         "there are more than {} states",
         bounds.most_states
     );

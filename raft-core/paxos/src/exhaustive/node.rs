@@ -70,13 +70,13 @@ impl Node {
         Self::start(id, Recovered::default(), Incarnation(1))
     }
 
-    fn start(id: NodeId, disk: Recovered, life: Incarnation) -> Self {
+    fn start(id: NodeId, disk: Recovered, incarnation: Incarnation) -> Self {
         let config = match id {
             NodeId(4) => Config::joining(id),
             _ => Config::new(id, [1, 2, 3].map(NodeId)),
         };
         let mut node = Self {
-            paxos: Paxos::new(config, disk.clone(), life, NOON).expect("valid settings"),
+            paxos: Paxos::new(config, disk.clone(), incarnation, NOON).expect("valid settings"),
             disk,
             writing: VecDeque::new(),
             asked: Vec::new(),
@@ -143,8 +143,11 @@ impl Node {
                 for _ in 0..written {
                     next.write_one()?;
                 }
-                let (id, life) = (next.paxos.config.id, next.paxos.life);
-                return Ok((Self::start(id, next.disk, Incarnation(life.0 + 1)), noticed));
+                let (id, incarnation) = (next.paxos.config.id, next.paxos.incarnation);
+                return Ok((
+                    Self::start(id, next.disk, Incarnation(incarnation.0 + 1)),
+                    noticed,
+                ));
             }
         }
         next.drive(bounds, &mut noticed)?;

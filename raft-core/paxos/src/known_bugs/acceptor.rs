@@ -13,7 +13,7 @@ use crate::{Body, Config, Expected, Message, Paxos, Read, Recovered};
 /// Scylla #6139: a member outside the prepare quorum accepted a ballot below one that it had
 /// accepted.
 #[test]
-fn t5_nothing_is_accepted_below_the_accepted_ballot() {
+fn nothing_is_accepted_below_the_accepted_ballot() {
     let mut cluster = Cluster::new(3);
     assert_eq!(
         cluster.ask(1, ballot(5), change(ballot(5), Some("new"))),
@@ -29,7 +29,7 @@ fn t5_nothing_is_accepted_below_the_accepted_ballot() {
 
 /// MyPaxos #19.
 #[test]
-fn t6_an_accept_above_the_promise_needs_no_promise() {
+fn an_accept_above_the_promise_needs_no_promise() {
     let mut cluster = Cluster::new(3);
     assert!(matches!(
         cluster.ask(1, ballot(1), Body::Prepare),
@@ -41,7 +41,7 @@ fn t6_an_accept_above_the_promise_needs_no_promise() {
 
 /// apache/cassandra PR #1327: harmless only while every comparison looks at both ballots.
 #[test]
-fn t7_an_accepted_ballot_is_also_promised() {
+fn an_accepted_ballot_is_also_promised() {
     let mut cluster = Cluster::new(3);
     cluster.ask(1, ballot(5), change(ballot(5), Some("x")));
     for _ in 0..2 {
@@ -53,7 +53,7 @@ fn t7_an_accepted_ballot_is_also_promised() {
 
 /// caspaxos-kv answers before the flush.
 #[test]
-fn t9_no_promise_and_no_vote_leaves_before_it_is_durable() {
+fn no_promise_and_no_vote_leaves_before_it_is_durable() {
     for body in [Body::Prepare, change(ballot(1), Some("x"))] {
         let mut cluster = Cluster::new(3);
         cluster.drain();
@@ -97,7 +97,7 @@ fn other_founders_do_not_count_after_the_first_start() {
 }
 
 #[test]
-fn t10_a_damaged_round_does_not_end_the_rounds() {
+fn a_damaged_round_does_not_end_the_rounds() {
     let mut cluster = Cluster::new(3);
     assert_eq!(cluster.ask(1, ballot(u64::MAX), Body::Prepare), None);
     assert_eq!(cluster.node(1).dropped(), 1);
@@ -108,7 +108,7 @@ fn t10_a_damaged_round_does_not_end_the_rounds() {
 }
 
 #[test]
-fn t16_a_read_does_not_see_what_is_not_durable() {
+fn a_read_does_not_see_what_is_not_durable() {
     let mut cluster = Cluster::new(3);
     cluster.drain();
     let node = cluster.node(1);
@@ -125,7 +125,7 @@ fn t16_a_read_does_not_see_what_is_not_durable() {
 
 /// CASPaxos §3.1, Scylla #6154.
 #[test]
-fn t24_a_late_accept_does_not_revive_a_removed_key() {
+fn a_late_accept_does_not_revive_a_removed_key() {
     let mut cluster = Cluster::new(3);
     cluster.ask(1, ballot(2), change(ballot(2), None));
     assert_eq!(
@@ -142,7 +142,7 @@ fn t24_a_late_accept_does_not_revive_a_removed_key() {
 
 /// peterbourgon/caspaxos removes if the values are equal.
 #[test]
-fn t26_a_removal_names_the_deletion() {
+fn a_removal_names_the_deletion() {
     let mut cluster = Cluster::new(3);
     cluster.ask(1, ballot(2), change(ballot(2), None));
     cluster.ask(1, ballot(4), change(ballot(4), None));
@@ -151,7 +151,7 @@ fn t26_a_removal_names_the_deletion() {
 }
 
 #[test]
-fn t27_the_floor_includes_promises() {
+fn the_floor_includes_promises() {
     let mut cluster = Cluster::new(3);
     cluster.ask(1, ballot(2), change(ballot(2), None));
     cluster.ask(1, ballot(7), Body::Prepare);
@@ -162,7 +162,7 @@ fn t27_the_floor_includes_promises() {
 
 /// Every old epoch is refused, with the members of the newest one.
 #[test]
-fn t35_a_proposer_that_was_away_learns_the_members() {
+fn a_proposer_that_was_away_learns_the_members() {
     let mut cluster = Cluster::new(3);
     let members = cluster.node(1).members().clone();
     let old = crate::Ballot {
@@ -177,7 +177,7 @@ fn t35_a_proposer_that_was_away_learns_the_members() {
 
 /// Otherwise a key could be written in the old epoch after the list.
 #[test]
-fn t36_a_member_adopts_an_epoch_before_it_lists_its_keys() {
+fn a_member_adopts_an_epoch_before_it_lists_its_keys() {
     let mut cluster = Cluster::new(3);
     let next = crate::Ballot {
         epoch: 2,

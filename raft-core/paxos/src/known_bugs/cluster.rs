@@ -154,9 +154,9 @@ impl Cluster {
 
     pub(super) fn crash(&mut self, id: u64) {
         let (at, now) = (id as usize - 1, self.now);
-        let (config, life) = (self.nodes[at].config.clone(), self.nodes[at].life);
+        let (config, incarnation) = (self.nodes[at].config.clone(), self.nodes[at].incarnation);
         let disk = self.disks[at].clone();
-        self.nodes[at] = Paxos::new(config, disk, Incarnation(life.0 + 1), now).unwrap();
+        self.nodes[at] = Paxos::new(config, disk, Incarnation(incarnation.0 + 1), now).unwrap();
     }
 
     /// Begins a write and returns its ticket.

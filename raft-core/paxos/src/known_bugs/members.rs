@@ -79,7 +79,7 @@ fn write_and_delete(cluster: &mut Cluster, ids: &[u64]) -> Version {
 }
 
 #[test]
-fn t30_versions_grow_if_a_node_that_was_away_changes_the_members() {
+fn versions_grow_if_a_node_that_was_away_changes_the_members() {
     let mut cluster = Cluster::new(3);
     let last = write_and_delete(&mut cluster, &[1, 2]);
     cluster.network.clear();
@@ -91,7 +91,7 @@ fn t30_versions_grow_if_a_node_that_was_away_changes_the_members() {
 }
 
 #[test]
-fn t30_versions_grow_after_lost_prepares_to_new_members() {
+fn versions_grow_after_lost_prepares_to_new_members() {
     let mut cluster = Cluster::new(3);
     let last = write_and_delete(&mut cluster, ALL);
     cluster.settle(ALL);
@@ -163,7 +163,7 @@ fn the_members_of_full_nodes_can_change() {
 
 /// basho/riak_ensemble #17, and Raft §6.
 #[test]
-fn t32_t37_neither_the_old_nor_the_new_voters_decide_alone_in_a_joint_epoch() {
+fn neither_the_old_nor_the_new_voters_decide_alone_in_a_joint_epoch() {
     for voters in [ALL, NEW] {
         let mut cluster = with_new_nodes();
         write(&mut cluster, "a", ALL);
@@ -183,7 +183,7 @@ fn t32_t37_neither_the_old_nor_the_new_voters_decide_alone_in_a_joint_epoch() {
 
 /// CASPaxos §2.3.2.
 #[test]
-fn t33_a_value_stays_while_one_member_after_the_other_is_replaced() {
+fn a_value_stays_while_one_member_after_the_other_is_replaced() {
     let mut cluster = with_new_nodes();
     write(&mut cluster, "a", &[1, 2]);
     for first in 1..=3 {
@@ -196,7 +196,7 @@ fn t33_a_value_stays_while_one_member_after_the_other_is_replaced() {
 
 /// peterbourgon/caspaxos PR #7.
 #[test]
-fn t34_the_new_voters_get_every_key() {
+fn the_new_voters_get_every_key() {
     let mut cluster = with_new_nodes();
     let keys = (0..2 * LISTED + 1).map(|number| Bytes::from(format!("{number}")));
     let keys: Vec<Bytes> = keys.collect();
@@ -216,7 +216,7 @@ fn t34_the_new_voters_get_every_key() {
 }
 
 #[test]
-fn t38_a_high_round_of_an_old_epoch_does_not_hide_a_newer_value() {
+fn a_high_round_of_an_old_epoch_does_not_hide_a_newer_value() {
     let mut cluster = Cluster::new(3);
     cluster.join();
     let late = ballot(1_000);
@@ -229,7 +229,7 @@ fn t38_a_high_round_of_an_old_epoch_does_not_hide_a_newer_value() {
 
 /// scylladb/scylladb #5251 and #7243.
 #[test]
-fn t39_the_new_voters_get_a_value_whose_proposer_has_not_learned_that_it_is_chosen() {
+fn the_new_voters_get_a_value_whose_proposer_has_not_learned_that_it_is_chosen() {
     let mut cluster = with_new_nodes();
     for id in [1, 3] {
         cluster.ask(id, ballot(5), super::change(ballot(5), Some("a")));
@@ -241,7 +241,7 @@ fn t39_the_new_voters_get_a_value_whose_proposer_has_not_learned_that_it_is_chos
 
 /// CASSANDRA-8346.
 #[test]
-fn t40_only_one_of_two_changes_at_the_same_time_happens() {
+fn only_one_of_two_changes_at_the_same_time_happens() {
     let mut cluster = Cluster::new(3);
     let changes = [(1, [1, 2]), (3, [2, 3])];
     let tickets = changes.map(|(id, voters)| (id, change(&mut cluster, id, &voters)));
@@ -260,7 +260,7 @@ fn t40_only_one_of_two_changes_at_the_same_time_happens() {
 }
 
 #[test]
-fn t41_no_key_is_removed_in_a_joint_epoch() {
+fn no_key_is_removed_in_a_joint_epoch() {
     let mut cluster = with_new_nodes();
     stop_in_joint_epoch(&mut cluster);
     let deleted = Ballot {
@@ -275,7 +275,7 @@ fn t41_no_key_is_removed_in_a_joint_epoch() {
 
 /// apple/foundationdb PR #8879.
 #[test]
-fn t42_a_member_that_lags_gives_the_new_voters_the_newest_value() {
+fn a_member_that_lags_gives_the_new_voters_the_newest_value() {
     let mut cluster = with_new_nodes();
     write(&mut cluster, "old", ALL);
     write(&mut cluster, "new", &[1, 2]);
@@ -285,7 +285,7 @@ fn t42_a_member_that_lags_gives_the_new_voters_the_newest_value() {
 
 /// apple/foundationdb PR #7416.
 #[test]
-fn t43_an_old_change_of_the_members_does_not_undo_newer_ones() {
+fn an_old_change_of_the_members_does_not_undo_newer_ones() {
     let mut cluster = Cluster::new(5);
     change(&mut cluster, 1, &[1, 2, 3, 4]);
     // Node 1 is cut off, and the operator goes on at node 2.
@@ -302,7 +302,7 @@ fn t43_an_old_change_of_the_members_does_not_undo_newer_ones() {
 
 /// Michael et al., "Recovering Shared Objects Without Stable Storage".
 #[test]
-fn t44_a_member_that_lost_its_disk_is_replaced_without_a_loss() {
+fn a_member_that_lost_its_disk_is_replaced_without_a_loss() {
     let mut cluster = Cluster::new(3);
     write(&mut cluster, "a", &[1, 2]);
     // Node 2 has lost its disk, and its machine returns as node 4.

@@ -29,7 +29,7 @@ pub(super) fn propose(cluster: &mut Cluster, id: u64, value: &'static str) -> Ti
 
 /// gryadka repeats a cached ballot with another value if the first `Accept` was lost.
 #[test]
-fn t1_a_ballot_is_used_for_one_value() {
+fn a_ballot_is_used_for_one_value() {
     let mut cluster = Cluster::new(3);
     for value in ["a", "b"] {
         cluster.swap(1, Expected::Any, value);
@@ -59,7 +59,7 @@ fn t1_a_ballot_is_used_for_one_value() {
 
 /// phxpaxos #145.
 #[test]
-fn t2_a_node_does_not_repeat_its_ballots_after_a_restart() {
+fn a_node_does_not_repeat_its_ballots_after_a_restart() {
     let mut cluster = Cluster::new(3);
     cluster.swap(1, Expected::Any, "a");
     let before = cluster.network[0].2.ballot;
@@ -71,7 +71,7 @@ fn t2_a_node_does_not_repeat_its_ballots_after_a_restart() {
 
 /// MyPaxos #18, and PaxosLease implementations that count messages.
 #[test]
-fn t3_t4_only_answers_of_different_members_to_this_ballot_count() {
+fn only_answers_of_different_members_to_this_ballot_count() {
     let mut cluster = Cluster::new(5);
     cluster.swap(1, Expected::Any, "a");
     cluster.connect(&[1, 2]);
@@ -96,7 +96,7 @@ fn t3_t4_only_answers_of_different_members_to_this_ballot_count() {
 
 /// peterbourgon/caspaxos PR #6: without the higher ballot, a proposer never catches up.
 #[test]
-fn t8_the_round_after_a_refusal_is_high_enough() {
+fn the_round_after_a_refusal_is_high_enough() {
     let mut cluster = Cluster::new(3);
     for _ in 0..10 {
         cluster.swap(1, Expected::Any, "a");
@@ -115,7 +115,7 @@ fn t8_the_round_after_a_refusal_is_high_enough() {
 
 /// Scylla PR #25602: some accept, some refuse, and the operation runs twice.
 #[test]
-fn t11_a_change_that_another_node_has_finished_does_not_happen_again() {
+fn a_change_that_another_node_has_finished_does_not_happen_again() {
     // Node 1 does not hear that node 2 has accepted its change, and node 3 finishes it.
     let mut cluster = Cluster::new(3);
     let ticket = propose(&mut cluster, 1, "a");
@@ -142,7 +142,7 @@ fn t11_a_change_that_another_node_has_finished_does_not_happen_again() {
 /// Another node has finished the deletion in the same round, and removed the key. A third one has
 /// settled the missing key since.
 #[test]
-fn t11_a_deletion_that_left_no_trace_is_unknown() {
+fn a_deletion_that_left_no_trace_is_unknown() {
     let mut cluster = Cluster::new(3);
     cluster.swap(1, Expected::Any, "a");
     cluster.connect(ALL);
@@ -179,7 +179,7 @@ fn t11_a_deletion_that_left_no_trace_is_unknown() {
 
 /// CASSANDRA-9328: a timeout that was reported as "not applied".
 #[test]
-fn t12_an_abandoned_write_is_unknown_once_it_was_proposed() {
+fn an_abandoned_write_is_unknown_once_it_was_proposed() {
     let mut cluster = Cluster::new(3);
     let ticket = cluster.swap(1, Expected::Any, "a");
     assert_eq!(
@@ -196,7 +196,7 @@ fn t12_an_abandoned_write_is_unknown_once_it_was_proposed() {
 /// Scylla #6299, CASSANDRA-12126: a read that misses an unfinished write, and a later one that
 /// completes it.
 #[test]
-fn t13_no_older_write_appears_after_a_settled_read() {
+fn no_older_write_appears_after_a_settled_read() {
     let mut cluster = Cluster::new(3);
     // Only node 1 accepts it.
     propose(&mut cluster, 1, "a");
@@ -211,7 +211,7 @@ fn t13_no_older_write_appears_after_a_settled_read() {
 
 /// Cassandra's competitors finish a change again and again.
 #[test]
-fn t14_a_change_that_is_proposed_again_happens_once() {
+fn a_change_that_is_proposed_again_happens_once() {
     let mut cluster = Cluster::new(3);
     let ticket = cluster.swap(1, Expected::Any, "a");
     cluster.connect(ALL);
@@ -230,7 +230,7 @@ fn t14_a_change_that_is_proposed_again_happens_once() {
 }
 
 #[test]
-fn t17_a_read_does_not_take_the_highest_of_unequal_answers() {
+fn a_read_does_not_take_the_highest_of_unequal_answers() {
     let mut cluster = Cluster::new(3);
     propose(&mut cluster, 1, "a");
     cluster.network.clear();
@@ -257,7 +257,7 @@ fn t17_a_read_does_not_take_the_highest_of_unequal_answers() {
 
 /// ceph/ceph PR #1478: a node that answered reads from its own copy, while the others went on.
 #[test]
-fn t18_a_node_alone_answers_no_read() {
+fn a_node_alone_answers_no_read() {
     let mut cluster = Cluster::new(3);
     cluster.swap(1, Expected::Any, "old");
     cluster.connect(ALL);
@@ -274,7 +274,7 @@ fn t18_a_node_alone_answers_no_read() {
 }
 
 #[test]
-fn t22_the_next_ballot_needs_a_quorum() {
+fn the_next_ballot_needs_a_quorum() {
     let mut cluster = Cluster::new(3);
     cluster.swap(1, Expected::Any, "a");
     cluster.connect(ALL);
@@ -290,7 +290,7 @@ fn t22_the_next_ballot_needs_a_quorum() {
 
 /// Two nodes that write at the same time, with every delay between them.
 #[test]
-fn t45_t46_writers_do_not_interrupt_each_other_for_ever() {
+fn writers_do_not_interrupt_each_other_for_ever() {
     for delay in 1..20 {
         let mut cluster = Cluster::new(3);
         let mut tickets = Vec::new();
@@ -315,7 +315,7 @@ fn t45_t46_writers_do_not_interrupt_each_other_for_ever() {
 
 /// Scylla #16261.
 #[test]
-fn t47_an_operation_ends_by_its_caller_alone() {
+fn an_operation_ends_by_its_caller_alone() {
     let mut cluster = Cluster::new(3);
     let ticket = cluster.swap(1, Expected::Any, "a");
     for _ in 0..10_000 {

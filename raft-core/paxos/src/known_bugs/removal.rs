@@ -11,7 +11,7 @@ use crate::{Abandoned, Body, Expected, Message, Outcome, Read, Refused, Version}
 
 /// CASPaxos §3.1.
 #[test]
-fn t23_a_key_is_removed_once_all_members_know() {
+fn a_key_is_removed_once_all_members_know() {
     let mut cluster = Cluster::new(3);
     cluster.swap(1, Expected::Any, "a");
     cluster.connect(ALL);
@@ -84,7 +84,7 @@ fn a_node_that_missed_a_write_after_its_deletion_catches_up() {
 
 /// Scylla #6149: state of Paxos that expired, and two writes at once.
 #[test]
-fn t25_nothing_is_forgotten_by_time() {
+fn nothing_is_forgotten_by_time() {
     let mut cluster = Cluster::new(3);
     cluster.ask(1, ballot(5), change(ballot(5), Some("a")));
     cluster.ask(1, ballot(7), Body::Prepare);
@@ -99,7 +99,7 @@ fn t25_nothing_is_forgotten_by_time() {
 
 /// CASPaxos §3.1 keeps a deleted key until all proposers have answered.
 #[test]
-fn t28_a_key_is_removed_although_a_proposer_is_away() {
+fn a_key_is_removed_although_a_proposer_is_away() {
     let mut cluster = Cluster::new(3);
     cluster.visit();
     // The proposal of node 4, which is no voter, is late.
@@ -116,7 +116,7 @@ fn t28_a_key_is_removed_although_a_proposer_is_away() {
 
 /// `RejectByAge` of peterbourgon/caspaxos can lower an age.
 #[test]
-fn t28_the_floor_does_not_fall() {
+fn the_floor_does_not_fall() {
     let mut cluster = Cluster::new(3);
     let mut ask = |key: &'static str, round, body| {
         let (key, ballot) = (key.into(), ballot(round));
@@ -132,7 +132,7 @@ fn t28_the_floor_does_not_fall() {
 
 /// CASPaxos §3.1: the deletion, which some members still hold, would win.
 #[test]
-fn t29_a_value_that_is_written_after_a_deletion_stays() {
+fn a_value_that_is_written_after_a_deletion_stays() {
     let mut cluster = Cluster::new(5);
     cluster.visit();
     for _ in 0..3 {
@@ -164,7 +164,7 @@ fn t29_a_value_that_is_written_after_a_deletion_stays() {
 }
 
 #[test]
-fn t30_versions_grow_across_deletion() {
+fn versions_grow_across_deletion() {
     let mut cluster = Cluster::new(3);
     let mut last = Version(0);
     for round in 0..6 {
@@ -188,7 +188,7 @@ fn t30_versions_grow_across_deletion() {
 
 /// Scylla #5779.
 #[test]
-fn t31_reads_of_missing_keys_and_lost_prepares_leave_nothing() {
+fn reads_of_missing_keys_and_lost_prepares_leave_nothing() {
     let mut cluster = Cluster::new(3);
     assert_eq!(cluster.read(1), None);
     assert!(cluster.nodes.iter().all(|node| node.slots.len() == 0));
@@ -199,7 +199,7 @@ fn t31_reads_of_missing_keys_and_lost_prepares_leave_nothing() {
 
 /// Otherwise an overloaded cluster would fill up with keys that nobody has written.
 #[test]
-fn t31_abandoned_writes_leave_room_for_others() {
+fn abandoned_writes_leave_room_for_others() {
     let mut cluster = Cluster::new(3);
     for node in &mut cluster.nodes {
         node.config.max_keys = 10;

@@ -18,10 +18,11 @@ use core::time::Duration;
 use std::collections::HashMap;
 
 use quorate_clocks::{Incarnation, Instant, NodeId};
+use quorate_test_kit::search::{self, Model};
 
 use super::{Config, Message, PaxosLease};
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Bounds {
     /// The search ends at this time. A lease lasts for 2 ns.
     end: u64,
@@ -57,11 +58,12 @@ enum Step {
     Deliver(u32),
 }
 
-/// A node, and its life.
+/// A node, and its incarnation.
 type Node = (PaxosLease, u64);
 
 #[derive(Default)]
 struct World {
+    bounds: Bounds,
     /// The states of single nodes.
     nodes: Vec<Node>,
     numbers: HashMap<Node, u32>,
@@ -73,13 +75,13 @@ struct World {
     arrivals: Vec<Vec<Option<(u32, Set)>>>,
 }
 
-fn start(id: NodeId, life: u64, now: Instant) -> Node {
+fn start(id: NodeId, incarnation: u64, now: Instant) -> Node {
     let mut config = Config::new(id, [0, 1, 2].map(NodeId));
     config.term = Duration::from_nanos(2);
     config.retry = Duration::from_nanos(1);
     config.clock_drift_ppm = 0;
-    let node = PaxosLease::new(config, Incarnation(life), now);
-    (node.expect("a valid configuration"), life)
+    let node = PaxosLease::new(config, Incarnation(incarnation), now);
+    (node.expect("a valid configuration"), incarnation)
 }
 
 impl World {
@@ -103,7 +105,7 @@ impl World {
     }
 
     fn run(&mut self, number: u32, step: Step) -> (u32, Set) {
-        let (mut node, mut life) = self.nodes[number as usize].clone();
+        let (mut node, mut incarnation) = self.nodes[number as usize].clone();
         let now = node.now;
         match step {
             Step::Tick => node.advance(now + Duration::from_nanos(1)),
@@ -112,7 +114,7 @@ impl World {
                 node.begin_attempt();
             }
             Step::Release => node.release(now),
-            Step::Restart => (node, life) = start(node.id(), life + 1, now),
+            Step::Restart => (node, incarnation) = start(node.id(), incarnation + 1, now),
             Step::Deliver(message) => {
                 let (from, _, message) = self.messages[message as usize];
                 node.handle_message(from, message, now);
@@ -128,7 +130,7 @@ impl World {
             });
             sent[number / 128] |= 1 << (number % 128);
         }
-        (self.number((node, life)), sent)
+        (self.number((node, incarnation)), sent)
     }
 
     fn step(&mut self, node: u32, step: Step) -> (u32, Set) {
@@ -150,9 +152,26 @@ impl World {
         self.after[at].insert(step, after);
         after
     }
+}
 
-    /// All events that can happen next, and on which node.
-    fn steps(&self, state: &State, bounds: &Bounds) -> Vec<(usize, Step)> {
+impl Model for World {
+    type State = State;
+    /// The position of a node, and its event.
+    type Step = (usize, Step);
+    type Key = ([u32; 3], u8, u8);
+    type Sent = Set;
+
+    fn key(&self, state: &State) -> (Self::Key, Set) {
+        ((state.nodes, state.releases, state.crashes), state.sent)
+    }
+
+    fn is_subset(&self, small: &Set, large: &Set) -> bool {
+        let mut words = small.iter().zip(large);
+        words.all(|(small, large)| small & !large == 0)
+    }
+
+    fn steps(&self, state: &State) -> Vec<(usize, Step)> {
+        let bounds = &self.bounds;
         let mut steps = Vec::new();
         for (at, number) in state.nodes.into_iter().enumerate() {
             let (node, _) = &self.nodes[number as usize];
@@ -176,8 +195,7 @@ impl World {
         steps
     }
 
-    /// The state after a step, or `None` if the step changes nothing.
-    fn next(&mut self, state: &State, at: usize, step: Step) -> Option<State> {
+    fn next(&mut self, state: &State, (at, step): (usize, Step)) -> Result<Option<State>, String> {
         let mut next = *state;
         if step == Step::Tick {
             next.nodes = state.nodes.map(|node| self.step(node, step).0);
@@ -188,7 +206,7 @@ impl World {
             next.releases += u8::from(step == Step::Release);
             next.crashes += u8::from(step == Step::Restart);
             if next == *state {
-                return None;
+                return Ok(None);
             }
         }
         // Deliver the messages that change no node.
@@ -203,12 +221,12 @@ impl World {
                 }
             }
         }
-        Some(next)
+        Ok(Some(next))
     }
 
     /// At most one node holds the lease. Until it ends, each node of some majority knows it or does
     /// not vote.
-    fn check(&self, state: &State) -> Result<(), String> {
+    fn check(&mut self, state: &State) -> Result<(), String> {
         let nodes = state.nodes.map(|number| &self.nodes[number as usize].0);
         let now = nodes[0].now;
         let holders: Vec<_> = nodes.iter().filter(|node| node.is_held(now)).collect();
@@ -230,15 +248,16 @@ impl World {
         Ok(())
     }
 
-    fn tell(&self, at: usize, step: Step) -> String {
-        match step {
+    fn trace(&mut self, steps: &[(usize, Step)]) -> String {
+        let line = |&(at, step): &(usize, Step)| match step {
             Step::Deliver(message) => {
                 let (from, to, message) = &self.messages[message as usize];
                 format!("{to} gets from {from}: {message:?}\n")
             }
             Step::Tick => "a nanosecond passes\n".into(),
             _ => format!("n{at}: {step:?}\n"),
-        }
+        };
+        steps.iter().map(line).collect()
     }
 }
 
@@ -246,11 +265,6 @@ fn add(set: &mut Set, more: Set) {
     for (all, more) in set.iter_mut().zip(more) {
         *all |= more;
     }
-}
-
-fn is_subset(small: &Set, large: &Set) -> bool {
-    let mut words = small.iter().zip(large);
-    words.all(|(small, large)| small & !large == 0)
 }
 
 fn members(set: Set) -> impl Iterator<Item = u32> {
@@ -263,10 +277,12 @@ fn members(set: Set) -> impl Iterator<Item = u32> {
     })
 }
 
-/// Visits all states within the bounds, and returns their number. Fails with a shortest way to a
-/// wrong state.
+/// Visits all states within the bounds, and returns their number. Fails at the first violation, with the steps to it.
 fn explore(bounds: &Bounds) -> Result<usize, String> {
-    let mut world = World::default();
+    let mut world = World {
+        bounds: *bounds,
+        ..World::default()
+    };
     let nodes = [0, 1, 2].map(|id| {
         let mut node = start(NodeId(id), 1, Instant::ORIGIN);
         // It has run for long enough to vote.
@@ -279,36 +295,7 @@ fn explore(bounds: &Bounds) -> Result<usize, String> {
         crashes: 0,
         sent: Set::default(),
     };
-    // For each state without its messages: the visited sets of messages, except subsets of others.
-    let mut known: HashMap<State, Vec<Set>> = HashMap::new();
-    let mut states = Vec::from([(first, 0, (0, Step::Tick))]);
-    let mut number = 0;
-    while let Some(&(state, ..)) = states.get(number) {
-        if let Err(wrong) = world.check(&state) {
-            let mut way = Vec::new();
-            while number > 0 {
-                let (_, before, (at, step)) = states[number];
-                way.push(world.tell(at, step));
-                number = before;
-            }
-            way.reverse();
-            return Err(format!("{wrong}\n{}", way.concat()));
-        }
-        for (at, step) in world.steps(&state, bounds) {
-            let Some(next) = world.next(&state, at, step) else {
-                continue;
-            };
-            let sent = Set::default();
-            let sets = known.entry(State { sent, ..next }).or_default();
-            if !sets.iter().any(|set| is_subset(&next.sent, set)) {
-                sets.retain(|set| !is_subset(set, &next.sent));
-                sets.push(next.sent);
-                states.push((next, number, (at, step)));
-            }
-        }
-        number += 1;
-    }
-    Ok(states.len())
+    Ok(search::explore(&mut world, first, usize::MAX)?.states)
 }
 
 const BOUNDS: Bounds = Bounds {

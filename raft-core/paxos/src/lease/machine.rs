@@ -25,7 +25,7 @@ const MAX_OUTBOX: usize = 16;
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct PaxosLease {
     pub(super) config: Config,
-    life: Incarnation,
+    incarnation: Incarnation,
     others: Vec<NodeId>,
     /// The latest time that any call has named.
     pub(super) now: Instant,
@@ -86,18 +86,22 @@ pub enum Event {
 impl PaxosLease {
     /// Starts a node. It neither votes nor answers for one [term](Config::term).
     ///
-    /// `life` must be different for each start of this node. Use a counter on a disk, or the wall
+    /// `incarnation` must be different for each start of this node. Use a counter on a disk, or the wall
     /// clock in nanoseconds.
     ///
     /// # Errors
     ///
     /// If the node is not a voter, or a setting is out of bounds.
-    pub fn new(config: Config, life: Incarnation, now: Instant) -> Result<Self, ConfigError> {
+    pub fn new(
+        config: Config,
+        incarnation: Incarnation,
+        now: Instant,
+    ) -> Result<Self, ConfigError> {
         config.check()?;
         let mut others = config.voters.members();
         others.retain(|id| *id != config.id);
         Ok(Self {
-            life,
+            incarnation,
             others,
             now,
             acceptor: Acceptor::new(config.term, now),
@@ -258,7 +262,7 @@ impl PaxosLease {
         let ballot = Ballot {
             round: self.round,
             node: self.config.id,
-            life: self.life,
+            life: self.incarnation,
         };
         self.next_at = Some(self.now + self.config.retry + self.random_delay());
         self.begin_stage(Message::Prepare { ballot }, self.now);
@@ -277,7 +281,8 @@ impl PaxosLease {
     /// Candidates that always retry at the same time would interrupt each other forever.
     fn random_delay(&self) -> Duration {
         let longest = u64::try_from(self.config.retry.as_nanos()).unwrap_or(u64::MAX);
-        let seed = self.round ^ self.config.id.0.rotate_left(32) ^ self.life.0.rotate_left(16);
+        let seed =
+            self.round ^ self.config.id.0.rotate_left(32) ^ self.incarnation.0.rotate_left(16);
         Duration::from_nanos(SplitMix64::new(seed).below(longest))
     }
 
