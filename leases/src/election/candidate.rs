@@ -124,14 +124,14 @@ pub struct Candidate {
     pub(super) view: LeaderView,
     /// The instant of the last call.
     pub(super) now: Instant,
-    /// It campaigns or leads.
+    /// The candidate campaigns or leads.
     pub(super) running: bool,
     pub(super) led: Option<Led>,
     /// The latest term that this candidate led.
     pub(super) last_led: FencingToken,
-    /// A term that has ended, of which work may still run.
+    /// A term that has ended, but whose work may still be running.
     pub(super) stopping: Option<Stopping>,
-    /// Why the current term is being ended, if not by the lease.
+    /// Why the candidate ends its current term. `None` unless it has decided to.
     pub(super) cause: Option<DeposedReason>,
     /// An event that was not polled yet.
     pub(super) deposed: Option<(FencingToken, DeposedReason)>,

@@ -55,7 +55,7 @@ impl Candidate {
         }
     }
 
-    /// Whether it should campaign, unless another candidate is preferred.
+    /// Whether the candidate should campaign, unless another candidate is preferred.
     pub(super) fn may_campaign(&self) -> bool {
         self.running
             && self.stopping.is_none()
@@ -66,7 +66,7 @@ impl Candidate {
     fn begin_term(&mut self, standing: Standing) {
         let term = standing.token;
         if term <= self.last_led || self.view.is_over(term) {
-            // A term is led once. Release it, and campaign for the next.
+            // Never lead a term twice, or one that is known to be over. Release it, and campaign for the next.
             self.holder.release(self.now);
             return;
         }
@@ -95,7 +95,7 @@ impl Candidate {
         if why == EndReason::Stalled {
             self.running = false;
         }
-        // The grant may still exist. Release it, because a term is led once.
+        // The grant may still exist. Release it, because this term will not be led again.
         self.holder.release(self.now);
     }
 
@@ -120,7 +120,7 @@ impl Candidate {
         }
     }
 
-    /// Campaigns immediately if it was waiting for the lease to become free.
+    /// Campaigns immediately if the candidate was waiting for the lease to become free.
     pub(super) fn campaign_now(&mut self) {
         if self.waits && self.led.is_none() && self.holder.is_wanted() {
             self.waits = false;

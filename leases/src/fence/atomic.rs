@@ -134,7 +134,9 @@ impl AtomicFence {
     /// Raises the fence to a new token, unless a newer one was faster.
     #[cold]
     fn move_up(&self, token: FencingToken, mode: Mode) -> Result<FencingToken, Stale> {
-        // Adding zero reads the latest value.
+        // Raise this mode's mark first, and then read the other. Of a writer and a reader that
+        // race, at least one then sees the other. A plain load could return an old value; adding
+        // zero reads the latest.
         let (writer, reader) = match mode {
             Mode::Exclusive => {
                 let writer = self.newest_writer.fetch_max(token.0, Ordering::AcqRel);

@@ -51,7 +51,7 @@ use crate::{FencingToken, Mode};
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct DurableFence {
-    /// Every token that has passed is in here.
+    /// What the storage has confirmed. It covers every token that has passed.
     durable: Fence,
     /// `durable`, and the tokens that were presented since.
     seen: Fence,
@@ -103,13 +103,19 @@ impl DurableFence {
         token: FencingToken,
         mode: Mode,
     ) -> Result<(), DurableFenceError> {
+        // Invariant: a crash undoes neither a pass nor a final refusal. So only `durable` can
+        // justify either of them.
         self.durable.check(token, mode)?;
+        // A newer token is waiting for its write. The older one no longer passes, but its refusal
+        // is not final: a crash may still forget the newer one.
         if let Err(stale) = self.seen.check_and_raise_as(token, mode) {
             return Err(DurableFenceError::Superseding {
                 token,
                 newer: stale.newest,
             });
         }
+        // Pass only if the stored fence already refuses all that this token must shut out. For a
+        // reader, a newer stored reader does that too.
         let is_durable = match mode {
             Mode::Exclusive => self.durable.newest_writer == token,
             Mode::Shared => self.durable.newest_reader >= token,

@@ -157,6 +157,8 @@ impl Fence {
     pub fn raise_as(&mut self, token: FencingToken, mode: Mode) -> Result<FencingToken, Stale> {
         self.check(token, mode)?;
         let before = self.newest();
+        // Invariant: a token that is refused once is refused forever. A writer that passed is newer
+        // than every reader, so its token alone refuses all that the readers did.
         match mode {
             Mode::Exclusive => *self = Self::restore(token),
             Mode::Shared => self.newest_reader = self.newest_reader.max(token),
@@ -226,6 +228,8 @@ pub(super) fn check(
     newest_writer: FencingToken,
     newest_reader: FencingToken,
 ) -> Result<(), Stale> {
+    // A token belongs to one grant, which has one mode. So equality passes only for a writer that
+    // repeats its token. `newest_reader` is at least `NONE`, so `>` also refuses `NONE`.
     let passes = match mode {
         Mode::Exclusive => presented >= newest_writer && presented > newest_reader,
         Mode::Shared => presented > newest_writer,

@@ -179,7 +179,10 @@ impl FenceSet {
         self.raise_and_pin(name, token, mode, true)
     }
 
-    /// A fence that is pinned already stays pinned.
+    /// Raises the fence of `name`, and pins it if `pin` is true. A pinned fence stays pinned.
+    ///
+    /// Invariant: the set refuses every token that a set without a limit would refuse. The floor
+    /// absorbs each forgotten fence, and each new fence starts from the floor.
     fn raise_and_pin(
         &mut self,
         name: &str,
@@ -187,6 +190,8 @@ impl FenceSet {
         mode: Mode,
         pin: bool,
     ) -> Result<FencingToken, FenceSetError> {
+        // A name's own fence covers all its history, so the floor does not apply. It would only
+        // refuse valid holders.
         if let Some(entry) = self.fences.get_mut(name) {
             let before = entry.fence.raise_as(token, mode);
             let before = before.map_err(|stale| FenceSetError::Stale {
@@ -205,6 +210,8 @@ impl FenceSet {
         if length > max {
             return Err(FenceSetError::NameTooLong { length, max });
         }
+        // The name may be new or forgotten, and the set cannot tell which. Raise a copy, so that a
+        // refusal changes nothing.
         let mut fence = self.floor.clone();
         let before = fence.raise_as(token, mode);
         let before = before.map_err(|stale| FenceSetError::BelowFloor {
@@ -212,6 +219,7 @@ impl FenceSet {
             token,
             floor: stale.newest,
         })?;
+        // Insert before making room: the new fence may itself be the oldest.
         self.insert(Arc::from(name), fence, pin);
         self.make_room();
         Ok(before)

@@ -99,6 +99,8 @@ impl StrictFence {
         token: FencingToken,
         operation: Operation,
     ) -> Result<(), StrictError> {
+        // Invariant: the pairs of token and number that pass grow strictly. The token comes first,
+        // because each holder has its own numbers.
         if token < self.token || token == FencingToken::NONE {
             return Err(StrictError::Stale(Stale {
                 presented: token,
@@ -106,6 +108,7 @@ impl StrictFence {
             }));
         }
         if token == self.token {
+            // Numbers of different incarnations cannot be compared, so check this first.
             if operation.incarnation != self.last.incarnation {
                 return Err(StrictError::AnotherHolder {
                     token,

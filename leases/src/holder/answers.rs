@@ -42,6 +42,7 @@ impl LeaseHolder {
             self.release_grant(token);
             return true;
         }
+        // A new token means that any earlier grant has ended, and with it the stretch.
         if !is_known {
             self.end(EndReason::Lost);
             self.token = Some(token);
@@ -119,10 +120,17 @@ impl LeaseHolder {
         is_done
     }
 
-    /// Extends the grant: it lasts for `remaining` after the lock service received this attempt.
+    /// Computes the holder's deadline from a successful answer, and schedules the next renewal.
+    ///
+    /// Invariant: the deadline passes before the lock service frees the lease. [`SafeUntil`] has
+    /// the proof and the papers.
     fn extend(&mut self, token: FencingToken, attempt: Attempt, remaining: Duration) {
         let config = &self.config;
+        // Count from when *this* attempt was sent: the lock service decided later than that, but
+        // the answer may have taken any time.
         let safe = SafeUntil::new(attempt.sent_at, remaining, config.drift, config.margin);
+        // Subtract the time that passed without showing on the clock: steps backwards, and
+        // suspensions that only the second clock counted.
         let by_one_clock = safe.guarded(attempt.back);
         let safe = self.by_both_clocks(by_one_clock, attempt.clocks);
         self.failures = 0;
@@ -131,6 +139,8 @@ impl LeaseHolder {
             // The answer was too slow. But the grant exists, so the next renewal may be in time.
             return;
         }
+        // Answers may arrive out of order. Each deadline is safe on its own, because a renewal
+        // never shortens a grant, so keep the later one.
         match &mut self.held {
             Some(held) if held.standing.safe.deadline() < safe.deadline() => {
                 held.standing.safe = safe;
@@ -138,6 +148,7 @@ impl LeaseHolder {
                 held.clocks = attempt.clocks;
             }
             Some(_) => {}
+            // This is a new grant, or the old stretch has lapsed and its work was told to stop.
             None => self.begin_stretch(token, safe, by_one_clock, attempt.clocks),
         }
         if let Some(held) = self.held {

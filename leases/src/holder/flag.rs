@@ -224,6 +224,8 @@ impl FlagPublisher {
     fn begin(&mut self, standing: Standing, until: u64) {
         let cell = &*self.cell;
         self.number = self.number.saturating_add(1);
+        // Clear the deadline first and set it last, so that no reader combines it with the token of
+        // another stretch. See `Cell`.
         cell.until.swap(0, Ordering::AcqRel);
         cell.token.store(standing.token.0, Ordering::Release);
         cell.stretch.store(standing.stretch, Ordering::Release);
@@ -238,6 +240,8 @@ impl FlagPublisher {
 
     /// Extends the published deadline, unless another thread has revoked it.
     fn extend(&mut self, last: Published, until: u64) -> Result<(), Revoked> {
+        // Compare-and-swap, because any thread may revoke the flag, and a plain store would undo
+        // that.
         let is_extended = last.until.is_some_and(|before| {
             self.cell
                 .until

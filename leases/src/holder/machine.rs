@@ -16,7 +16,7 @@ const ATTEMPTS: usize = 8;
 
 /// The holder of one lease: says when to acquire and renew it, until when to act, and when to stop.
 ///
-/// A loop that renews a lease seems to need ten lines, but has many traps. The deadline must count
+/// A loop that renews a lease seems to need ten lines, but is easy to get wrong. The deadline must count
 /// from sending the request, not from the answer (a bug of etcd's client and of Curator). A late
 /// answer must not count as that of a newer request. The machine may have slept. A renewal may
 /// succeed after the deadline, when the work was told to stop. The lease must not be released
@@ -138,7 +138,7 @@ pub struct LeaseHolder {
     pub(super) stretches: u64,
     /// The stretch whose start was polled as an event.
     pub(super) reported: Option<Reported>,
-    /// The token of the stretch before that.
+    /// The token of the last stretch whose end was polled. Tells `Resumed` from `Acquired`.
     pub(super) before: Option<FencingToken>,
     /// The latest stretch of which work may still run.
     pub(super) working: Option<u64>,
@@ -154,11 +154,11 @@ pub(super) struct Attempt {
     pub(super) sent_at: Instant,
     /// By how much the clock has gone back since then.
     pub(super) back: Duration,
-    /// The reading of two clocks before that.
+    /// The last reading of the two clocks before `sent_at`.
     pub(super) clocks: Option<TwoClocks>,
 }
 
-/// The current stretch.
+/// The current stretch: a period in which the holder may act without a gap.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Held {
     pub(super) standing: Standing,
@@ -335,9 +335,12 @@ impl LeaseHolder {
         &self.config
     }
 
+    /// Updates the time. Every call does this first, so a stretch whose deadline has passed ends
+    /// before a late answer could extend it. A timer that has not fired proves nothing.
     pub(super) fn advance(&mut self, now: Instant) {
         let back = self.last_read.since(now);
         self.last_read = now;
+        // Compare with the latest reading, not the last one, so that small steps back add up.
         if now.saturating_add(self.config.clock_tolerance) < self.now {
             self.now = now;
             self.start_over(EndReason::ClockWentBack);
@@ -366,6 +369,7 @@ impl LeaseHolder {
         }
     }
 
+    /// Ends the stretch at its deadline. Keeps the token, because a renewal may still succeed.
     fn lapse(&mut self) {
         if let Some(held) = self.held
             && !held.standing.safe.is_safe(self.now)
@@ -448,6 +452,8 @@ impl LeaseHolder {
     /// again.
     fn start_over(&mut self, why: EndReason) {
         self.end(why);
+        // Send no release: a clone of this machine may be using the grant. Ignore pending answers,
+        // because their `sent_at` is from before the jump.
         self.release = None;
         self.attempts = [None; ATTEMPTS];
         self.clocks = None;

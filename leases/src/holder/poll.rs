@@ -88,6 +88,7 @@ impl LeaseHolder {
         last_sent.map_or(Instant::ORIGIN, |sent| sent + self.config.min_pause)
     }
 
+    /// A successor may start as soon as the release arrives, so the work must have stopped.
     const fn may_release(&self) -> bool {
         self.working.is_none()
     }
@@ -114,6 +115,8 @@ impl LeaseHolder {
         self.attempts[0] = Some(Attempt {
             ticket,
             ask,
+            // The actual reading. `self.now` is later if the clock has gone back, and would move
+            // the deadline too far.
             sent_at: self.last_read,
             back: Duration::ZERO,
             clocks: self.clocks,

@@ -1,8 +1,9 @@
 //! Granting a lease.
 //!
 //! [`LeaseTable::acquire_with`] and the functions below it are in the order in which a request
-//! passes them: check the limits, answer a retry, look for an obstacle, make room, and write the
-//! grant down.
+//! passes them: check the limits, answer a retry, look for an obstacle, make room, and record the grant.
+//!
+//! Invariants: grants that exclude each other never overlap in the table's time, and each grant has a larger token than all before. The token is the sequencer of Burrows, "The Chubby lock service", section 2.4.
 
 use core::time::Duration;
 
@@ -10,6 +11,7 @@ use quorate_clocks::Instant;
 
 use super::contention::RequestState;
 use super::entry::{Entry, Hold, Lifetime};
+use super::expire::Step;
 use super::records::NewGrant;
 use super::{Acquire, AcquireError, Acquired, Grant, LeaseEvent, LeaseTable, Place, Term};
 use crate::{FencingToken, Mode};
@@ -96,9 +98,12 @@ impl LeaseTable {
         now: Instant,
         request: &Acquire<'_>,
     ) -> Result<Acquired, AcquireError> {
+        // The table's time never goes back, so an expired grant stays expired.
         let now = self.advance(now);
         let lifetime = self.check_limits(now, request)?;
         let main = self.records.find(request.name);
+        // Expiry is lazy. End this name's expired grants and serve its queue first, so that the new
+        // request cannot overtake a waiting one.
         if let Some(main) = main {
             self.catch_up(main, now);
         }
@@ -160,6 +165,7 @@ impl LeaseTable {
         request.request.unwrap_or(u128::MAX - used)
     }
 
+    /// Answers a retry, queues the request, or grants it. `main` is the entry of the name.
     fn answer(
         &mut self,
         now: Instant,
@@ -168,11 +174,14 @@ impl LeaseTable {
         lifetime: Lifetime,
         main: Option<u32>,
     ) -> Result<Acquired, AcquireError> {
+        // Retries come first. Otherwise a holder whose answer was lost would be refused because of
+        // its own grant.
         if let Some(main) = main
             && let Some(answer) = self.answer_retry(now, request, id, main)?
         {
             return Ok(answer);
         }
+        // Check for exhausted tokens before anything changes.
         self.next_token(request.name)?;
         if let Some(main) = main
             && let Some(obstacle) = self.obstacle(now, request, main)
@@ -217,11 +226,14 @@ impl LeaseTable {
             return Ok(None);
         };
         match self.records.expires_after(entry, now) {
+            // A retry does not extend the grant. It reports the remaining time, from which the
+            // holder computes its deadline.
             Some(expires_at) => Ok(Some(Acquired::Granted(Grant::new(
                 entry.token,
                 expires_at,
                 now,
             )))),
+            // A late duplicate must not get a second grant: nobody would use or release it.
             None => Err(AcquireError::Ended {
                 name: request.name.into(),
                 token: entry.token,
@@ -250,6 +262,8 @@ impl LeaseTable {
                 remaining: until.since(now),
             });
         }
+        // A reader could join the current readers, but must not overtake the queue. Otherwise a
+        // stream of readers would starve a waiting writer.
         let ahead = u32::try_from(self.queue_len(main)).unwrap_or(u32::MAX);
         (ahead > 0).then(|| AcquireError::Waiting {
             name: request.name.into(),
@@ -257,7 +271,8 @@ impl LeaseTable {
         })
     }
 
-    /// Forgets ended leases until there is room for the request.
+    /// Forgets ended leases until there is room for the request. If there are none, ends expired
+    /// ones. Never evicts a lease that is held.
     pub(super) fn make_room(
         &mut self,
         now: Instant,
@@ -271,7 +286,7 @@ impl LeaseTable {
         while self.records.entries.len() + self.waiting as usize >= max
             && self.needs_entry(name, mode, waits)
         {
-            if !self.records.forget_first() && !self.expire_step(now).did_something() {
+            if !self.records.forget_first() && matches!(self.expire_step(now), Step::Nothing) {
                 let name = name.into();
                 return Err(AcquireError::Full { name, max });
             }
@@ -286,7 +301,8 @@ impl LeaseTable {
         waits || !entry.is_some_and(reuses)
     }
 
-    /// Writes a grant down, without any check.
+    /// Records a grant. The caller has checked that nothing excludes it, and that its token is the
+    /// next one.
     pub(super) fn grant(
         &mut self,
         main: u32,

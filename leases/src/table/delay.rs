@@ -5,7 +5,7 @@ use quorate_clocks::Instant;
 use super::LeaseTable;
 
 impl LeaseTable {
-    /// Lets nobody have the name before `until`, unless a longer delay is running.
+    /// Blocks the name until `until`, unless a longer delay is running.
     pub(super) fn start_delay(&mut self, main: u32, until: Instant) {
         let number = self.draw_number();
         let contention = self.records.contention_mut(main);

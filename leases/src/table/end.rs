@@ -24,6 +24,9 @@ impl LeaseTable {
         let (token, owner) = (entry.token, entry.owner()?);
         let contention = self.records.contention.get_mut(&main);
         let delay = contention.and_then(|contention| contention.lock_delays.remove(&token));
+        // A holder that did not release may still have writes in flight, so its lock delay applies
+        // (Chubby, section 2.4). The delay counts from the deadline, however late the expiry is
+        // noticed.
         let delay_from = match end {
             End::Expired(until) => Some(until),
             End::Revoked => Some(now),
@@ -46,6 +49,7 @@ impl LeaseTable {
                 End::Revoked => LeaseEvent::Revoked { name, owner, token },
             }
         });
+        // Remember the grant, so that a retry of its request gets `Ended` and no new grant.
         let forget_at = now.saturating_add(self.limits.remember_for);
         self.records.end(at, end == End::Released, forget_at);
         let End::Expired(expired_at) = end else {

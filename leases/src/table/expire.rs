@@ -18,12 +18,6 @@ pub(super) enum Step {
     Nothing,
 }
 
-impl Step {
-    pub(super) const fn did_something(&self) -> bool {
-        !matches!(self, Self::Nothing)
-    }
-}
-
 impl LeaseTable {
     /// Ends all leases that have expired by `now`, and returns them: the earliest first, those of
     /// one instant by token. Each lease is returned once.
@@ -113,9 +107,16 @@ impl LeaseTable {
         ends.into_iter().flatten().min()
     }
 
-    /// Handles what was due first, if anything was due by `now`.
+    /// Handles the earliest lease, session or alarm that was due by `now`.
+    ///
+    /// Safety does not depend on this call: every command compares deadlines with the time itself.
+    /// But each step can grant a queued request a token, so all replicas must take the steps in the
+    /// same order. That order depends only on replicated state: by instant, then leases and
+    /// sessions by rank, then alarms.
     pub(super) fn expire_step(&mut self, now: Instant) -> Step {
         let now = self.advance(now);
+        // A renewal does not move its timer, so the timing wheel's order can differ between
+        // replicas. Sort by the real deadlines first.
         self.records.sort_first(now);
         let lease = self.records.ends.first();
         let session = self.records.first_ended_session();
@@ -139,6 +140,7 @@ impl LeaseTable {
             self.ring_alarm(main, number, now);
             return Step::Other;
         }
+        // Nothing is due. Ended grants were kept to answer retries; free the oldest.
         for _ in 0..FORGET_AT_ONCE {
             self.records.forget_due(now);
         }
@@ -147,6 +149,8 @@ impl LeaseTable {
 
     pub(super) fn expire_lease(&mut self, at: u32, end: End, now: Instant) -> Step {
         let main = self.records.main(at);
+        // End the grant before serving the queue: the end may start a lock delay that blocks the
+        // next request. That request's lease runs from `now`, not from the old deadline.
         let ended = self.end(at, end, now);
         self.serve_queue(main, now);
         self.records.tidy(main);

@@ -88,7 +88,7 @@ impl NumberIndex {
     }
 }
 
-/// Hashes a number. The table counts the numbers itself, so no secret is needed.
+/// Hashes a number. Clients cannot choose the numbers, so no secret is needed.
 ///
 /// Consecutive numbers stay neighbours, because leases are mostly renewed in the order in which
 /// they were granted. The top seven bits are mixed: the hash table uses them to tell entries apart.

@@ -15,7 +15,7 @@ pub(super) struct OwnerId(u32);
 pub(super) struct Owners {
     secret: Secret,
     places: HashTable<u32>,
-    /// With the number of uses.
+    /// Each name with its reference count.
     names: Slab<(Box<str>, u32)>,
 }
 

@@ -245,7 +245,8 @@ impl LeaseTable {
         let Some(token) = self.last_token.next() else {
             return false;
         };
-        // The grant takes over the owner, so keep that alive while the waiter goes.
+        // Count the grant's reference to the owner before the waiter drops its own, which may be
+        // the last.
         self.records.owners.retain_id(waiter.owner);
         self.remove_waiter(main, number);
         let new = NewGrant {

@@ -41,6 +41,7 @@ impl LeaseTable {
                 session: session.map_or(SessionId(0), |session| session.id),
             });
         }
+        // The holder may rely on the old deadline, for example if this answer is lost.
         let expires_at = expires_at.max(now.saturating_add(ttl));
         self.records.extend(at, expires_at);
         Ok(Grant::new(token, expires_at, now))

@@ -1,4 +1,4 @@
-//! A session.
+//! The state of one session.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -52,7 +52,7 @@ pub(super) struct Session {
     pub(super) deadline: Instant,
     /// The client closed the session.
     pub(super) closed: bool,
-    /// There was an event for its end.
+    /// `SessionEnded` was emitted.
     pub(super) reported: bool,
     pub(super) timer: TimerId,
     /// By token.
@@ -82,9 +82,8 @@ impl Session {
         now < self.deadline
     }
 
-    /// Among sessions and leases that end at the same instant, a session comes where its oldest
-    /// lease does, and without leases after all of them. So its rank only grows when it loses
-    /// leases.
+    /// Orders sessions and leases that end at the same instant. A session has the rank of its
+    /// oldest lease, or comes last if it has none. So its rank only grows when it loses leases.
     pub(super) fn rank(&self, entries: &Slab<Entry>) -> Rank {
         let first = self.leases.first().and_then(|at| entries.get(at));
         (first.map_or(u64::MAX, |entry| entry.token.0), self.id.0)

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 /// million leases does not pause.
 const CHUNK: usize = 1 << 10;
 
-/// The index of nothing.
+/// An index that no value has.
 pub(super) const NONE: u32 = u32::MAX;
 
 /// Values by index. An index is reused after its value was removed.

@@ -1,4 +1,4 @@
-//! Known bugs of leases and locks, one test each. The numbers group tests of the same kind of bug.
+//! Known bugs of leases and locks, one test each.
 
 mod election;
 mod fence;

@@ -292,7 +292,7 @@ fn add(all: &mut Seen, one: Seen) {
 /// The number of worlds, each with its own seed.
 const SEEDS: u64 = 300;
 
-/// Traps 7, 8, 14, 15 and 32: clocks that drift, sleep and stand still, changes of leader, and
+/// Clocks that drift, sleep and stand still, changes of leader, and
 /// messages that are lost, late and repeated. Two holders never believe at the same time that they
 /// may act.
 #[test]

@@ -1,4 +1,5 @@
-//! The lock service: the table of one lease, in a cell.
+//! Plays the lock service for one holder: loads the lease's table from a cell, applies a request,
+//! and writes the table back by compare-and-swap. The store orders the requests of all holders.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,15 +45,15 @@ pub(crate) struct Answer {
 /// Why a request was not executed.
 #[derive(Debug)]
 pub(crate) enum Denied {
-    /// The holder knows how to go on.
+    /// The `LeaseHolder` handles this refusal.
     Refused(Refusal),
     /// The lease counts as held, but the other holder may be dead.
     Doubtful(Doubt),
     Failed(Failure),
 }
 
-/// A grant that no clock vouches for. Its holder is alive if the version of the cell changes before
-/// the time has passed.
+/// Another holder's grant whose age is unknown: see [`vouches`]. That holder is alive if the
+/// version of the cell changes within `remaining`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Doubt {
     version: Option<Version>,
@@ -113,11 +114,14 @@ impl TableCell {
     /// Executes a request of a holder, or fails after `within`. Writes nothing if the table refuses
     /// the request.
     pub(crate) async fn ask(&mut self, ask: Ask, within: Duration) -> Result<Answer, Denied> {
+        // Taken, because the content of the cell is unknown after a failure or a cancellation.
         let written = self.written.take();
-        // A refusal writes nothing, so it would not notice that `written` is outdated and the lease
-        // is free.
+        // An outdated `written` is safe for a write, whose swap then conflicts. But a refusal
+        // writes nothing, so an `Acquire` would never notice that the lease has become free.
         let known = written.filter(|_| !matches!(ask, Ask::Acquire { .. }));
         let (driver, cell) = (self.driver.clone(), self.table.clone());
+        // Runs again after each conflict, on the newer table. Its answer counts only once the swap
+        // has succeeded.
         let decide = |table: &mut LeaseTable, time| {
             let decided = match ask {
                 Ask::Acquire { request, ttl } => self.acquire(table, time, request.as_u128(), ttl),
@@ -143,6 +147,8 @@ impl TableCell {
             let request = request.as_u128();
             self.granted = Granted { token, request };
         }
+        // The table counted from `time.now`, an estimate of the store's clock that may be behind.
+        // Others judge the grant by the real clock, so subtract the possible difference.
         let remaining = remaining.saturating_sub(changed.spent);
         Ok(Answer { token, remaining })
     }
@@ -166,8 +172,11 @@ impl TableCell {
         true
     }
 
-    /// A request that was granted before is written again. Without a store clock, others count from
-    /// the first write, whose answer was lost, and the new version makes them start again.
+    /// Decides an `Acquire`.
+    ///
+    /// A retry that finds its own grant is written again. Without a store clock, other processes
+    /// count from when they first saw a version of the cell. The new version makes them start
+    /// again, so that they count from after this attempt was sent.
     fn acquire(
         &mut self,
         table: &mut LeaseTable,
@@ -176,6 +185,8 @@ impl TableCell {
         ttl: Duration,
     ) -> Decided {
         let now = match table.get(time.now, &self.name) {
+            // The lease is free now. A grant that was held at the table's last command has expired
+            // without a release.
             None => {
                 self.replaced = table.get(table.now(), &self.name).map(|lease| Expired {
                     owner: lease.owner.into(),

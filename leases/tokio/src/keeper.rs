@@ -20,7 +20,7 @@ use crate::events::Reported;
 use crate::lease::{Term, Until};
 use crate::table::Failure;
 
-/// What became of the request for a lease. `None` if somebody else holds it.
+/// The result of the request for a lease. `None` if somebody else holds it.
 pub(crate) type Outcome = Result<Option<Term>, LeaseError>;
 
 /// Does the I/O of one [`LeaseHolder`], which makes all decisions.
@@ -39,7 +39,8 @@ pub(crate) struct Keeper {
     guard: oneshot::Sender<Infallible>,
     reported: Option<Reported>,
     flag: LeaseFlag,
-    // Dropped before `until`, which wakes those who look at the flag.
+    // Declared before `until`, so it is dropped first. Tasks that wake when `until` closes must
+    // find the flag cleared.
     publisher: FlagPublisher,
     until: watch::Sender<Until>,
 }
@@ -82,11 +83,17 @@ impl Keeper {
         }
     }
 
+    /// The loop of [`LeaseHolder`]: sends what is due, or sleeps, and then publishes the result.
+    ///
+    /// Safety does not depend on this task running in time. The flag holds a deadline that workers
+    /// compare with their own reading of the clock, so a hanging store call cannot prolong a term.
     async fn keep(&mut self) -> Result<(), LeaseError> {
         let mut now = self.clock.now();
         self.silent_since = Some(now);
         self.holder.acquire(now);
         loop {
+            // Only a closed guard shows that the work has stopped, which the holder requires before
+            // it sends a release.
             if self.guard.is_closed() {
                 self.holder.release(now);
                 self.holder.handle_stopped(u64::MAX, now);
@@ -96,6 +103,8 @@ impl Keeper {
             }
             // One request at a time: if a renewal overtook the release, successors would wait for a
             // whole lease.
+            // `now` was read before the request is sent, so the deadline that counts from it is
+            // safe.
             if let Some(request) = self.holder.poll_transmit(now) {
                 let answer = self.ask(request.ask).await;
                 now = self.clock.now();
@@ -117,8 +126,8 @@ impl Keeper {
         }
     }
 
-    /// Asks the store. For a caller that does not wait, this finds out whether a doubtful holder is
-    /// dead.
+    /// Sends a request to the store. If the caller does not wait for the lease and the other holder
+    /// may be dead, watches the cell to find out.
     async fn ask(&mut self, ask: Ask) -> Result<Answer, Denied> {
         // One slow call must not use up the time that is left for others.
         let within = self.holder.config().safe_time() / 3;
@@ -147,9 +156,11 @@ impl Keeper {
         answer: Result<Answer, Denied>,
         now: Instant,
     ) -> Result<bool, LeaseError> {
+        if !matches!(answer, Err(Denied::Failed(_))) {
+            self.silent_since = None;
+        }
         let refusal = match answer {
             Ok(Answer { token, remaining }) => {
-                self.silent_since = None;
                 match ask {
                     Ask::Acquire { .. } => {
                         self.holder.handle_granted(ticket, token, remaining, now)
@@ -159,14 +170,8 @@ impl Keeper {
                 };
                 return Ok(true);
             }
-            Err(Denied::Refused(refusal)) => {
-                self.silent_since = None;
-                refusal
-            }
-            Err(Denied::Doubtful(Doubt { remaining, .. })) => {
-                self.silent_since = None;
-                Refusal::Held { remaining }
-            }
+            Err(Denied::Refused(refusal)) => refusal,
+            Err(Denied::Doubtful(Doubt { remaining, .. })) => Refusal::Held { remaining },
             Err(Denied::Failed(Failure::Store(source))) => {
                 warn!(lease = %self.name, error = %source, "the store did not answer; trying again");
                 self.check_patience(source, now)?;
@@ -201,7 +206,9 @@ impl Keeper {
         }
     }
 
-    /// Tells those who work under the lease. `now` is that of the last call of the holder.
+    /// Publishes the holder's state: first the flag, then the wake-ups, and last the new [`Term`].
+    /// So whoever is woken or gets the term finds the flag up to date. `now` is that of the last
+    /// call of the holder.
     fn report(&mut self, now: Instant) {
         let mut ended = None;
         while let Some(event) = self.holder.poll_event() {
@@ -212,7 +219,7 @@ impl Keeper {
             }
         }
         let standing = self.holder.standing(now);
-        // Only a revoked flag refuses this, and nobody revokes it.
+        // This fails only for a revoked flag, and this crate never revokes it.
         let _ = self.publisher.publish(standing);
         // After the flag, so that a slow subscriber cannot prolong the term.
         if let Some(why) = ended
@@ -228,14 +235,14 @@ impl Keeper {
             && let Some(outcome) = self.outcome.take()
         {
             self.reported = Some(self.cell.report_term());
-            let term = Term::new(
-                &self.name,
+            let term = Term {
+                name: Arc::clone(&self.name),
                 pass,
-                self.cell.grant(),
-                &self.flag,
-                &self.clock,
-                self.until.subscribe(),
-            );
+                grant: self.cell.grant(),
+                flag: self.flag.clone(),
+                clock: self.clock.clone(),
+                until: self.until.subscribe(),
+            };
             let _ = outcome.send(Ok(Some(term)));
         }
     }

@@ -1,4 +1,4 @@
-//! A lease that is held, as those see it who work under it.
+//! The handles of a held lease, for the work that runs under it.
 
 use std::convert::Infallible;
 use std::ops::Deref;
@@ -59,12 +59,12 @@ impl Deref for Lease {
 /// does.
 #[derive(Clone, Debug)]
 pub struct Term {
-    name: Arc<str>,
-    pass: Pass,
-    grant: u128,
-    flag: LeaseFlag,
-    clock: OwnClock,
-    until: watch::Receiver<Until>,
+    pub(crate) name: Arc<str>,
+    pub(crate) pass: Pass,
+    pub(crate) grant: u128,
+    pub(crate) flag: LeaseFlag,
+    pub(crate) clock: OwnClock,
+    pub(crate) until: watch::Receiver<Until>,
 }
 
 /// When to look at the flag again, which alone says whether a term has ended.
@@ -83,24 +83,6 @@ impl Until {
 }
 
 impl Term {
-    pub(crate) fn new(
-        name: &Arc<str>,
-        pass: Pass,
-        grant: u128,
-        flag: &LeaseFlag,
-        clock: &OwnClock,
-        until: watch::Receiver<Until>,
-    ) -> Self {
-        Self {
-            name: Arc::clone(name),
-            pass,
-            grant,
-            flag: flag.clone(),
-            clock: clock.clone(),
-            until,
-        }
-    }
-
     /// The number of this term, which is larger than those of all terms before. Send it with every
     /// write, so that a fence can refuse the writes of earlier holders.
     pub const fn token(&self) -> FencingToken {

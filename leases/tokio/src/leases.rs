@@ -20,8 +20,8 @@ const DEFAULT_TTL: Duration = Duration::from_secs(10);
 /// Acquires leases whose records are in a store. Create one for the process, and clone it.
 #[derive(Clone)]
 pub struct Leases {
-    /// Remembers since when each cell is unchanged. Without a store clock, a dead lease is taken
-    /// over by that.
+    /// Remembers how long each cell has been unchanged. Without a store clock, that is how a dead
+    /// holder's lease expires.
     pub(crate) driver: Driver,
     renewals: Arc<Renewals>,
     pub(crate) ttl: Duration,
@@ -286,8 +286,7 @@ impl Leases {
             return Err(AcquireError::Ttl { ttl, min, max }.into());
         }
         let config = HolderConfig {
-            // The random part of a wait is as long as the shortest one, so this also spreads those
-            // who wait.
+            // This is also the jitter of each retry, so it spreads out the waiting processes.
             min_pause: ttl / 10,
             max_pause: ttl / 10,
             ..HolderConfig::new(ttl)

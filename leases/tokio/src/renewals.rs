@@ -1,4 +1,4 @@
-//! Where leases are renewed.
+//! The runtime on which leases are renewed.
 
 use std::convert::Infallible;
 use std::panic::resume_unwind;
@@ -40,7 +40,8 @@ impl Renewals {
     }
 
     pub(crate) fn spawn(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
-        // A lease that was dropped last is still released.
+        // The task keeps the runtime alive, so that it can release its lease after the last handle
+        // is dropped.
         let renewals = Arc::clone(self);
         self.runtime.spawn(async move {
             task.await;

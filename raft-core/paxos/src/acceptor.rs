@@ -16,7 +16,7 @@ pub(crate) struct Slot {
     /// The node accepts nothing below this ballot. It is never below `change.accepted`.
     pub(crate) promised: Ballot,
     pub(crate) change: Change,
-    /// The write after which all this is durable.
+    /// The last write of this slot. An answer that reveals the slot waits until it is durable.
     pub(crate) written: Receipt,
     /// Whether a quorum has promised `promised` to this node and holds `change`. Then the next
     /// change takes one round.
@@ -34,7 +34,8 @@ impl Slot {
         }
     }
 
-    /// A key that nobody has written. Up to this round, it may have been written and deleted.
+    /// The slot of a key that this node does not hold. The key may have been written and removed in
+    /// rounds up to `floor`.
     pub(crate) fn missing(floor: u64) -> Self {
         let mut slot = Self::default();
         slot.change.origin.round = floor;
@@ -59,17 +60,20 @@ impl Slot {
 /// The maximum number of keys in [`Listed`].
 pub(crate) const LISTED: usize = 64;
 
-/// Nobody gets this far ahead of the others. A ballot beyond it is damaged, and nobody could go
-/// above it.
+/// A ballot this far above every known round counts as damaged. Following it could use up the
+/// rounds.
 const MAX_ROUNDS_AHEAD: u64 = 1 << 48;
 
 impl Paxos {
-    /// Answers a question of a proposer.
+    /// Answers a request of a proposer. Each answer comes with the write that must be durable
+    /// before the answer leaves.
     pub(crate) fn serve(&mut self, from: NodeId, key: Bytes, ballot: Ballot, question: Body) {
         if !self.note_round(ballot.round) || self.gate.is_full() {
             self.ignored += 1;
             return;
         }
+        // A node votes only in its own epoch, because quorums of different epochs need not overlap.
+        // Whichever side is behind learns the newer members first.
         let answer = match ballot.epoch.cmp(&self.members.epoch) {
             Ordering::Less => {
                 let members = Body::Members(Box::new(self.members.clone()));
@@ -89,8 +93,8 @@ impl Paxos {
             },
         };
         match answer {
-            // Nothing of an epoch leaves before the epoch is durable. Otherwise this node could
-            // vote in the old one again.
+            // Every answer also waits until the epoch is durable. Otherwise a restart could take
+            // this node back to the old epoch, and it would vote there again.
             Some((body, after)) => {
                 let message = Message { key, ballot, body };
                 self.gate
@@ -109,7 +113,11 @@ impl Paxos {
         is_sane
     }
 
-    /// Promises a ballot, or accepts a change in it, unless it has promised a higher one.
+    /// Handles `Prepare` (no `proposal`) and `Accept` (the change and `and_next`): phases 1b and 2b
+    /// of "Paxos Made Simple", §2.2. Returns `None` if there is no room for the key.
+    ///
+    /// Invariant: `change.accepted <= promised`, and neither ever decreases. For a key without a
+    /// slot, the floor takes the place of `promised`.
     fn vote(
         &mut self,
         key: &Bytes,
@@ -117,11 +125,12 @@ impl Paxos {
         proposal: Option<(Change, bool)>,
     ) -> Option<(Body, Receipt)> {
         self.make_room(key, ballot);
-        // There is always room for the members themselves.
+        // The register of the members is exempt from the limit.
         let is_full = self.slots.len() >= self.config.max_keys && *key != MEMBERS;
         let slot = match self.slots.get_mut(key) {
             Some(slot) => slot,
-            // The key may have been deleted in a higher round.
+            // This node may have removed the key, together with a promise of a round up to the
+            // floor. A late message must not revive the key or break that promise.
             None if ballot.round <= self.floor => {
                 let refused = Ballot {
                     epoch: ballot.epoch,
@@ -137,13 +146,17 @@ impl Paxos {
             }
         };
         match &proposal {
-            // The same question may arrive twice.
+            // A repeated request gets the same answer without a new write. The answer still waits
+            // for the first write, which may not be durable yet.
             None if ballot == slot.promised => {
                 return Some((Body::Promise(slot.change.clone()), slot.written));
             }
+            // This arm must precede the refusal: with `and_next`, `promised` is already above the
+            // accepted ballot.
             Some(_) if ballot == slot.change.accepted => {
                 return Some((Body::Accepted, slot.written));
             }
+            // A refusal commits this node to nothing, so it need not wait for the disk.
             _ if ballot < slot.promised => {
                 slot.is_contended |= ballot.node != self.config.id;
                 return Some((Body::Refused(slot.promised), Receipt::default()));
@@ -153,6 +166,9 @@ impl Paxos {
         if slot.is_promise() {
             self.promises.remove(&(slot.promised, key.clone()));
         }
+        // An `Accept` needs no earlier promise of this node, only the absence of a higher one. It
+        // raises `promised` too. Otherwise a late `Accept` of a lower ballot could replace the
+        // change.
         slot.promised = ballot;
         let answer = match proposal {
             None => Body::Promise(slot.change.clone()),
@@ -161,6 +177,9 @@ impl Paxos {
                     accepted: ballot,
                     ..change
                 };
+                // Also promise the proposer's next ballot (CASPaxos, §2.2.1). This `Accepted` then
+                // doubles as the `Promise` for it, and the change that it reports is the one just
+                // accepted.
                 if and_next {
                     slot.promised = ballot.next();
                     self.round = self.round.max(slot.promised.round);
@@ -168,6 +187,7 @@ impl Paxos {
                 Body::Accepted
             }
         };
+        // The slot has changed, so a ballot that this node had prepared as a proposer is void.
         slot.is_prepared = false;
         slot.written = self.gate.write(Record::Held {
             key: key.clone(),
@@ -187,7 +207,7 @@ impl Paxos {
         let slot = self.slots.get(key);
         slot.map_or_else(
             || (Body::Answer(Change::default()), Receipt::default()),
-            // What is not durable could be lost again after somebody has read it.
+            // Wait for the write. Otherwise a crash could lose a change that a reader has seen.
             |slot| (Body::Answer(slot.change.clone()), slot.written),
         )
     }
@@ -195,14 +215,17 @@ impl Paxos {
     /// Removes a key if it was deleted in this ballot. The proposer knows that all members hold the
     /// deletion.
     pub(crate) fn forget(&mut self, key: &Bytes, deleted: Ballot) -> Option<(Body, Receipt)> {
+        // No key is removed in a joint epoch: a copy to the new voters could bring it back.
         if self.members.next.is_some() {
             return None;
         }
         if let Some(slot) = self.slots.get(key)
             && slot.change.accepted == deleted
         {
-            // Older messages about the key may still arrive, and so may those of a proposer with a
-            // promise. The change may come from a higher round of an earlier epoch.
+            // The floor must cover the slot's promise, so that late messages are refused, and its
+            // version, so that versions keep growing. The version can be the higher one if the
+            // change began in an earlier epoch. The floor is written first, so a crash between the
+            // two writes leaves the key protected.
             let floor = slot.promised.round.max(slot.change.origin.round);
             self.raise_floor(floor);
             self.remove(key);
@@ -223,7 +246,7 @@ impl Paxos {
         self.removed = self.gate.write(Record::Removed(key.clone()));
     }
 
-    /// The keys after one of them.
+    /// The next page of keys, in order.
     fn list(&self, after: &Bytes) -> (Body, Receipt) {
         let mut keys = self.slots.keys_after(after);
         let listed = Listed {

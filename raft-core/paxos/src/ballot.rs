@@ -27,7 +27,7 @@ pub struct Ballot {
     pub round: u64,
     /// The proposer.
     pub node: NodeId,
-    /// The proposer's life. Without it, a proposer would repeat its ballots after a restart.
+    /// The proposer's incarnation. Without it, a proposer would repeat its ballots after a restart.
     pub life: Incarnation,
 }
 

@@ -52,7 +52,7 @@ pub struct Explanation {
 pub enum Step {
     /// No operation of this node is under way.
     Idle,
-    /// Leaves the key to other nodes for about a round trip.
+    /// Backs off for about one round trip.
     Resting,
     /// Asks the members what they hold.
     Querying,

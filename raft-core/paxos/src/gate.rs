@@ -22,7 +22,7 @@ pub(crate) struct Gate {
     /// Messages that wait for a write, in the order of the writes.
     waiting: VecDeque<(Receipt, Transmit<Message>)>,
     ready: VecDeque<Transmit<Message>>,
-    /// Messages to this node that have arrived.
+    /// Messages to this node itself that are ready to be handled.
     own: VecDeque<Message>,
     limit: usize,
     dropped: u64,

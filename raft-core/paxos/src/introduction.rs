@@ -12,7 +12,7 @@ pub struct Introduction {
     pub joined: u64,
     /// The random id of the sender's disk.
     pub disk: u64,
-    /// The last lives of the sender on that disk, oldest first.
+    /// The last incarnations of the sender on that disk, oldest first.
     pub lives: Vec<Incarnation>,
     /// The disks that the sender has durably remembered.
     pub known: Vec<KnownDisk>,
@@ -31,7 +31,7 @@ pub struct KnownDisk {
     pub joined: u64,
     /// The random id of the disk.
     pub disk: u64,
-    /// The newest known life of the voter.
+    /// The newest known incarnation of the voter.
     pub life: Incarnation,
 }
 

@@ -1,4 +1,4 @@
-//! Who decides.
+//! The voters of an epoch, and their quorums.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -130,13 +130,12 @@ impl Members {
         &self.joined
     }
 
-    /// Whether these members can decide.
+    /// In a joint epoch, `set` needs a quorum of the old and one of the new voters.
     pub(crate) fn is_quorum(&self, set: MemberSet) -> bool {
         let has = |id| self.position(id).is_some_and(|at| set.contains(at));
         self.voters.is_quorum(has) && self.next.as_ref().is_none_or(|next| next.is_quorum(has))
     }
 
-    /// Whether these are all voters.
     pub(crate) fn is_all(&self, set: MemberSet) -> bool {
         set.0.count_ones() as usize == self.all.len()
     }
@@ -171,7 +170,7 @@ impl fmt::Display for Members {
     }
 }
 
-/// Some of the members of one epoch: one bit for each position in [`Members::all`].
+/// A subset of the members of one epoch: one bit for each position in [`Members::all`].
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct MemberSet(u64);
 

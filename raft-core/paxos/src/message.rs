@@ -69,8 +69,8 @@ pub struct Listed {
 }
 
 impl Listed {
-    /// Adds the keys of another member. Keys after the last one of a member with more are left for
-    /// the next question.
+    /// Adds the page of another member. The result ends where the shortest incomplete page ends,
+    /// because that member's later keys are still unknown.
     pub(crate) fn merge(&mut self, other: Self) {
         let end = |listed: &Self| listed.keys.last().filter(|_| listed.has_more).cloned();
         let end = match (end(self), end(&other)) {

@@ -31,7 +31,7 @@ pub struct Paxos {
 
     /// The highest round that this node has seen.
     pub(crate) round: u64,
-    /// See `removal`.
+    /// Rounds up to this one are refused for keys without a slot: see `removal`.
     pub(crate) floor: u64,
     pub(crate) slots: Slots,
     /// The keys for which this node has promised something, but accepted nothing, by the promised
@@ -44,8 +44,8 @@ pub struct Paxos {
     pub(crate) tasks: BTreeMap<Bytes, Task>,
     /// When the attempts of `tasks` are due.
     pub(crate) timers: BTreeSet<(Instant, Bytes)>,
-    /// The last round trip, but at most `retry_interval`. So a node that was paused does not take
-    /// the pause for one.
+    /// The last measured round trip. Capped at `retry_interval`, so that a pause of this node does
+    /// not inflate it.
     pub(crate) round_trip: Duration,
     pub(crate) random: SplitMix64,
     /// Deleted keys that this node must still remove, from `remove_at` on.
@@ -56,7 +56,7 @@ pub struct Paxos {
     pub(crate) reports: VecDeque<Outcome>,
 
     pub(crate) last_ticket: Ticket,
-    /// Operations whose end the application has not seen.
+    /// The number of operations whose `Event::Done` has not been polled.
     pub(crate) open: usize,
     pub(crate) events: VecDeque<Event>,
     /// Messages that this node could not use.
@@ -120,6 +120,7 @@ impl Paxos {
         if is_founder {
             paxos.persist_members();
         }
+        // A crash may have interrupted the cleanup after a change of the members, or a removal.
         paxos.remove_promises();
         paxos.remove_outdated();
         paxos.note_deletions();

@@ -1,13 +1,12 @@
 //! The proposer: reads and changes of a key (Rystsov, "CASPaxos", §2.2).
 //!
-//! | phase | asks | and goes on with a quorum |
+//! | phase | asks the members | with the answers of a quorum |
 //! |---|---|---|
-//! | querying | what the members hold | that holds the same |
-//! | preparing | for a promise | of promises: it takes the newest change, and may put its own one in its place |
-//! | proposing | to accept that change | that has accepted it: the operation has ended |
+//! | querying | what they hold | ends a read, if the answers agree |
+//! | preparing | for a promise | proposes its own change, or the newest accepted one |
+//! | proposing | to accept that change | ends the operation: the change is chosen |
 //!
-//! If a member refuses, the proposer leaves the others a moment, and starts again in a higher
-//! round. That moment grows while no proposer wins.
+//! If a member refuses, the proposer backs off and starts again in a higher round. The backoff grows while no proposer wins.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -44,7 +43,7 @@ impl Paxos {
         }
     }
 
-    /// Begins an operation. It ends the one that is under way.
+    /// Begins an operation, in place of the current one on this key.
     pub(crate) fn begin(&mut self, key: &Bytes, operation: Operation) {
         match self.tasks.entry(key.clone()) {
             Entry::Occupied(task) => task.into_mut().operation = operation,
@@ -59,6 +58,7 @@ impl Paxos {
         self.attempt(key, true);
     }
 
+    /// Backs off before the next attempt.
     fn rest(&mut self, key: &Bytes) {
         let wait = self.backoff(Duration::ZERO);
         if let Some(task) = self.tasks.get_mut(key) {
@@ -84,11 +84,12 @@ impl Paxos {
         let operation = &mut task.operation;
         let epoch = self.members.epoch;
         let mut slot = match operation.command {
-            // These ask the others, whatever this node holds.
+            // These commands always query, whatever this node holds.
             Command::Load(Read::Newest) | Command::List(_) => None,
             _ => self.slots.get_mut(key),
         };
-        // After its own change, a node leaves the key to those whose ballots it has refused.
+        // This node has refused other proposers since its last change. Back off once, so that a
+        // busy writer cannot starve them.
         if is_new
             && matches!(operation.command, Command::Change { .. })
             && let Some(slot) = &mut slot
@@ -106,8 +107,8 @@ impl Paxos {
                 let (after, listed) = (after.clone(), Listed::default());
                 (None, Phase::Listing { after, listed })
             }
-            // Another node may copy the key, too. A query does not interrupt that node, and lasts
-            // until the promises to it are durable.
+            // Another node may be copying the key, too. A query does not interrupt that node, and
+            // its answers wait until the promises to that node are durable.
             (Command::Copy, slot) if slot.is_some() || task.attempt.is_refused => {
                 (None, Phase::Querying(Answers::default()))
             }
@@ -120,20 +121,25 @@ impl Paxos {
                 };
                 (Some(ballot), Phase::Pinging)
             }
-            // Comparisons that fail do not disturb the writers.
+            // The comparison will probably fail. A query confirms that without a write, and without
+            // interrupting other proposers.
             (Command::Change { expected, .. }, _) if is_first && !expected.fits(version) => {
                 (None, Phase::Querying(Answers::default()))
             }
-            // A quorum has promised this ballot together with the last change.
+            // The one-round write (CASPaxos, §2.2.1). A quorum promised this ballot when it
+            // accepted this node's last change, so phase 1 is done and `slot.change` is its result.
+            // The arm above has compared the version. If another proposer has prepared since, the
+            // two quorums overlap, and this ballot cannot be chosen.
             (Command::Change { value, .. }, Some(slot)) if is_first && slot.is_prepared => {
+                // A ballot carries only one value, so use it only once.
                 slot.is_prepared = false;
                 let (ballot, and_next) = (slot.promised, value.is_some() && !slot.is_contended);
                 let change = Change::new(ballot, value.clone());
                 operation.proposed = Some(ballot);
                 (Some(ballot), Phase::Proposing { change, and_next })
             }
-            // The others may have accepted the deletion as well. Then all members hold it after one
-            // round.
+            // Propose the deletion again in its own ballot. That is safe because the value is the
+            // same, and it skips phase 1 unless a member has promised a higher ballot.
             (Command::Load(Read::Settled), Some(slot))
                 if operation.asker == Asker::Removal
                     && !task.attempt.is_refused
@@ -153,6 +159,7 @@ impl Paxos {
         self.ask(key, ballot, Phase::Preparing(Answers::default()));
     }
 
+    /// The round need not be durable: the incarnation keeps ballots unique across restarts.
     fn next_ballot(&mut self) -> Ballot {
         self.round = self.round.saturating_add(1);
         Ballot {
@@ -206,7 +213,8 @@ impl Paxos {
         }
     }
 
-    /// Handles an answer to one of this node's questions. Late ones name an old ballot.
+    /// Handles an answer to the current attempt on a key. Answers with another ballot are late, and
+    /// say nothing about this attempt.
     pub(crate) fn hear(&mut self, from: NodeId, key: &Bytes, ballot: Ballot, answer: Body) {
         let at = self.members.position(from);
         let task = self.tasks.get_mut(key);
@@ -242,6 +250,8 @@ impl Paxos {
         }
     }
 
+    /// Schedules a new attempt after a backoff. Until then the current attempt stays open, because
+    /// the other members may still form a quorum.
     fn refused(&mut self, from: NodeId, key: &Bytes, higher: Ballot) {
         let is_sane = self.note_round(higher.round);
         let Some(task) = self.tasks.get_mut(key).filter(|_| is_sane) else {
@@ -274,6 +284,10 @@ impl Paxos {
             return;
         };
         let is_copy = task.operation.command == Command::Copy;
+        // A change that a quorum has accepted in one ballot is chosen. Every change that was chosen
+        // before the query began is on a member of that quorum, so none is newer, and the read
+        // needs no write. The highest answer alone proves nothing: it may never be chosen. A copy
+        // also needs that quorum in the current epoch.
         let settled = answers.settled(&self.members);
         match settled.filter(|change| !is_copy || change.accepted.epoch == self.members.epoch) {
             Some(newest) => {
@@ -298,7 +312,11 @@ impl Paxos {
         }
     }
 
-    /// A quorum has promised to accept nothing below the ballot.
+    /// Phase 1 is complete: chooses what to propose ("Paxos Made Simple", §2.2, phase 2a).
+    ///
+    /// Any chosen change is on a member of the quorum that has promised, and no lower ballot can be
+    /// chosen any more. So the answer with the highest ballot is the state to build on: every
+    /// proposal is either that change again, or its direct successor.
     fn prepared(&mut self, key: &Bytes) {
         let Some(task) = self.tasks.get_mut(key) else {
             return;
@@ -310,10 +328,13 @@ impl Paxos {
         let newest = answers.highest();
         let is_own = operation.is_own(newest);
         operation.duel.note_accepted(newest.accepted);
+        // An operation must not apply twice. If an earlier attempt has proposed it, another node
+        // may have finished it and then overwritten it. Registers keep no history, so the outcome
+        // is then unknown.
         let may_have_happened = |first: Ballot| {
-            // Versions grow, so a newer change may follow the one of this operation. The key may
-            // also have been removed since: without an epoch, the origin is the floor of the
-            // members.
+            // Versions grow, so only a change with a higher round can be a successor. An origin
+            // without an epoch is a floor: the key may have been written and removed up to and
+            // including that round.
             let is_floor = newest.origin.epoch == 0;
             newest.origin.round > first.round || is_floor && newest.origin.round == first.round
         };
@@ -322,15 +343,20 @@ impl Paxos {
         }
         let version = newest.value.as_ref().map(|_| newest.version());
         let change = match &operation.command {
+            // The comparison holds: propose the new value.
             Command::Change { expected, value } if !is_own && expected.fits(version) => {
                 if newest.origin.round >= ballot.round {
-                    // The change would get an old version, so it needs a higher round.
+                    // The round becomes the version, which must grow. Ballots order by epoch first,
+                    // so a higher ballot can have a lower round.
                     self.round = self.round.max(newest.origin.round);
                     return self.begin_preparing(key);
                 }
                 operation.proposed.get_or_insert(ballot);
                 Change::new(ballot, value.clone())
             }
+            // The newest change is chosen already, so phase 2 can be skipped. The exception is an
+            // operation whose own earlier proposal may still be on some member: only a higher
+            // accepted ballot keeps that one from being chosen later.
             Command::Change { .. } | Command::Load(Read::Newest)
                 if answers.is_settled(&self.members)
                     && (is_own || operation.proposed.is_none()) =>
@@ -344,15 +370,15 @@ impl Paxos {
                 let outcome = operation.outcome(newest);
                 return self.end(key, outcome);
             }
-            // Finish the newest change, which may be that of this operation. Nothing older can
-            // happen after it.
+            // Propose the newest change again, with its origin and so its version. It may be this
+            // operation's own. Once it is chosen in this ballot, no older proposal can win.
             _ => Change {
                 accepted: ballot,
                 ..newest.clone()
             },
         };
-        // Whoever has made the last change is likely to make the next one. With others, it would
-        // only disturb them.
+        // A node that writes a key twice in a row is likely to write it again, so ask for the next
+        // promise too. Under contention, that promise would only refuse other proposers.
         let is_alone = |slot: &Slot| !slot.is_contended;
         let and_next = change.origin == ballot
             && change.value.is_some()
@@ -361,7 +387,7 @@ impl Paxos {
         self.ask(key, ballot, Phase::Proposing { change, and_next });
     }
 
-    /// A quorum has accepted the change.
+    /// Phase 2 is complete: a quorum has accepted the change, so it is chosen.
     fn accepted(&mut self, key: &Bytes, ballot: Ballot, heard: MemberSet) {
         let removes = self.removes();
         let Some(task) = self.tasks.get_mut(key) else {
@@ -370,6 +396,8 @@ impl Paxos {
         let Phase::Proposing { change, and_next } = &task.attempt.phase else {
             return;
         };
+        // The quorum has also promised the next ballot. The one-round write takes that ballot and
+        // the current version from this node's own slot, so the slot must hold exactly this vote.
         if *and_next
             && let Some(slot) = self.slots.get_mut(key)
             && slot.change.accepted == ballot
@@ -379,8 +407,8 @@ impl Paxos {
         }
         let outcome = task.operation.outcome(change);
         if change.value.is_none() && task.waiting.is_empty() && removes {
-            // All members must hold the deletion before any of them forgets the key. Wait for the
-            // others.
+            // The caller gets its answer now. The task goes on as a removal, and waits until *all*
+            // members hold the deletion: one that missed it could bring the old value back.
             let operation = core::mem::replace(&mut task.operation, Operation::REMOVAL);
             self.tell(operation.asker, outcome);
             if self.members.is_all(heard) {
@@ -427,13 +455,14 @@ impl Paxos {
         let attempt = &task.attempt;
         let is_deleted = || self.slots.get(key).is_some_and(Slot::is_deleted);
         match attempt.phase {
-            // A member is down, and another attempt follows later. Or another node has removed the
-            // key.
+            // Give up a removal for now if a member is down; `remove_deleted` retries it. Also give
+            // up if the key is no longer a deletion here.
             _ if task.operation.asker == Asker::Removal
                 && !(attempt.is_refused && is_deleted()) =>
             {
                 self.leave(key);
             }
+            // The answers disagree, so settle the key with both phases.
             Phase::Querying(_) if self.members.is_quorum(attempt.heard) => {
                 self.begin_preparing(key);
             }
@@ -443,7 +472,7 @@ impl Paxos {
         }
     }
 
-    /// Tells a member who the members are, and asks it again.
+    /// Handles `Behind`: sends the current members, and repeats the request.
     pub(crate) fn introduce(&mut self, to: NodeId, key: Bytes, ballot: Ballot) {
         let members = Body::Members(Box::new(self.members.clone()));
         let question = self

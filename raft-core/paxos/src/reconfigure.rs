@@ -1,9 +1,9 @@
-//! Changes of the members, through a joint epoch.
+//! Changes of the members, through a joint epoch. This combines the joint consensus of Raft (§6) with the copying of keys in CASPaxos (§2.3).
 //!
 //! A register with the empty key, which callers cannot use, holds the newest members. So if two
 //! nodes change the members at the same time, one wins. The steps are:
 //!
-//! 1. Ask the new voters whether they are there. Without a quorum of them, the next step would stop
+//! 1. Ping the voters of the joint epoch. Without a quorum of them, the next step would stop
 //!    the cluster.
 //! 2. Write the *joint* epoch to the register: decisions need a quorum of the old and one of the
 //!    new voters.
@@ -44,19 +44,20 @@ pub(crate) const NO_EPOCH: u64 = u64::MAX;
 pub(crate) struct Reconfiguration {
     ticket: Ticket,
     target: QuorumSet,
-    /// The joint epoch that the change begins. If others have changed the members before, it does
-    /// not begin any more.
+    /// The joint epoch that this change will begin. Obsolete if another node changes the members
+    /// first.
     pub(crate) joint: Members,
     /// The version of the register.
     expected: Expected,
     /// What this node has written to the register last.
     written: Bytes,
-    /// The keys of the last list that are not settled yet.
+    /// How many keys of the current page are still being copied.
     unsettled: usize,
-    /// The keys of all lists that are settled.
+    /// How many keys have been copied in total.
     pub(crate) copied: u64,
     /// Where the next list begins. `None` if there are no more keys.
     after: Option<Bytes>,
+    /// The highest floor that a member has listed. The final epoch hands it to the new voters, so that versions of removed keys keep growing.
     floor: u64,
 }
 
@@ -100,7 +101,7 @@ impl Paxos {
             .map_err(|count| MembersRefused::TooMany { count })?;
         let ticket = self.next_ticket()?;
         if let Some(change) = &mut self.reconfiguration {
-            // The caller asks again for what is under way.
+            // A retry takes over the running change.
             let earlier = core::mem::replace(&mut change.ticket, ticket);
             self.events.push_back(Event::Done {
                 ticket: earlier,
@@ -128,11 +129,16 @@ impl Paxos {
         self.submit(&MEMBERS, Asker::Members, Command::Load(Read::Newest));
     }
 
-    /// Goes on after one of the operations of a change.
+    /// Takes the next step of a change, after one of its operations has ended.
+    ///
+    /// Invariant: a quorum of the current epoch finds every chosen value. Joint quorums contain an
+    /// old quorum, and the final epoch begins only when every key is on a new quorum.
     pub(crate) fn reconfigure(&mut self, outcome: Outcome) {
         let Some(change) = &mut self.reconfiguration else {
             return;
         };
+        // While keys are being copied, every outcome belongs to a copy. Otherwise it belongs to the
+        // register of the members.
         if change.unsettled > 0 {
             change.unsettled -= 1;
             change.copied += 1;
@@ -149,6 +155,8 @@ impl Paxos {
             }),
             Outcome::Unknown => return self.read_members(),
         };
+        // Adopt only members that the register has chosen, and write it only by compare-and-swap.
+        // So two nodes never begin different epochs with the same number.
         change.expected = Expected::Missing;
         if let Some(cell) = cell {
             change.expected = Expected::Version(cell.version);
@@ -160,7 +168,9 @@ impl Paxos {
         let Some(change) = &mut self.reconfiguration else {
             return;
         };
+        // The step follows from the members alone, so any node can resume a change.
         match &self.members.next {
+            // The joint epoch has begun: copy all keys (step 4).
             Some(next) if *next == change.target => {
                 change.after = Some(MEMBERS);
                 self.list_or_finish();
@@ -170,6 +180,7 @@ impl Paxos {
                 let version = Version(self.members.epoch);
                 self.end_reconfiguration(Outcome::Applied(version));
             }
+            // Another change has begun and ended in the meantime.
             None if self.members.epoch >= change.joint.epoch => {
                 self.end_reconfiguration(Outcome::Differs(None));
             }
@@ -177,7 +188,8 @@ impl Paxos {
         }
     }
 
-    /// A voter of the coming joint epoch is there. The epoch begins once a quorum is.
+    /// Counts a reply to the ping. With a quorum of the old and of the new voters, writes the joint
+    /// epoch (step 2).
     pub(crate) fn handle_ping_reply(&mut self, from: NodeId, ballot: Ballot) {
         if let Some(task) = self.tasks.get_mut(&MEMBERS)
             && task.attempt.ballot == ballot
@@ -222,6 +234,7 @@ impl Paxos {
         }
     }
 
+    /// Lists the next page of keys, or writes the final epoch after the last page (step 5).
     fn list_or_finish(&mut self) {
         let Some(change) = &mut self.reconfiguration else {
             return;
@@ -238,7 +251,11 @@ impl Paxos {
         }
     }
 
-    /// A quorum has listed its keys: settles each of them.
+    /// A quorum has listed a page of keys: copies each of them.
+    ///
+    /// The union of the lists misses no chosen key. A key that was chosen in the old epoch is on a
+    /// member of this quorum, and that member refused the old epoch before it listed its keys. A
+    /// key that is chosen in the joint epoch is on a new quorum already.
     pub(crate) fn listed(&mut self, key: &Bytes) {
         let Some(task) = self.tasks.get_mut(key) else {
             return;
@@ -288,18 +305,22 @@ impl Paxos {
         }
         self.events.push_back(Event::Members(members.clone()));
         self.members = members;
+        // The members are written before the removals that follow from them. If a crash interrupts
+        // those, `Paxos::new` repeats them.
         self.persist_members();
         self.raise_floor(self.members.floor);
-        // They name older floors, and their ballots are over.
+        // Slots with only a promise would report an outdated floor, and their ballots have ended
+        // with the epoch.
         self.remove_promises();
         self.remove_outdated();
         self.note_deletions();
-        // Everything that was proposed in the old epoch is refused from now on.
+        // Ballots of the old epoch are refused from now on, so restart every operation.
         let keys: Vec<Bytes> = self.tasks.keys().cloned().collect();
         for key in keys {
             match self.tasks.get(&key) {
                 Some(task) if task.operation.asker == Asker::Removal => self.leave(&key),
-                // Another node has begun a change before.
+                // Another node has begun a change first. `Unknown` makes this one read the register
+                // again.
                 Some(task) if task.attempt.phase == Phase::Pinging => {
                     self.end(&key, Outcome::Unknown);
                 }
@@ -309,7 +330,7 @@ impl Paxos {
         true
     }
 
-    /// Makes the members durable before anything else leaves. So a restart with other founders
+    /// Writes the members. Every answer waits for this write, so a restart with other founders
     /// cannot change the quorum.
     pub(crate) fn persist_members(&mut self) {
         let members = Record::Members(Box::new(self.members.clone()));

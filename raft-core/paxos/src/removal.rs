@@ -1,4 +1,4 @@
-//! Deleted keys leave no trace.
+//! Removes deleted keys from all members. CASPaxos (§3.1) also waits for all members; the floor is our own rule.
 //!
 //! A member that has missed the deletion would bring the old value back. So the node that has
 //! deleted a key waits until *all* members hold the deletion. Then it asks the others to remove the
@@ -18,11 +18,11 @@ use crate::members::MemberSet;
 use crate::task::{Operation, Phase};
 use crate::{Ballot, Paxos};
 
-/// The number of removals that are tried again together.
+/// The maximum number of removals that begin in one `retry_interval`.
 const TOGETHER: usize = 64;
 
 impl Paxos {
-    /// Whether this node removes deleted keys.
+    /// Whether this node removes deleted keys: only a voter does, and not in a joint epoch.
     pub(crate) fn removes(&self) -> bool {
         self.members.next.is_none() && self.members.position(self.config.id).is_some()
     }
@@ -40,14 +40,15 @@ impl Paxos {
     pub(crate) fn remove_promises(&mut self) {
         let promises = core::mem::take(&mut self.promises);
         let floor = promises.iter().map(|(promised, _)| promised.round).max();
+        // The floor keeps these promises, so it is written before the slots are removed.
         self.raise_floor(floor.unwrap_or(0));
         for (_, key) in &promises {
             self.remove(key);
         }
     }
 
-    /// Removes the oldest of these keys if there is no room for a new one. Most likely, its
-    /// proposer has given up. Otherwise the proposer is refused, and starts again in a higher
+    /// If a new key does not fit, removes the oldest slot that has only a promise. Most likely its
+    /// proposer has given up. Otherwise the floor refuses that proposer, and it retries in a higher
     /// round.
     pub(crate) fn make_room(&mut self, key: &Bytes, ballot: Ballot) {
         let needs_room = self.slots.len() >= self.config.max_keys
@@ -97,8 +98,11 @@ impl Paxos {
     /// All members hold the deletion: asks the others to remove the key.
     pub(crate) fn begin_forgetting(&mut self, key: &Bytes) {
         if let Some(task) = self.tasks.get_mut(key) {
+            // The ballot stays that of the deletion. So a late `Forget` cannot remove a newer
+            // value, or a newer deletion that some member has missed.
             task.attempt.phase = Phase::Forgetting;
             task.attempt.heard = MemberSet::default();
+            // Count this node as heard, so that it gets no `Forget` yet.
             if let Some(at) = self.members.position(self.config.id) {
                 task.attempt.heard.add(at);
             }
@@ -108,7 +112,8 @@ impl Paxos {
         }
     }
 
-    /// Some members have removed the key. This node does so after the others.
+    /// Removes the key here once all other members have. Until then, this node's record of the
+    /// deletion makes it retry, also after a crash.
     pub(crate) fn forgotten(&mut self, key: &Bytes, heard: MemberSet) {
         if self.members.is_all(heard)
             && let Some(task) = self.tasks.get(key)

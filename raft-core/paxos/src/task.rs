@@ -26,8 +26,7 @@ pub(crate) struct Operation {
     pub(crate) duel: Duel,
 }
 
-/// Notices nodes that refuse each other's ballots so quickly that none of them gets a change
-/// accepted.
+/// Detects duelling proposers: they refuse each other's ballots, and no change is accepted.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Duel {
     /// The highest ballot that the operation has seen accepted.
@@ -61,7 +60,7 @@ pub(crate) enum Asker {
     Caller(Ticket),
     /// A change of the members.
     Members,
-    /// Nobody: the operation removes a deleted key. Others may interrupt it.
+    /// The removal of a deleted key. Any other operation on the key replaces it.
     Removal,
 }
 
@@ -78,7 +77,7 @@ pub(crate) enum Command {
     /// Makes sure that a quorum has accepted the key in this epoch. In a joint epoch, that copies
     /// the key to the new voters.
     Copy,
-    /// Asks the voters of the coming joint epoch whether they are there.
+    /// Checks that the voters of the coming joint epoch are reachable.
     Ping,
 }
 
@@ -97,7 +96,7 @@ pub(crate) struct Attempt {
 
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) enum Phase {
-    /// Leaves the key to others for a moment.
+    /// Backs off.
     #[default]
     Resting,
     Querying(Answers),
@@ -108,7 +107,7 @@ pub(crate) enum Phase {
     },
     /// All members hold the deletion of the key, and are asked to remove it.
     Forgetting,
-    /// Collects the keys after one of them.
+    /// Collects one page of keys.
     Listing {
         after: Bytes,
         listed: Listed,
@@ -193,7 +192,7 @@ impl Answers {
             self.highest.0 = change;
             self.highest.1.add(at);
         } else if change.accepted == self.highest.0.accepted {
-            // Members without the key tell until when it may have existed.
+            // Members without the key report their floor as the origin. Keep the highest.
             let origin = &mut self.highest.0.origin;
             *origin = change.origin.max(*origin);
             self.highest.1.add(at);

@@ -1,6 +1,4 @@
 //! Bugs of elections.
-//!
-//! Traps 26 and 27 are about counting votes, which this crate does not do.
 
 use std::time::Duration;
 

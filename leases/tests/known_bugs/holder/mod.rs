@@ -128,7 +128,7 @@ fn threads_never_see_a_stale_or_a_torn_answer() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// Like trap 32, with random seeds.
+    /// Like `random_schedules_keep_holders_apart`, with other seeds in each run.
     #[test]
     fn a_holder_acts_only_while_it_has_the_lease(seed in any::<u64>()) {
         cases::random_schedule(seed, 30);

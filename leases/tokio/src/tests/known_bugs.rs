@@ -1,4 +1,4 @@
-//! Known bugs of lock clients, each with its number in other projects.
+//! Known bugs of other lock clients, one test each.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};

@@ -1,16 +1,15 @@
-//! Who may take part: a voter whose disk was lost or restored has forgotten its promises, and must
-//! not vote again.
+//! Decides whether this node may vote. A voter whose disk was lost or restored has forgotten its promises, and must not vote again. Chandra et al. describe the problem ("Paxos Made Live", §5.1); the rules are our own.
 //!
 //! 1. Each disk has a random id. After each start, a voter introduces its disk and its last lives
-//!    to its peers. It takes no question and no vote from a peer until that peer *vouches* for it:
+//!    to its peers. It ignores the requests and votes of a peer until that peer *vouches* for it:
 //!    the peer remembers this disk and this life.
 //! 2. A node remembers the first disk that it hears of for each voter, durably before it says so.
 //!    It remembers a newer life only if the disk still has the life that the node knows.
 //!    Introductions pass on all known disks, so joiners learn them, too.
-//! 3. A voter on a new disk takes nothing from anybody until a quorum vouches for it, itself
+//! 3. A voter on a new disk ignores all requests and votes until a quorum vouches for it, itself
 //!    included. Then the disk is *admitted*. One peer that knows another disk ends the node before
 //!    that, and no peer ends it afterwards.
-//! 4. A voter abstains for the rest of its life if a peer remembers a life of this very disk that
+//! 4. A voter abstains until it stops if a peer remembers a life of this very disk that
 //!    the disk has lost. So after each start it waits a moment for all voters: the first one that
 //!    vouches may have missed that life.
 //! 5. A disk is known for the epoch in which its voter joined. So a node that was removed can be
@@ -110,12 +109,18 @@ impl Admission {
     ///
     /// If the disk is new, and this node has had another one.
     pub(crate) fn decide(&mut self, members: &Members, needs_all: bool) -> Result<(), Fault> {
+        // Rule 3. A quorum remembers the disk before its first vote. Any later quorum overlaps with
+        // that one, so a replacement of the disk meets a peer that knows better. The exception is
+        // an overlap in this node alone, which is why `needs_all` first gives every voter time to
+        // answer.
         let vouches = |id| id == self.id || self.vouchers.contains(&id);
         let waits_for_all = needs_all && !members.all().iter().copied().all(vouches);
         self.is_starting &= waits_for_all && self.joined.is_some();
         if self.joined.is_none() || !self.disks.is_new {
             return Ok(());
         }
+        // This node has an entry for itself only if a peer knows it on another disk. An entry for
+        // an earlier membership is harmless (rule 5).
         let earlier = self.disks.known.get(&self.id);
         if earlier.is_some_and(|earlier| Some(earlier.joined) == self.joined) {
             return Err(Fault::LostDisk { id: self.id });
@@ -129,7 +134,8 @@ impl Admission {
         Ok(())
     }
 
-    /// Send the result only when all changes are durable.
+    /// Send the result only when all changes are durable: a voucher that a crash can undo is
+    /// worthless.
     pub(crate) fn introduction(&self, members: &Members, wants_answer: bool) -> Introduction {
         let known = self
             .disks
@@ -151,8 +157,9 @@ impl Admission {
         self.vouchers.insert(peer);
     }
 
+    /// Handles an introduction: checks the sender first, and then learns the disks that it knows.
     pub(crate) fn hear(&mut self, from: NodeId, introduction: &Introduction, members: &Members) {
-        // The word of a peer that has lost its own state does not count.
+        // A peer that has lost its own state cannot vouch for others.
         if !self.recognise(from, introduction, members) {
             return;
         }
@@ -175,6 +182,8 @@ impl Admission {
             return false;
         };
         let claimed = KnownDisk::new(from, introduction.joined, introduction.disk, *life);
+        // Rule 2: the first disk wins, and is never replaced while its voter stays a member.
+        // Keeping the old entry is what tells the sender, in the reply, that it has lost state.
         if is_current(&claimed, members) && self.is_news(&claimed) {
             self.remember(claimed);
         } else if let Some(&known) = self.disks.known.get(&from)
@@ -190,6 +199,9 @@ impl Admission {
         true
     }
 
+    /// Handles what a peer remembers about this node: another disk, this incarnation, or a lost
+    /// one. An older incarnation that the disk still has means that the peer has not heard of this
+    /// start yet.
     fn hear_of_itself(&mut self, from: NodeId, known: &KnownDisk) {
         let applies = Some(known.joined) == self.joined;
         if known.disk != self.identity.disk {
@@ -221,7 +233,7 @@ impl Admission {
         self.changes += 1;
     }
 
-    /// Says why this node takes no part, in words that follow "the node".
+    /// Says why this node does not vote, in words that follow "the node".
     pub(crate) fn explain(&self) -> Option<String> {
         if let Some(witness) = self.witness {
             return Some(abstains(witness));

@@ -1,4 +1,4 @@
-//! Who waits for an answer, and until when.
+//! The callers that wait for an outcome, and their deadlines.
 
 use std::collections::{BTreeMap, BTreeSet};
 

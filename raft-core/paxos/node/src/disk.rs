@@ -18,13 +18,13 @@ pub(crate) struct Search {
     pub(crate) reply: oneshot::Sender<Found>,
 }
 
-/// What a commit has made durable, or why there will be no further ones.
+/// The result of a commit. An error is the last result.
 pub(crate) type Written = Result<Commit, redb::Error>;
 
 pub(crate) struct Commit {
     /// The newest write of the machine.
     pub(crate) receipt: Option<Receipt>,
-    /// The number that came with the known disks.
+    /// The count of changes from `Peers::poll_save`.
     pub(crate) disks: Option<u64>,
 }
 
@@ -46,7 +46,7 @@ struct Worker {
 #[derive(Default)]
 struct Waiting {
     jobs: Jobs,
-    /// The pool has the worker, in its queue or on its thread.
+    /// The worker is queued in the pool, or running.
     is_scheduled: bool,
     is_closed: bool,
 }

@@ -53,7 +53,7 @@ pub(crate) enum Operation {
     },
     ChangeMembers {
         next: QuorumSet,
-        /// Other operations have other refusals.
+        /// Gets the refusal, whose type differs from that of other operations.
         refused: oneshot::Sender<MembersRefused>,
     },
 }
@@ -147,7 +147,7 @@ impl<T: Transport<Message = Message>> Driver<T> {
         }
     }
 
-    /// Does all that is due, and passes on what follows from it.
+    /// Handles expired timers and deadlines, and sends the resulting writes and messages.
     fn advance(&mut self) -> Result<(), Fault> {
         let now = self.env.now();
         if self.paxos.poll_timeout().is_some_and(|due| due <= now) {
@@ -166,7 +166,8 @@ impl<T: Transport<Message = Message>> Driver<T> {
 
     /// Moves everything out of the machine for which there is room.
     fn drain(&mut self) {
-        // The admission goes first, so that a disk with a vote is never new.
+        // Save the admission before any vote. Otherwise a crash could leave a vote on a disk that
+        // still counts as new.
         self.save_disks();
         self.disk.write(|| self.paxos.poll_write());
         while let Some(transmit) = self.peers.poll_transmit(self.paxos.members()) {
@@ -184,7 +185,7 @@ impl<T: Transport<Message = Message>> Driver<T> {
         }
     }
 
-    /// The machine and `peers` send again what is lost.
+    /// Drops a message that the transport refuses. The machine and `peers` retry.
     fn send(&mut self, transmit: Transmit<Message>) {
         match self.transport.send(transmit) {
             Ok(()) => {}

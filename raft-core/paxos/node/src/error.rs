@@ -37,8 +37,7 @@ pub enum Failed {
     Stopped,
 }
 
-/// Why the members are not those that [`Node::change_members`](crate::Node::change_members) was
-/// called with.
+/// Why [`Node::change_members`](crate::Node::change_members) failed.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ChangeFailed {
@@ -49,7 +48,7 @@ pub enum ChangeFailed {
     #[error("another node has changed the members at the same time")]
     Overtaken,
     /// The time was too short to copy all keys, or a quorum of the old or of the new voters did not
-    /// answer. The node logs how far it has come.
+    /// answer. The node logs its progress.
     #[error(
         "the change of the members is not complete yet: it copies every key, and needs a quorum of the old and of the new voters. \
          Call this again with the same voters to complete it"

@@ -53,8 +53,8 @@ pub(crate) struct Peers {
     retry_interval: Duration,
     retry_at: Option<Instant>,
     patience: u32,
-    /// Something has happened that `advance` must look at.
-    has_news: bool,
+    /// `advance` has work to do before the next retry.
+    is_dirty: bool,
 }
 
 impl Peers {
@@ -79,7 +79,7 @@ impl Peers {
             retry_interval,
             retry_at: None,
             patience: PATIENCE,
-            has_news: true,
+            is_dirty: true,
         }
     }
 
@@ -104,7 +104,7 @@ impl Peers {
                 if needed && !self.admission.needs(from) {
                     self.asked.remove(&from);
                 }
-                self.has_news = true;
+                self.is_dirty = true;
             }
             Body::Behind if life == NO_LIFE && epoch == NO_EPOCH => self.trust(from),
             Body::Answer(_) if life == NO_LIFE => {
@@ -112,7 +112,8 @@ impl Peers {
                     self.informed.insert(from);
                 }
             }
-            // These only spread the members, which are chosen.
+            // These messages only spread members that are already chosen, so they need no
+            // admission.
             Body::Query if life == NO_LIFE => paxos.handle_message(from, message, now),
             Body::Members(_) | Body::Behind => paxos.handle_message(from, message, now),
             _ if self.admission.listens_to(from) => paxos.handle_message(from, message, now),
@@ -120,7 +121,7 @@ impl Peers {
                 if self.held.len() < self.max_held {
                     self.held.push_back((from, message));
                 }
-                self.has_news = true;
+                self.is_dirty = true;
             }
         }
     }
@@ -129,7 +130,7 @@ impl Peers {
     pub(crate) fn trust(&mut self, peer: NodeId) {
         self.admission.trust(peer);
         self.asked.remove(&peer);
-        self.has_news = true;
+        self.is_dirty = true;
     }
 
     fn follow(&mut self, members: &Members) {
@@ -138,11 +139,11 @@ impl Peers {
             self.admission.follow(members);
             self.informed.clear();
             self.asked.clear();
-            self.has_news = true;
+            self.is_dirty = true;
         }
     }
 
-    /// Does all that is due.
+    /// Decides the admission, passes on held messages, and asks peers for missing answers.
     ///
     /// # Errors
     ///
@@ -155,7 +156,7 @@ impl Peers {
             if self.admission.is_waiting() {
                 self.patience = self.patience.saturating_sub(1);
             }
-        } else if !self.has_news {
+        } else if !self.is_dirty {
             return Ok(());
         }
         self.admission.decide(paxos.members(), self.patience > 0)?;
@@ -167,7 +168,7 @@ impl Peers {
         }
         self.follow(paxos.members());
         self.ask(paxos.members(), now);
-        self.has_news = false;
+        self.is_dirty = false;
         Ok(())
     }
 
@@ -175,12 +176,12 @@ impl Peers {
     fn ask(&mut self, members: &Members, now: Instant) {
         let senders = self.held.iter().map(|(from, _)| from);
         for &peer in members.all().iter().chain(senders) {
-            let needs_word = self.admission.needs(peer);
+            let needs_voucher = self.admission.needs(peer);
             let needs_probe = members.all().contains(&peer) && !self.informed.contains(&peer);
-            if peer == self.id || !(needs_word || needs_probe) || !self.asked.insert(peer) {
+            if peer == self.id || !(needs_voucher || needs_probe) || !self.asked.insert(peer) {
                 continue;
             }
-            if needs_word {
+            if needs_voucher {
                 self.introductions.insert(peer, true);
             }
             if needs_probe {
@@ -194,7 +195,7 @@ impl Peers {
     }
 
     pub(crate) const fn poll_timeout(&self) -> Option<Instant> {
-        if self.has_news {
+        if self.is_dirty {
             Some(Instant::ORIGIN)
         } else {
             self.retry_at

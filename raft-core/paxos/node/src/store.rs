@@ -161,8 +161,8 @@ pub(crate) struct Found {
 }
 
 impl Store {
-    /// Searches the keys from `from` on, at most as many as the node's queue has places for
-    /// deletions. Writes wait meanwhile.
+    /// Searches at most `max_queued` keys from `from` on, so that their deletions fit into the
+    /// node's queue. Writes wait meanwhile.
     pub(crate) fn find_expired(&self, from: &Bytes) -> Result<Found, Error> {
         let table = self.database.begin_read()?.open_table(RECORDS)?;
         let now = self.now();

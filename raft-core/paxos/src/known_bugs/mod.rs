@@ -1,5 +1,4 @@
-//! Mistakes of other implementations, each as a short story. The names are those of the traps in
-//! the literature and in the issue trackers that they come from.
+//! Bugs of other implementations, from papers and issue trackers, with one test each.
 
 mod acceptor;
 mod cluster;

@@ -33,13 +33,20 @@ impl Acceptor {
         valid.map(|(lease, _)| lease)
     }
 
-    /// Handles a request. Returns the answer, if there is one.
+    /// Handles a request. Returns the answer, if there is one. The numbered rules are in the
+    /// [module's docs](super).
+    ///
+    /// Invariant: for one term after an `Accepted`, this node grants nothing to another owner,
+    /// unless that lease is released. Any two quorums overlap, so there is at most one holder.
     pub(super) fn handle(&mut self, request: Message, now: Instant) -> Option<Message> {
+        // Rule 5: silence takes the place of a disk.
         if now < self.silent_until {
             return None;
         }
         let ballot = request.ballot();
         let lease = self.lease(now);
+        // Rule 2. Unlike in plain Paxos, a higher ballot is not enough: a restart forgets promises,
+        // so ballots alone cannot protect a lease.
         let is_taken = lease.is_some_and(|lease| !lease.has_owner_of(&ballot));
         let is_refused = is_taken || ballot < self.promised;
         match request {
@@ -53,10 +60,12 @@ impl Acceptor {
             }
             Message::Accept { .. } => {
                 self.promised = ballot;
+                // The term starts later here than at the holder, so it also ends later.
                 self.granted = Some((ballot, now + self.term));
                 Some(Message::Accepted { ballot })
             }
             Message::Release { .. } => {
+                // Rule 6: a late release must not end a newer lease of the same owner.
                 if lease == Some(ballot) {
                     self.granted = None;
                 }

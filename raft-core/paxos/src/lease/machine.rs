@@ -253,7 +253,9 @@ impl PaxosLease {
     pub(super) fn begin_attempt(&mut self) {
         let failed = self.attempt.take();
         self.granted_by.clear();
-        // While the lease is held, a voter may have replaced it by that of a failed renewal.
+        // Release a failed attempt, so that it does not block other candidates for a term. But not
+        // while the lease is held: at a voter that accepted the failed renewal, that ballot is what
+        // protects the lease.
         if let Some(failed) = failed.filter(|_| self.held.is_none()) {
             let ballot = failed.request.ballot();
             self.ask_all(Message::Release { ballot });
@@ -307,6 +309,8 @@ impl PaxosLease {
         self.outbox.push_back((to, message));
     }
 
+    /// Counts an answer to the current attempt. A quorum of promises begins the second stage, and a
+    /// quorum of `Accepted` wins the lease. The numbered rules are in the [module's docs](super).
     fn handle_answer(&mut self, from: NodeId, answer: Message) {
         let Some(attempt) = &mut self.attempt else {
             return;
@@ -315,8 +319,8 @@ impl PaxosLease {
         if answer.ballot() != ballot {
             return;
         }
-        // A lease from an earlier attempt counts like that of another owner, unless this node still
-        // holds it.
+        // Rule 3: a lease from an earlier attempt counts like that of another owner, unless this
+        // node still holds it.
         let is_mine = |lease: Ballot| self.held.is_some_and(|held| lease >= held.ballot);
         let is_granted = match (attempt.request, answer) {
             (Message::Prepare { .. }, Message::Promise { lease, .. }) => lease.is_none_or(is_mine),
@@ -329,9 +333,13 @@ impl PaxosLease {
             attempt.is_refused = true;
             return;
         }
+        // Rule 4: a repeated answer counts once.
         if !self.granted_by.contains(&from) {
             self.granted_by.push(from);
         }
+        // Rule 1: count from before the first `Prepare`. Every voter starts its term later, and
+        // `holding_time` allows for drift, so the holder stops before any voter forgets the lease.
+        // A quorum that completes after `until` wins nothing.
         let until = attempt.since + self.config.holding_time();
         let granted_by = &self.granted_by;
         if until <= self.now || !self.config.voters.is_quorum(|id| granted_by.contains(&id)) {

@@ -6,7 +6,7 @@ use quorate_clocks::{Incarnation, NodeId};
 
 /// The number of an attempt to get the lease. A lease is named by the ballot that won it.
 ///
-/// Ballots are compared by their round first. The node and its life make each ballot unique, also
+/// Ballots are compared by their round first. The node and its incarnation make each ballot unique, also
 /// after a restart.
 ///
 /// ```
@@ -26,7 +26,7 @@ pub struct Ballot {
 }
 
 impl Ballot {
-    /// Whether the same life of the same node has made both.
+    /// Whether both ballots come from the same incarnation of the same node.
     pub(super) fn has_owner_of(&self, other: &Self) -> bool {
         (self.node, self.life) == (other.node, other.life)
     }

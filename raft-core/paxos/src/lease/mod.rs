@@ -48,7 +48,7 @@
 //!
 //! 1. The holder's time counts from before it asked for the first promise.
 //! 2. A node never replaces a valid lease of another owner, whatever the ballots say. An owner is
-//!    one life of one node.
+//!    one incarnation of one node.
 //! 3. A candidate treats an earlier lease of its own like that of another, unless it still holds
 //!    it.
 //! 4. Answers are counted by node, not by message.

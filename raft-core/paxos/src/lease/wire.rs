@@ -1,6 +1,6 @@
 //! The messages as bytes.
 //!
-//! A ballot is its round, node and life, with eight bytes each. The body of a message is its
+//! A ballot is its round, node and incarnation, with eight bytes each. The body of a message is its
 //! ballot. A `Promise` appends the lease, if it names one, and `Refused` the round.
 
 use bytes::{BufMut, Bytes, BytesMut};

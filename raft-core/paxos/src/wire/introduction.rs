@@ -4,8 +4,8 @@
 //! |---|---|
 //! | whether it wants an answer | 1 |
 //! | the epoch in which the sender joined, its disk | 8, 8 |
-//! | its lives | count 4, then 8 each |
-//! | the known disks | count 4, then 32 each: node, the epoch in which it joined, disk, life |
+//! | its incarnations | count 4, then 8 each |
+//! | the known disks | count 4, then 32 each: node, the epoch in which it joined, disk, incarnation |
 
 use bytes::{BufMut, BytesMut};
 use quorate_clocks::codec::Reader;

@@ -3,7 +3,7 @@
 //! | field | bytes |
 //! |---|---|
 //! | epoch, round, floor | 8 |
-//! | ballot | 32: epoch, round, node, life |
+//! | ballot | 32: epoch, round, node, incarnation |
 //! | flag | 1: 0 or 1 |
 //! | key | length 4, then the key |
 //! | change | the accepted ballot 32, the first ballot 32, a flag, and with flag 1 the value, up to the end of the message |

@@ -1,3 +1,5 @@
+//! Tests of the encodings of messages and records.
+
 use alloc::boxed::Box;
 use std::format;
 use std::string::{String, ToString as _};

@@ -1,4 +1,4 @@
-/// The traps or the random walks must notice each bug of registers.
+/// The tests of known bugs or the random walks must notice each bug of registers.
 #[test]
 fn planted_bugs_are_noticed() {
     use quorate_clocks::planted;
