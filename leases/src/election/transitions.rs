@@ -66,7 +66,8 @@ impl Candidate {
     fn begin_term(&mut self, standing: Standing) {
         let term = standing.token;
         if term <= self.last_led || self.view.is_over(term) {
-            // Never lead a term twice, or one that is known to be over. Release it, and campaign for the next.
+            // Never lead a term twice, or one that is known to be over. Release it, and campaign
+            // for the next.
             self.holder.release(self.now);
             return;
         }

@@ -10,8 +10,10 @@ const MILLION: u128 = 1_000_000;
 /// The lock service and the holder measure the same lease with different clocks. This bound is the
 /// only assumption about time that leases make. For a bound `r`, while the other clock counts `T`,
 ///
-/// - this clock counts **at least** `T (1 - r) / (1 + r)`: [`at_least`](Self::at_least). A holder may act for this long ([`SafeUntil`](crate::SafeUntil)).
-/// - this clock counts **at most** `T (1 + r) / (1 - r)`: [`at_most`](Self::at_most). An [`Observer`](crate::Observer) has to wait for this long.
+/// - this clock counts **at least** `T (1 - r) / (1 + r)`: [`at_least`](Self::at_least). A holder
+///   may act for this long ([`SafeUntil`](crate::SafeUntil)).
+/// - this clock counts **at most** `T (1 + r) / (1 - r)`: [`at_most`](Self::at_most). An
+///   [`Observer`](crate::Observer) has to wait for this long.
 ///
 /// | clock | bound |
 /// |---|---|

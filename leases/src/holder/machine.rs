@@ -16,9 +16,9 @@ const ATTEMPTS: usize = 8;
 
 /// The holder of one lease: says when to acquire and renew it, until when to act, and when to stop.
 ///
-/// A loop that renews a lease seems to need ten lines, but is easy to get wrong. The deadline must count
-/// from sending the request, not from the answer (a bug of etcd's client and of Curator). A late
-/// answer must not count as that of a newer request. The machine may have slept. A renewal may
+/// A loop that renews a lease seems to need ten lines, but is easy to get wrong. The deadline must
+/// count from sending the request, not from the answer (a bug of etcd's client and of Curator). A
+/// late answer must not count as that of a newer request. The machine may have slept. A renewal may
 /// succeed after the deadline, when the work was told to stop. The lease must not be released
 /// before the work has stopped (Kubernetes' client, PR #139991). This is that loop as a state
 /// machine without I/O: it sends nothing, never sleeps, and reads no clock.

@@ -1,9 +1,12 @@
 //! Granting a lease.
 //!
 //! [`LeaseTable::acquire_with`] and the functions below it are in the order in which a request
-//! passes them: check the limits, answer a retry, look for an obstacle, make room, and record the grant.
+//! passes them: check the limits, answer a retry, look for an obstacle, make room, and record the
+//! grant.
 //!
-//! Invariants: grants that exclude each other never overlap in the table's time, and each grant has a larger token than all before. The token is the sequencer of Burrows, "The Chubby lock service", section 2.4.
+//! Invariants: grants that exclude each other never overlap in the table's time, and each grant has
+//! a larger token than all before. The token is the sequencer of Burrows, "The Chubby lock
+//! service", section 2.4.
 
 use core::time::Duration;
 

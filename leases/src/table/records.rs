@@ -15,7 +15,8 @@ use super::slab::{NONE, Slab};
 use super::timeline::{Deadlines, Rank, Timeline};
 use crate::{FencingToken, Mode};
 
-/// Each name has one *main* entry. In this module and its neighbours, `at` is the index of any entry, and `main` is the index of a name's main entry.
+/// Each name has one *main* entry. In this module and its neighbours, `at` is the index of any
+/// entry, and `main` is the index of a name's main entry.
 ///
 /// A current grant is in `ends` or in the list of its session. An ended one is in `ended`, in the
 /// order in which they are forgotten.

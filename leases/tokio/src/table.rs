@@ -101,7 +101,8 @@ impl Machine for Table {
     }
 }
 
-/// Whether some clock confirms that a grant is still running. The grant was written at `written` and ends at `end`.
+/// Whether some clock confirms that a grant is still running. The grant was written at `written`
+/// and ends at `end`.
 ///
 /// Without a store clock, or with one that went back, a process counts from its first sight of the
 /// cell. To a new process, every grant looks fresh. So its wall clock decides whether to watch the

@@ -6,7 +6,8 @@
 //! | preparing | for a promise | proposes its own change, or the newest accepted one |
 //! | proposing | to accept that change | ends the operation: the change is chosen |
 //!
-//! If a member refuses, the proposer backs off and starts again in a higher round. The backoff grows while no proposer wins.
+//! If a member refuses, the proposer backs off and starts again in a higher round. The backoff
+//! grows while no proposer wins.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;

@@ -1,4 +1,5 @@
-//! Changes of the members, through a joint epoch. This combines the joint consensus of Raft (§6) with the copying of keys in CASPaxos (§2.3).
+//! Changes of the members, through a joint epoch. This combines the joint consensus of Raft (§6)
+//! with the copying of keys in CASPaxos (§2.3).
 //!
 //! A register with the empty key, which callers cannot use, holds the newest members. So if two
 //! nodes change the members at the same time, one wins. The steps are:
@@ -57,7 +58,8 @@ pub(crate) struct Reconfiguration {
     pub(crate) copied: u64,
     /// Where the next list begins. `None` if there are no more keys.
     after: Option<Bytes>,
-    /// The highest floor that a member has listed. The final epoch hands it to the new voters, so that versions of removed keys keep growing.
+    /// The highest floor that a member has listed. The final epoch hands it to the new voters, so
+    /// that versions of removed keys keep growing.
     floor: u64,
 }
 

@@ -1,4 +1,5 @@
-//! Removes deleted keys from all members. CASPaxos (§3.1) also waits for all members; the floor is our own rule.
+//! Removes deleted keys from all members. CASPaxos (§3.1) also waits for all members; the floor is
+//! our own rule.
 //!
 //! A member that has missed the deletion would bring the old value back. So the node that has
 //! deleted a key waits until *all* members hold the deletion. Then it asks the others to remove the

@@ -130,7 +130,8 @@ impl Phase {
         }
     }
 
-    /// The members that get the question. `joint` is the epoch that a change of the members will begin.
+    /// The members that get the question. `joint` is the epoch that a change of the members will
+    /// begin.
     pub(crate) const fn asked<'a>(
         &self,
         members: &'a Members,

@@ -387,7 +387,8 @@ impl Model for World {
         Ok(Some(self.name(&next)?.0))
     }
 
-    /// Each step may rename the members. Replays the steps, so that a member has one id in all lines.
+    /// Each step may rename the members. Replays the steps, so that a member has one id in all
+    /// lines.
     fn trace(&mut self, steps: &[(usize, Step)]) -> String {
         let (mut state, mut first_names) = (self.first, [0, 1, 2]);
         let mut lines = String::new();

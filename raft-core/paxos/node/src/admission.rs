@@ -1,17 +1,19 @@
-//! Decides whether this node may vote. A voter whose disk was lost or restored has forgotten its promises, and must not vote again. Chandra et al. describe the problem ("Paxos Made Live", §5.1); the rules are our own.
+//! Decides whether this node may vote. A voter whose disk was lost or restored has forgotten its
+//! promises, and must not vote again. Chandra et al. describe the problem ("Paxos Made Live",
+//! §5.1); the rules are our own.
 //!
-//! 1. Each disk has a random id. After each start, a voter introduces its disk and its last lives
-//!    to its peers. It ignores the requests and votes of a peer until that peer *vouches* for it:
-//!    the peer remembers this disk and this life.
+//! 1. Each disk has a random id. After each start, a voter introduces its disk and its last
+//!    incarnations to its peers. It ignores the requests and votes of a peer until that peer
+//!    *vouches* for it: the peer remembers this disk and this incarnation.
 //! 2. A node remembers the first disk that it hears of for each voter, durably before it says so.
-//!    It remembers a newer life only if the disk still has the life that the node knows.
-//!    Introductions pass on all known disks, so joiners learn them, too.
+//!    It remembers a newer incarnation only if the disk still has the incarnation that the node
+//!    knows. Introductions pass on all known disks, so joiners learn them, too.
 //! 3. A voter on a new disk ignores all requests and votes until a quorum vouches for it, itself
 //!    included. Then the disk is *admitted*. One peer that knows another disk ends the node before
 //!    that, and no peer ends it afterwards.
-//! 4. A voter abstains until it stops if a peer remembers a life of this very disk that
+//! 4. A voter abstains until it stops if a peer remembers an incarnation of this very disk that
 //!    the disk has lost. So after each start it waits a moment for all voters: the first one that
-//!    vouches may have missed that life.
+//!    vouches may have missed that incarnation.
 //! 5. A disk is known for the epoch in which its voter joined. So a node that was removed can be
 //!    added again with another disk.
 //!
@@ -49,7 +51,7 @@ pub(crate) struct Admission {
     vouchers: BTreeSet<NodeId>,
     /// The peers that know this node on another disk.
     doubters: BTreeSet<NodeId>,
-    /// The peer that remembers a lost life.
+    /// The peer that remembers a lost incarnation.
     witness: Option<NodeId>,
 }
 
@@ -145,7 +147,7 @@ impl Admission {
         let mut introduction = Introduction::default();
         introduction.joined = self.joined.unwrap_or(0);
         introduction.disk = self.identity.disk;
-        introduction.lives.clone_from(&self.identity.lives);
+        introduction.lives.clone_from(&self.identity.incarnations);
         // The limit keeps the message within `Config::max_message_bytes`.
         introduction.known = known.take(2 * Members::MAX).copied().collect();
         introduction.wants_answer = wants_answer;
@@ -176,12 +178,13 @@ impl Admission {
         }
     }
 
-    /// Remembers the sender's disk and life. Returns false if they contradict what this node knows.
+    /// Remembers the sender's disk and incarnation. Returns false if they contradict what this node
+    /// knows.
     fn recognise(&mut self, from: NodeId, introduction: &Introduction, members: &Members) -> bool {
-        let Some(life) = introduction.lives.last() else {
+        let Some(incarnation) = introduction.lives.last() else {
             return false;
         };
-        let claimed = KnownDisk::new(from, introduction.joined, introduction.disk, *life);
+        let claimed = KnownDisk::new(from, introduction.joined, introduction.disk, *incarnation);
         // Rule 2: the first disk wins, and is never replaced while its voter stays a member.
         // Keeping the old entry is what tells the sender, in the reply, that it has lost state.
         if is_current(&claimed, members) && self.is_news(&claimed) {
@@ -212,10 +215,10 @@ impl Admission {
             if applies && self.doubters.insert(from) {
                 tracing::warn!(peer = %from, "a peer knows this node on another disk, and does not work with it");
             }
-        } else if applies && known.life == self.identity.life() {
+        } else if applies && known.life == self.identity.incarnation() {
             self.vouchers.insert(from);
         } else if applies
-            && has_lost(&self.identity.lives, known.life)
+            && has_lost(&self.identity.incarnations, known.life)
             && self.witness.replace(from).is_none()
         {
             tracing::error!("the node {}", abstains(from));
@@ -279,8 +282,15 @@ mod tests {
         let voters = QuorumSet::majority([1, 2, 3].map(NodeId)).unwrap();
         let members = Members::from_parts(1, voters, None, 0, vec![1; 3]).unwrap();
         for third_answers in [false, true] {
-            let lives = vec![Incarnation(1)];
-            let mut one = Admission::new(NodeId(1), Identity { disk: 7, lives }, Disks::default());
+            let incarnations = vec![Incarnation(1)];
+            let mut one = Admission::new(
+                NodeId(1),
+                Identity {
+                    disk: 7,
+                    incarnations,
+                },
+                Disks::default(),
+            );
             one.follow(&members);
             one.trust(NodeId(2));
             one.decide(&members, true).unwrap();

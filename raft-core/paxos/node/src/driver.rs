@@ -1,6 +1,7 @@
 //! The node's task. It owns the machine and the transport, and moves data between them, the callers
 //! and the disk.
 
+use std::borrow::Borrow;
 use std::future::poll_fn;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -10,7 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_paxos::{
-    Abandoned, Body, Event, Expected, MembersRefused, Message, Paxos, QuorumSet, Read, Ticket,
+    Abandoned, Body, Event, Expected, MembersRefused, Message, Outcome, Paxos, QuorumSet, Read,
+    Ticket,
 };
 use quorate_raft_node::env::{Env, Timer};
 use quorate_transport::{Machine as _, Received, Refused, Transmit, Transport};
@@ -56,6 +58,33 @@ pub(crate) enum Operation {
         /// Gets the refusal, whose type differs from that of other operations.
         refused: oneshot::Sender<MembersRefused>,
     },
+}
+
+/// Sends an operation to the node's task, and waits for its outcome. `requests` is dropped before
+/// that wait.
+pub(crate) async fn submit(
+    env: &(dyn Env + 'static),
+    requests: impl Borrow<mpsc::Sender<Request>>,
+    what: Operation,
+    within: Duration,
+) -> Result<Outcome, Failed> {
+    let (reply, answer) = oneshot::channel();
+    let until = env.now() + within;
+    let request = Request::Run { what, until, reply };
+    let sent = env.timeout_at(until, requests.borrow().send(request)).await;
+    drop(requests);
+    match sent {
+        // The node answers everybody in time, and also before it stops.
+        Ok(Ok(())) => answer.await.unwrap_or_else(|_| {
+            Err(Failed::Unknown {
+                why: "has panicked, or its runtime has ended".into(),
+            })
+        }),
+        Ok(Err(_)) => Err(Failed::Stopped),
+        Err(_) => Err(Failed::NotDone {
+            why: format!("has {} other requests to begin", env.limits().max_queued),
+        }),
+    }
 }
 
 pub(crate) struct Driver<T> {

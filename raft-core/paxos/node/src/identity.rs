@@ -2,7 +2,7 @@
 //!
 //! | file | numbers of 8 bytes, little-endian | written |
 //! |---|---|---|
-//! | `disk` | the id of the disk, the last lives from the oldest on, a checksum | at each start, durably |
+//! | `disk` | the id of the disk, the last incarnations from the oldest on, a checksum | at each start, durably |
 //! | `commits` | the id of the disk, the number of commits of the database, a checksum | after each commit, without a sync |
 //!
 //! Both are written after the commit that they describe, so they are never ahead of an intact
@@ -18,7 +18,7 @@ pub(crate) const DISK: &str = "disk";
 const COMMITS: &str = "commits";
 
 /// A peer that has missed more starts than this cannot tell whether the directory was restored.
-const MAX_LIVES: usize = 64;
+const MAX_INCARNATIONS: usize = 64;
 
 /// The content of the file `disk`.
 #[derive(Clone, Debug)]
@@ -26,14 +26,14 @@ pub(crate) struct Identity {
     /// Random.
     pub(crate) disk: u64,
     /// Oldest first.
-    pub(crate) lives: Vec<Incarnation>,
+    pub(crate) incarnations: Vec<Incarnation>,
 }
 
 impl Identity {
     pub(crate) fn new(files: &dyn FileSystem) -> Self {
         Self {
             disk: files.random(),
-            lives: Vec::new(),
+            incarnations: Vec::new(),
         }
     }
 
@@ -43,9 +43,9 @@ impl Identity {
             return Ok(None);
         };
         match decode(&bytes).as_deref() {
-            Some([disk, lives @ ..]) => Ok(Some(Self {
+            Some([disk, incarnations @ ..]) => Ok(Some(Self {
                 disk: *disk,
-                lives: lives.iter().copied().map(Incarnation).collect(),
+                incarnations: incarnations.iter().copied().map(Incarnation).collect(),
             })),
             _ => Err(io::Error::new(
                 io::ErrorKind::InvalidData,
@@ -54,33 +54,35 @@ impl Identity {
         }
     }
 
-    /// The newest life.
-    pub(crate) fn life(&self) -> Incarnation {
-        self.lives.last().copied().unwrap_or_default()
+    /// The newest incarnation.
+    pub(crate) fn incarnation(&self) -> Incarnation {
+        self.incarnations.last().copied().unwrap_or_default()
     }
 
-    /// Adds a life, and replaces the file durably.
-    pub(crate) fn begin_life(
+    /// Adds an incarnation, and replaces the file durably.
+    pub(crate) fn begin_incarnation(
         &mut self,
-        life: Incarnation,
+        incarnation: Incarnation,
         files: &dyn FileSystem,
         directory: &Path,
     ) -> io::Result<()> {
-        self.lives.push(life);
-        self.lives
-            .drain(..self.lives.len().saturating_sub(MAX_LIVES));
+        self.incarnations.push(incarnation);
+        self.incarnations
+            .drain(..self.incarnations.len().saturating_sub(MAX_INCARNATIONS));
         let mut numbers = vec![self.disk];
-        numbers.extend(self.lives.iter().map(|life| life.0));
+        numbers.extend(self.incarnations.iter().map(|incarnation| incarnation.0));
         files.replace(directory, "unfinished", DISK, &encode(&numbers))
     }
 }
 
-/// Whether a disk with these last lives has lost one that a peer remembers.
-pub(crate) fn has_lost(lives: &[Incarnation], life: Incarnation) -> bool {
-    !lives.contains(&life) && lives.first().is_none_or(|oldest| *oldest < life)
+/// Whether a disk with these last incarnations has lost one that a peer remembers.
+pub(crate) fn has_lost(recent: &[Incarnation], remembered: Incarnation) -> bool {
+    // One that is older than all of them may only have dropped out of the list.
+    !recent.contains(&remembered) && recent.first().is_none_or(|oldest| *oldest < remembered)
 }
 
-/// The file `commits`. It reveals a copy of the database that was taken in the node's last life.
+/// The file `commits`. It reveals a copy of the database that was taken in the node's last
+/// incarnation.
 pub(crate) struct Commits {
     file: Box<dyn OpenFile>,
     disk: u64,
@@ -113,7 +115,7 @@ fn read(files: &dyn FileSystem, path: &Path) -> io::Result<Option<Vec<u8>>> {
     }
     let file = files.open(path, Mode::Read)?;
     // A longer file is damaged, and fails its checksum.
-    let mut bytes = vec![0; file.size()?.min(8 * (MAX_LIVES as u64 + 2)) as usize];
+    let mut bytes = vec![0; file.size()?.min(8 * (MAX_INCARNATIONS as u64 + 2)) as usize];
     file.read_exact_at(&mut bytes, 0)?;
     Ok(Some(bytes))
 }

@@ -9,11 +9,12 @@ mod disk;
 mod driver;
 mod error;
 mod identity;
-mod life;
 mod node;
 mod peers;
+mod start;
 mod store;
 mod sweep;
+mod tables;
 
 pub use bytes::Bytes;
 pub use cells::PaxosCells;

@@ -1,6 +1,5 @@
 //! The handle of a node.
 
-use std::borrow::Borrow;
 use std::future::poll_fn;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::Path;
@@ -19,7 +18,7 @@ use crate::admission::Admission;
 use crate::callers::Callers;
 use crate::directory::{self, Backend};
 use crate::disk::Disk;
-use crate::driver::{Driver, Operation, Request};
+use crate::driver::{Driver, Operation, Request, submit};
 use crate::peers::Peers;
 use crate::store::Store;
 use crate::{ChangeFailed, Failed, Fault, OpenError, sweep};
@@ -149,7 +148,7 @@ impl Node {
             }));
             return Ok(node);
         };
-        let life = opened.identity.life();
+        let incarnation = opened.identity.incarnation();
         let admission = Admission::new(id, opened.identity, opened.disks);
         let peers = Peers::new(
             id,
@@ -157,7 +156,7 @@ impl Node {
             config.retry_interval,
             env.limits().max_queued,
         );
-        let paxos = Paxos::new(config, opened.recovered, life, env.now())?;
+        let paxos = Paxos::new(config, opened.recovered, incarnation, env.now())?;
         let (disk, written) = Disk::start(&*env, opened.store).map_err(OpenError::Thread)?;
         env.spawn(Box::pin(sweep::run(env.clone(), node.requests.downgrade())));
         let driver = Driver {
@@ -278,7 +277,7 @@ impl Node {
     }
 
     async fn run(&self, what: Operation, within: Duration) -> Result<Outcome, Failed> {
-        run(&*self.env, &self.requests, what, within).await
+        submit(&*self.env, &self.requests, what, within).await
     }
 
     /// Stops the node and frees its directory and its transport. Callers that still wait are told
@@ -310,33 +309,6 @@ fn changed(outcome: Outcome) -> Result<Changed, Failed> {
         Outcome::Differs(found) => Ok(Changed::Differs(found)),
         _ => Err(Failed::Unknown {
             why: "met the change of another node".into(),
-        }),
-    }
-}
-
-/// Sends an operation to the node's task, and waits for its outcome. `requests` is dropped before
-/// that wait.
-pub(crate) async fn run(
-    env: &(dyn Env + 'static),
-    requests: impl Borrow<mpsc::Sender<Request>>,
-    what: Operation,
-    within: Duration,
-) -> Result<Outcome, Failed> {
-    let (reply, answer) = oneshot::channel();
-    let until = env.now() + within;
-    let request = Request::Run { what, until, reply };
-    let sent = env.timeout_at(until, requests.borrow().send(request)).await;
-    drop(requests);
-    match sent {
-        // The node answers everybody in time, and also before it stops.
-        Ok(Ok(())) => answer.await.unwrap_or_else(|_| {
-            Err(Failed::Unknown {
-                why: "has panicked, or its runtime has ended".into(),
-            })
-        }),
-        Ok(Err(_)) => Err(Failed::Stopped),
-        Err(_) => Err(Failed::NotDone {
-            why: format!("has {} other requests to begin", env.limits().max_queued),
         }),
     }
 }

@@ -24,8 +24,8 @@ use crate::admission::{Admission, Disks};
 /// may know what it has lost.
 const PATIENCE: u32 = 2;
 
-/// Marks the ballots of introductions and probes. No node has this life.
-const NO_LIFE: Incarnation = Incarnation(0);
+/// Marks the ballots of introductions and probes. No node has this incarnation.
+const NO_INCARNATION: Incarnation = Incarnation(0);
 
 /// The epoch of introductions never begins. So a machine whose driver passes one on answers with
 /// [`Body::Behind`].
@@ -92,7 +92,9 @@ impl Peers {
         now: Instant,
     ) {
         self.follow(paxos.members());
-        let Ballot { epoch, life, .. } = message.ballot;
+        let epoch = message.ballot.epoch;
+        // Or an introduction, or the answer to either.
+        let is_probe = message.ballot.life == NO_INCARNATION;
         match &message.body {
             Body::Introduction(introduction) => {
                 let (changes, needed) = (self.admission.changes(), self.admission.needs(from));
@@ -106,15 +108,15 @@ impl Peers {
                 }
                 self.is_dirty = true;
             }
-            Body::Behind if life == NO_LIFE && epoch == NO_EPOCH => self.trust(from),
-            Body::Answer(_) if life == NO_LIFE => {
+            Body::Behind if is_probe && epoch == NO_EPOCH => self.trust(from),
+            Body::Answer(_) if is_probe => {
                 if epoch == self.epoch {
                     self.informed.insert(from);
                 }
             }
             // These messages only spread members that are already chosen, so they need no
             // admission.
-            Body::Query if life == NO_LIFE => paxos.handle_message(from, message, now),
+            Body::Query if is_probe => paxos.handle_message(from, message, now),
             Body::Members(_) | Body::Behind => paxos.handle_message(from, message, now),
             _ if self.admission.listens_to(from) => paxos.handle_message(from, message, now),
             _ => {
@@ -226,7 +228,7 @@ impl Peers {
             epoch,
             round: 0,
             node: self.id,
-            life: NO_LIFE,
+            life: NO_INCARNATION,
         };
         let key = Bytes::new();
         Some(Transmit {

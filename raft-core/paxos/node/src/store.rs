@@ -1,13 +1,4 @@
-//! The redb database of a node. `identity` describes the files beside it.
-//!
-//! | table | key | value |
-//! |---|---|---|
-//! | `records` | 0 and the key, 1 for the floor, 2 for the members | the time of the write (8 bytes), the record |
-//! | `about` | `format`, `node`, `life`, `disk`, `commits`, and `new` until the disk is admitted | a number each |
-//! | `disks` | a voter | the epoch in which it joined, its disk, its life |
-//!
-//! Versions without admission write only `records` and the first three numbers. They ignore the
-//! rest, so they open this format, too.
+//! The redb database of a node. `tables` has its format, and `identity` the files beside it.
 //!
 //! Times count for how long nodes have had the file open, in nanoseconds. After a restart, they
 //! continue from the newest write. So they are never ahead of the time that has really passed,
@@ -22,16 +13,13 @@ use quorate_cells::WriteId;
 use quorate_clocks::{Incarnation, Instant, NodeId};
 use quorate_paxos::{KnownDisk, Record, RecordKey, Recovered};
 use quorate_raft_node::env::Env;
-use redb::{Database, Error, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
+use redb::{Database, Error, ReadableDatabase, ReadableTable, StorageBackend};
 
 use crate::admission::Disks;
 use crate::directory::{self, Backend, FILE};
 use crate::identity::{Commits, Identity};
-use crate::{OpenError, cells, life};
-
-pub(crate) const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records");
-pub(crate) const ABOUT: TableDefinition<'_, &str, u64> = TableDefinition::new("about");
-pub(crate) const DISKS: TableDefinition<'_, u64, (u64, u64, u64)> = TableDefinition::new("disks");
+use crate::tables::{ABOUT, DISKS, RECORDS};
+use crate::{OpenError, cells, start};
 
 const HELD: u8 = 0;
 const FLOOR: u8 = 1;
@@ -59,7 +47,7 @@ pub(crate) struct Opened {
 }
 
 impl Store {
-    /// Opens the file of node `id`, and begins a new life of the node. Returns `None` if the
+    /// Opens the file of node `id`, and begins a new incarnation of the node. Returns `None` if the
     /// database has gone back.
     pub(crate) fn open(
         env: &Arc<dyn Env>,
@@ -87,7 +75,7 @@ impl Store {
             source,
         })?;
         let database = directory::open(files, backend, directory).map_err(failed)?;
-        let Some((identity, commits)) = life::begin(&**env, &database, directory, id)? else {
+        let Some((identity, commits)) = start::begin(&**env, &database, directory, id)? else {
             return Ok(None);
         };
         let disks = recover_disks(&database).map_err(failed)?;
@@ -198,10 +186,9 @@ fn recover_disks(database: &Database) -> Result<Disks, Error> {
     };
     for entry in transaction.open_table(DISKS)?.iter()? {
         let (node, known) = entry?;
-        let (node, (joined, disk, life)) = (NodeId(node.value()), known.value());
-        disks
-            .known
-            .insert(node, KnownDisk::new(node, joined, disk, Incarnation(life)));
+        let (node, (joined, disk, incarnation)) = (NodeId(node.value()), known.value());
+        let known = KnownDisk::new(node, joined, disk, Incarnation(incarnation));
+        disks.known.insert(node, known);
     }
     Ok(disks)
 }
@@ -257,7 +244,11 @@ mod tests {
         let env = System::without_runtime();
         let opened = Store::open(&env, system_backend, directory, NodeId(id), must_exist)?;
         let opened = opened.expect("the database has not gone back");
-        Ok((opened.store, opened.recovered, opened.identity.life()))
+        Ok((
+            opened.store,
+            opened.recovered,
+            opened.identity.incarnation(),
+        ))
     }
 
     fn open(directory: &Path, id: u64) -> Opened {
@@ -290,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_records_are_there_in_the_next_life() {
+    fn the_newest_records_are_there_in_the_next_incarnation() {
         let directory = tempfile::tempdir().unwrap();
         let (store, recovered, first) = open(directory.path(), 1).unwrap();
         assert_eq!(recovered, Recovered::default());
@@ -302,11 +293,11 @@ mod tests {
         ];
         store.write(records.iter(), None).unwrap();
         drop(store);
-        let (_store, recovered, life) = open(directory.path(), 1).unwrap();
+        let (_store, recovered, incarnation) = open(directory.path(), 1).unwrap();
         let mut expected = Recovered::default();
         expected.apply(held("a", 2, None));
         assert_eq!(recovered, expected);
-        assert!(life > first);
+        assert!(incarnation > first);
     }
 
     fn expired(store: &Store) -> Vec<Bytes> {
@@ -373,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn a_life_after_a_lost_disk_is_new() {
+    fn an_incarnation_after_a_lost_disk_is_new() {
         let [lost, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let (_, _, first) = open(lost.path(), 1).unwrap();
         while SystemClock::wall().as_millis() < first.0 {}
@@ -415,7 +406,7 @@ mod tests {
         let path = directory.path().join(FILE);
         let database = Database::create(&path).unwrap();
         let transaction = database.begin_write().unwrap();
-        let orders = TableDefinition::<u64, u64>::new("orders");
+        let orders = redb::TableDefinition::<u64, u64>::new("orders");
         transaction.open_table(orders).unwrap();
         transaction.commit().unwrap();
         drop(database);

@@ -11,9 +11,9 @@ use quorate_paxos::{Cell, Expected, Outcome, Read};
 use quorate_raft_node::env::Env;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::cells;
 use crate::disk::Search;
-use crate::driver::{Operation, Request};
-use crate::{cells, node};
+use crate::driver::{Operation, Request, submit};
 
 /// The time between two steps, each of which searches about a thousand keys.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -89,6 +89,6 @@ impl Sweep {
 
     async fn ask(&self, what: Operation) -> Option<Outcome> {
         let requests = self.requests.upgrade()?;
-        node::run(&*self.env, requests, what, PATIENCE).await.ok()
+        submit(&*self.env, requests, what, PATIENCE).await.ok()
     }
 }

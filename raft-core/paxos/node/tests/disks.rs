@@ -105,7 +105,7 @@ async fn a_restored_member_does_not_make_a_second_owner() {
 /// Windows does not let a second handle read the file of a running node.
 #[cfg(unix)]
 #[tokio::test]
-async fn a_copy_from_the_last_life_is_noticed_and_a_single_member_can_accept_it() {
+async fn a_copy_from_the_last_incarnation_is_noticed_and_a_single_member_can_accept_it() {
     let cluster = Cluster::new();
     let open = || cluster.open_with(Config::new(NodeId(1), [NodeId(1)]));
     let path = cluster.directory(1).join(DATABASE);

@@ -61,8 +61,8 @@ async fn a_directory_of_format_1_keeps_everything() {
     assert_eq!(lease.expect("the cell is in the file").value, "bob");
 }
 
-/// Adds the disk 77 with one life and five commits. The node knows that it has had the disk 66
-/// before.
+/// Adds the disk 77 with one incarnation and five commits. The node knows that it has had the disk
+/// 66 before.
 fn add_admission(directory: &Path, about: &[(&str, u64)]) -> Result<(), redb::Error> {
     for (name, numbers) in [
         ("disk", [77, 1, 0x9c89_f6c9_d85a_5644]),

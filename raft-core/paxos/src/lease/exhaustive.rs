@@ -277,7 +277,8 @@ fn members(set: Set) -> impl Iterator<Item = u32> {
     })
 }
 
-/// Visits all states within the bounds, and returns their number. Fails at the first violation, with the steps to it.
+/// Visits all states within the bounds, and returns their number. Fails at the first violation,
+/// with the steps to it.
 fn explore(bounds: &Bounds) -> Result<usize, String> {
     let mut world = World {
         bounds: *bounds,

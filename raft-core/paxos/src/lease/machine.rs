@@ -86,8 +86,8 @@ pub enum Event {
 impl PaxosLease {
     /// Starts a node. It neither votes nor answers for one [term](Config::term).
     ///
-    /// `incarnation` must be different for each start of this node. Use a counter on a disk, or the wall
-    /// clock in nanoseconds.
+    /// `incarnation` must be different for each start of this node. Use a counter on a disk, or the
+    /// wall clock in nanoseconds.
     ///
     /// # Errors
     ///

@@ -6,8 +6,8 @@ use quorate_clocks::{Incarnation, NodeId};
 
 /// The number of an attempt to get the lease. A lease is named by the ballot that won it.
 ///
-/// Ballots are compared by their round first. The node and its incarnation make each ballot unique, also
-/// after a restart.
+/// Ballots are compared by their round first. The node and its incarnation make each ballot unique,
+/// also after a restart.
 ///
 /// ```
 /// use quorate_clocks::{Incarnation, NodeId};

@@ -28,7 +28,7 @@ pub(super) struct Accidents {
     /// The successful starts of the victim on its real directory.
     starts: u64,
     backup: Option<Backup>,
-    /// The life of the victim that each peer remembers.
+    /// The incarnation of the victim that each peer remembers.
     remembered: BTreeMap<NodeId, Incarnation>,
 }
 
@@ -52,7 +52,7 @@ impl Accidents {
 
 impl Backup {
     /// The last number before the checksum of the file `disk`.
-    fn life(&self) -> Incarnation {
+    fn incarnation(&self) -> Incarnation {
         let numbers = self.files[1].as_chunks().0;
         Incarnation(u64::from_le_bytes(numbers[numbers.len() - 2]))
     }
@@ -94,7 +94,7 @@ pub(super) fn loses(member: &Member, transmit: &Transmit<Message>) -> bool {
     is_victim && is_early && is_introduction && transmit.to.0 != id.0 % 5 + 1
 }
 
-/// Whether a message is a part of a decision. Probes have no life.
+/// Whether a message is a part of a decision. Probes have no incarnation.
 const fn is_vote(message: &Message) -> bool {
     let is_answer = matches!(
         message.body,
@@ -134,10 +134,12 @@ pub(super) fn prepare(member: &Member) -> Option<PathBuf> {
         files: FILES.map(read),
         starts,
     });
-    let lives = || accidents.remembered.values();
-    let is_known = !changes_members && peers > 0 && lives().count() == peers;
+    let incarnations = || accidents.remembered.values();
+    let is_known = !changes_members && peers > 0 && incarnations().count() == peers;
     let calendar = computer.env().wall().as_millis();
-    let is_newer = |life: &Incarnation| backup.life() < *life && life.0 <= calendar;
+    let is_newer = |incarnation: &Incarnation| {
+        backup.incarnation() < *incarnation && incarnation.0 <= calendar
+    };
     let (path, files) = match computer.below(7) {
         0 if is_known => ("a node starts on an empty directory", Vec::new()),
         1 if is_known => (
@@ -148,7 +150,7 @@ pub(super) fn prepare(member: &Member) -> Option<PathBuf> {
             let files = vec![backup.files[0].clone(), read("disk"), read("commits")];
             ("a node starts on an older database", files)
         }
-        5 | 6 if is_known && lives().all(is_newer) => {
+        5 | 6 if is_known && incarnations().all(is_newer) => {
             ("a node starts on an older directory", backup.files.to_vec())
         }
         _ => return None,

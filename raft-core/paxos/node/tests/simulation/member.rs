@@ -24,7 +24,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// All computers.
 pub(super) struct Cluster {
-    /// The newest life of each computer.
+    /// The newest incarnation of each computer.
     pub(super) members: BTreeMap<NodeId, Arc<Member>>,
     pub(super) shared: Arc<Mutex<Shared>>,
 }
@@ -46,7 +46,7 @@ pub(super) struct Shared {
     pub(super) last_message: Instant,
 }
 
-/// One life of a computer.
+/// One incarnation of a computer.
 pub(super) struct Member {
     pub(super) computer: Computer,
     pub(super) shared: Arc<Mutex<Shared>>,

@@ -1,5 +1,6 @@
-//! The start of a life: checks the database against the files beside it, and counts the life in
-//! both.
+//! The checks at each start: compares the database with the files beside it, and records the new
+//! incarnation in both. These checks find a restored database; `admission` finds a restored
+//! directory.
 
 use std::io;
 use std::path::Path;
@@ -11,7 +12,7 @@ use redb::{Database, Error, ReadableTable, WriteTransaction};
 use crate::OpenError;
 use crate::directory::FILE;
 use crate::identity::{Commits, DISK, Identity};
-use crate::store::{ABOUT, DISKS, RECORDS};
+use crate::tables::{ABOUT, DISKS, RECORDS};
 
 const FORMAT: u64 = 1;
 
@@ -20,16 +21,17 @@ struct About {
     format: u64,
     node: NodeId,
     /// `0` in a new database.
-    life: Incarnation,
+    incarnation: Incarnation,
     /// The id in the file `disk`, once that file exists.
     disk: Option<u64>,
     commits: u64,
 }
 
-/// Begins a life of node `id`. Returns `None` and changes nothing if the database has gone back.
+/// Begins an incarnation of node `id`. Returns `None` and changes nothing if the database has gone
+/// back.
 ///
-/// The database gets the life before the file `disk`, and names that file only after it exists. So
-/// a crash between any two steps looks neither like a restore nor like a lost file.
+/// The database gets the incarnation before the file `disk`, and names that file only after it
+/// exists. So a crash between any two steps looks neither like a restore nor like a lost file.
 pub(crate) fn begin(
     env: &dyn Env,
     database: &Database,
@@ -59,24 +61,28 @@ pub(crate) fn begin(
         let owner = about.node;
         return Err(OpenError::OtherNode { path, owner, id });
     }
+    // Invariant: the files are written after the commit that they describe. So if they are ahead of
+    // the database, or belong to another disk, the database was replaced.
     let found = Identity::read(files, directory).map_err(failed_beside)?;
     if let Some(found) = &found {
         let commits = Commits::read(files, directory, found.disk).map_err(failed_beside)?;
-        let is_older = about.life < found.life() || about.commits < commits;
+        let is_older = about.incarnation < found.incarnation() || about.commits < commits;
         if is_older || about.disk.is_some_and(|disk| disk != found.disk) {
             return Ok(None);
         }
     }
-    // A database that has a life and names no file is from a version without that file. Its disk
-    // counts as admitted.
-    let is_new = found.is_none() && (about.life.0 == 0 || about.disk.is_some());
-    // The calendar keeps the life above those that a lost or restored directory has forgotten. So
-    // no ballot is used twice.
-    let life = Incarnation(about.life.0.max(env.wall().as_millis()).saturating_add(1));
-    count_life(transaction, id, life, is_new).map_err(failed)?;
+    // Without the file `disk`, this is a new disk: the database is empty, or the file was lost. The
+    // exception is a used database that has never named that file. It comes from a version without
+    // disk ids, and counts as admitted.
+    let is_new = found.is_none() && (about.incarnation.0 == 0 || about.disk.is_some());
+    // The wall clock keeps the incarnation above those that a lost or restored directory has
+    // forgotten. So no ballot is used twice.
+    let highest = about.incarnation.0.max(env.wall().as_millis());
+    let incarnation = Incarnation(highest.saturating_add(1));
+    record_incarnation(transaction, id, incarnation, is_new).map_err(failed)?;
     let mut identity = found.unwrap_or_else(|| Identity::new(files));
     identity
-        .begin_life(life, files, directory)
+        .begin_incarnation(incarnation, files, directory)
         .map_err(failed_beside)?;
     if about.disk != Some(identity.disk) {
         name_disk(database, identity.disk).map_err(failed)?;
@@ -97,22 +103,22 @@ fn read_about(transaction: &WriteTransaction, id: NodeId) -> Result<Option<About
     Ok(Some(About {
         format,
         node: get("node")?.map_or(id, NodeId),
-        life: Incarnation(get("life")?.unwrap_or(0)),
+        incarnation: Incarnation(get("life")?.unwrap_or(0)),
         disk: get("disk")?,
         commits: get("commits")?.unwrap_or(0),
     }))
 }
 
-fn count_life(
+fn record_incarnation(
     transaction: WriteTransaction,
     id: NodeId,
-    life: Incarnation,
+    incarnation: Incarnation,
     is_new: bool,
 ) -> Result<(), Error> {
     let mut table = transaction.open_table(ABOUT)?;
     table.insert("format", FORMAT)?;
     table.insert("node", id.0)?;
-    table.insert("life", life.0)?;
+    table.insert("life", incarnation.0)?;
     if is_new {
         table.insert("new", 1)?;
         table.remove("disk")?;
