@@ -317,3 +317,19 @@ async fn the_certificate_of_a_client_changes_no_members() {
     assert!(why.contains("need the certificate of a node"), "{why}");
     assert_eq!(members_of(&members[0]).await, "voters n1 n2");
 }
+
+/// Members of different versions exchange it during an upgrade.
+#[test]
+fn a_request_to_change_the_members_has_these_bytes() {
+    let content = requests::Content::Change {
+        change: MemberChange::Remove(NodeId(2)),
+        wait_ms: 5,
+    };
+    let envelope = requests::Envelope {
+        cluster: None,
+        content,
+    };
+    let bytes =
+        b"\x82\xa7cluster\xc0\xa7content\x81\xa4Wish\x82\xa4wish\x81\xa6Remove\x02\xa7wait_ms\x05";
+    assert_eq!(crate::codec::write_own(Vec::new(), &envelope), bytes);
+}
