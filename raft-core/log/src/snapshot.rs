@@ -128,7 +128,7 @@ pub(crate) fn write(
     file.sync()
 }
 
-/// Durably renames a file that [`write`] has written to its final name.
+/// Durably renames a file that [`write()`] has written to its final name.
 pub(crate) fn finish(
     disk: &LockedDirectory,
     unfinished: &str,
