@@ -274,7 +274,8 @@ async fn a_client_with_keep_alive_leaves_a_silent_connection() {
     let options = ConnectOptions::new()
         .with_keep_alive(second, second)
         .with_keep_alive_while_idle(false)
-        .with_connect_timeout(second);
+        .with_connect_timeout(second)
+        .with_require_leader(true);
     let url = format!("http://127.0.0.1:{}", proxy.port());
     let client = Client::connect([url], Some(options)).await;
     let cells = EtcdCells::new(client.expect("a valid address"), "cells/");
