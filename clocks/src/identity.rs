@@ -28,9 +28,9 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Counts the lives of a node: one more after every restart.
+/// Numbers the runs of a node: one more after every restart.
 ///
-/// Peers use it to recognise that what they remember of a node belongs to an earlier life.
+/// Peers use it to recognise that their state about a node belongs to an earlier incarnation.
 ///
 /// ```
 /// use quorate_clocks::Incarnation;
@@ -51,22 +51,22 @@ impl fmt::Display for Incarnation {
     }
 }
 
-/// One life of one node, as the owner of a counter.
+/// One incarnation of one node, as the owner of a counter.
 ///
 /// A replica that lost its disk and counts from one again would give old numbers to new events.
 /// Other replicas would take them for events that they know, and its writes would vanish. With the
-/// incarnation in the identity, each life has its own counter. Start a new life whenever a node is
-/// not sure of its last count.
+/// incarnation in the identity, each incarnation has its own counter. Start a new incarnation
+/// whenever a node is not sure of its last count.
 ///
 /// ```
 /// use quorate_clocks::{Actor, Incarnation, NodeId};
 ///
 /// let first = Actor::new(NodeId(3), Incarnation(1));
-/// let second = first.next_life().expect("not the last life");
+/// let second = first.next_life().expect("not the last incarnation");
 /// assert!(first < second && first.node == second.node);
 /// assert_eq!(second.to_string(), "n3.2");
 /// ```
-// `Ord` compares the fields in this order, so the lives of a node are next to each other.
+// `Ord` compares the fields in this order, so the incarnations of a node are next to each other.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]
@@ -76,12 +76,12 @@ pub struct Actor {
 }
 
 impl Actor {
-    /// The life `incarnation` of `node`.
+    /// Creates the actor for one incarnation of `node`.
     pub const fn new(node: NodeId, incarnation: Incarnation) -> Self {
         Self { node, incarnation }
     }
 
-    /// The node's next life, or `None` after the largest number.
+    /// The node's next incarnation, or `None` after the largest number.
     pub const fn next_life(self) -> Option<Self> {
         match self.incarnation.0.checked_add(1) {
             Some(next) => Some(Self::new(self.node, Incarnation(next))),

@@ -5,12 +5,12 @@ use core::hash::{Hash, Hasher};
 
 /// A vector with room for `N` items inline. More are moved to the heap.
 #[derive(Debug)]
-pub(crate) enum Small<T, const N: usize> {
+pub(crate) enum SmallVec<T, const N: usize> {
     Inline { len: u8, items: [T; N] },
     Heap(Vec<T>),
 }
 
-impl<T: Copy + Default, const N: usize> Small<T, N> {
+impl<T: Copy + Default, const N: usize> SmallVec<T, N> {
     pub(crate) fn new() -> Self {
         Self::Inline {
             len: 0,
@@ -107,7 +107,7 @@ impl<T: Copy + Default, const N: usize> Small<T, N> {
     }
 }
 
-impl<T: Copy + Default, const N: usize> Clone for Small<T, N> {
+impl<T: Copy + Default, const N: usize> Clone for SmallVec<T, N> {
     fn clone(&self) -> Self {
         match self {
             Self::Inline { len, items } => Self::Inline {
@@ -127,15 +127,15 @@ impl<T: Copy + Default, const N: usize> Clone for Small<T, N> {
     }
 }
 
-impl<T: Copy + Default + PartialEq, const N: usize> PartialEq for Small<T, N> {
+impl<T: Copy + Default + PartialEq, const N: usize> PartialEq for SmallVec<T, N> {
     fn eq(&self, other: &Self) -> bool {
         self.as_slice() == other.as_slice()
     }
 }
 
-impl<T: Copy + Default + Eq, const N: usize> Eq for Small<T, N> {}
+impl<T: Copy + Default + Eq, const N: usize> Eq for SmallVec<T, N> {}
 
-impl<T: Copy + Default + Hash, const N: usize> Hash for Small<T, N> {
+impl<T: Copy + Default + Hash, const N: usize> Hash for SmallVec<T, N> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.as_slice().hash(state);
     }
@@ -155,7 +155,7 @@ mod tests {
                 0..40,
             ),
         ) {
-            let mut small = Small::<u64, 4>::new();
+            let mut small = SmallVec::<u64, 4>::new();
             let mut model = Vec::new();
             for (kind, from, count, new) in steps {
                 match kind {
@@ -181,7 +181,7 @@ mod tests {
                 }
                 prop_assert_eq!(small.as_slice(), &model[..]);
                 prop_assert_eq!(&small.clone(), &small);
-                prop_assert_eq!(&Small::from_slice(&model), &small);
+                prop_assert_eq!(&SmallVec::from_slice(&model), &small);
             }
         }
     }

@@ -63,7 +63,7 @@ pub struct BloomClock<const ROWS: usize = 4, const WIDTH: usize = 64> {
 
 impl<const ROWS: usize, const WIDTH: usize> BloomClock<ROWS, WIDTH> {
     /// Creates a clock that has seen no events. After a restart, use it with the [next
-    /// life](Actor::next_life) of the actor, or call [`resume`](Self::resume).
+    /// incarnation](Actor::next_life) of the actor, or call [`resume`](Self::resume).
     ///
     /// `ROWS` and `WIDTH` must be at least one, or the code does not compile.
     pub const fn new(actor: Actor) -> Self {
@@ -171,7 +171,7 @@ pub struct BloomExhausted {
 /// let mut before: BloomClock = BloomClock::new(actor);
 /// let stamp = before.tick()?;
 ///
-/// // The disk is lost. The process must continue as the actor's next life.
+/// // The disk is lost. The process must continue as the actor's next incarnation.
 /// let mut after: BloomClock = BloomClock::new(actor);
 /// let refused = after.receive(&stamp).unwrap_err();
 /// assert_eq!(refused, BloomReceiveError::NotOurs { actor, ours: 0, theirs: 1 });

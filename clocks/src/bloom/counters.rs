@@ -12,8 +12,8 @@ impl<const ROWS: usize> Places<ROWS> {
     /// change.
     pub(super) fn of(actor: Actor, number: u64, width: usize) -> Self {
         let node = SplitMix64::new(actor.node.0).next_u64();
-        let life = SplitMix64::new(node ^ actor.incarnation.0).next_u64();
-        let mut event = SplitMix64::new(life ^ number);
+        let seed = SplitMix64::new(node ^ actor.incarnation.0).next_u64();
+        let mut event = SplitMix64::new(seed ^ number);
         Self(core::array::from_fn(|_| event.index(width)))
     }
 }

@@ -18,8 +18,7 @@ pub(super) struct Inbox<P> {
     waits_for: Hint,
 }
 
-/// A message that the first one waits for. Only a cache, so it does not count for equality and
-/// hashes.
+/// A missing cause of the first message. Only a cache, so equality and hashes ignore it.
 #[derive(Clone, Copy, Debug, Default)]
 struct Hint(Option<Dot>);
 

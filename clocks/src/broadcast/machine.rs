@@ -101,8 +101,8 @@ pub enum Received {
 /// # Restarts
 ///
 /// A member that lost its state must not continue, because it would reuse the names of old
-/// messages. It joins as its [next life](Actor::next_life), from the snapshot of another member,
-/// and its old life leaves. If it continues anyway, it gets the error
+/// messages. It joins as its [next incarnation](Actor::next_life), from the snapshot of another
+/// member, and its old incarnation leaves. If it continues anyway, it gets the error
 /// [`Amnesia`](BroadcastReceiveError::Amnesia).
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct CausalBroadcast<P> {
@@ -228,8 +228,8 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         delivered: &VersionVector,
     ) -> Result<usize, BroadcastAcknowledgeError> {
         let unknown = delivered.iter().find(|(actor, seen)| {
-            // Nobody can have more of our messages than we do, or know better what we have
-            // delivered.
+            // Ignore impossible claims: no member has more of our messages than we sent, or knows
+            // better what we have delivered.
             self.matrix.is_member(from)
                 && (*actor == self.me || from == self.me)
                 && *seen > self.delivered.get(*actor)

@@ -72,6 +72,9 @@ impl Rules {
                 limit: self.max_drift(),
             });
         }
+        // The result is above this node's last stamp and above the message's. So an event that
+        // happened before another one has the smaller stamp (Kulkarni et al., Theorem 1). Nothing
+        // is stored here, so a refused message leaves the clock unchanged.
         let latest = last.max(stamp);
         match self.after(share, latest, wall) {
             Some(next) => Ok(next),
@@ -97,6 +100,7 @@ impl Rules {
             return Some(physical);
         }
         let next = PackedStamp::from_u64(share.after(latest.as_u64())?);
+        // Only a carry moves the clock further ahead of the wall clock, so only a carry is limited.
         let carries = next.millis() != latest.millis();
         let lead = next.millis().saturating_sub(wall.as_millis());
         (!carries || lead <= self.carry).then_some(next)

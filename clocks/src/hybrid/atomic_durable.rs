@@ -92,6 +92,8 @@ impl<const COUNTER_BITS: u32> AtomicDurableHybridClock<COUNTER_BITS> {
     ) -> Result<PackedStamp<COUNTER_BITS>, HybridReceiveError<COUNTER_BITS>> {
         let rules = self.clock.rules();
         self.clock.advance(|last| {
+            // Both checks run before `advance` stores the stamp. The drift comes first, so that a
+            // peer's bad stamp never asks for a bound.
             let next = rules.receive(Share::ALL, last, from, stamp, wall)?;
             self.bound
                 .admit(next)

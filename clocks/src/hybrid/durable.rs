@@ -136,6 +136,8 @@ impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
         wall: WallTime,
     ) -> Result<PackedStamp<COUNTER_BITS>, HybridNowError<COUNTER_BITS>> {
         let next = self.rules.now(Share::ALL, self.last, wall)?;
+        // Invariant: every issued stamp is below the durable bound. A restart continues above that
+        // bound, and so above every stamp. The check comes before `last` changes.
         if next >= self.bound {
             return Err(self.persist_first(next));
         }
@@ -159,6 +161,8 @@ impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
         let next = self
             .rules
             .receive(Share::ALL, self.last, from, stamp, wall)?;
+        // The drift was checked first. Otherwise a peer's bad stamp would reach `wanted`, and then
+        // the disk, and keep this clock in the future across restarts.
         if next >= self.bound {
             return Err(self.persist_first(next).on_receipt(from));
         }
@@ -190,6 +194,8 @@ impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
     /// Reports that `bound` could not be stored. [`poll_write`](Self::poll_write) then returns a
     /// new one.
     pub fn handle_write_failed(&mut self, bound: PackedStamp<COUNTER_BITS>) {
+        // If `bound` is not the latest one asked for, a newer write is under way. The failed write
+        // may have reached the disk all the same. That is safe: it is above every issued stamp.
         if self.asked == bound {
             self.asked = self.bound;
         }

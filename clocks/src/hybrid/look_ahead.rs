@@ -1,4 +1,4 @@
-//! When a durable clock needs a new bound, and which.
+//! Decides when a durable clock must store a new bound, and chooses that bound.
 
 use core::time::Duration;
 
@@ -42,8 +42,9 @@ impl LookAhead {
         // A date that does not fit a stamp is an error of the wall clock, and needs no bound.
         let wall = PackedStamp::<COUNTER_BITS>::new(wall.as_millis(), 0);
         let wall = wall.map_or(0, PackedStamp::millis);
-        // A clock continues from its old bound, which is a look-ahead too far. Another look-ahead
-        // from there would add up in a crash loop, so such stamps only get the next millisecond.
+        // A restarted clock continues from its old bound, which is up to one look-ahead in the
+        // future. Adding a look-ahead to that would add up in a crash loop. So near the old bound,
+        // the new one is measured from the wall clock, and is only kept above `reached`.
         let is_by_restart = reached.millis() <= self.restarted_at.saturating_add(self.span);
         let from = if is_by_restart {
             wall

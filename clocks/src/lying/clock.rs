@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::hand::Hand;
+use super::oscillator::Oscillator;
 use super::{ClockFault, Hands};
 use crate::instant::nanos;
 use crate::{DriftRate, Instant, WallTime};
@@ -39,8 +39,8 @@ use crate::{DriftRate, Instant, WallTime};
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct LyingClock {
-    monotonic: Hand,
-    wall: Hand,
+    monotonic: Oscillator,
+    wall: Oscillator,
     resolution: u64,
     wall_within: Duration,
     /// The largest error of the wall clock before the last fault.
@@ -69,8 +69,8 @@ impl LyingClock {
     /// at its origin.
     pub const fn new(truth: WallTime) -> Self {
         Self {
-            monotonic: Hand::new(truth.as_nanos(), 0),
-            wall: Hand::new(truth.as_nanos(), truth.as_nanos()),
+            monotonic: Oscillator::new(truth.as_nanos(), 0),
+            wall: Oscillator::new(truth.as_nanos(), truth.as_nanos()),
             resolution: 1,
             wall_within: Duration::MAX,
             worst: Duration::ZERO,
@@ -115,9 +115,9 @@ impl LyingClock {
             }
             ClockFault::WallForward(by) => set(self, shown.saturating_add(by)),
             ClockFault::WallBack(by) => set(self, shown.saturating_sub(by)),
-            ClockFault::Freeze(hands) => self.each(hands, |hand| hand.freeze(at)),
-            ClockFault::Resume(hands) => self.each(hands, |hand| hand.resume(at)),
-            ClockFault::CatchUp(hands) => self.each(hands, |hand| hand.catch_up(at)),
+            ClockFault::Freeze(hands) => self.each(hands, |oscillator| oscillator.freeze(at)),
+            ClockFault::Resume(hands) => self.each(hands, |oscillator| oscillator.resume(at)),
+            ClockFault::CatchUp(hands) => self.each(hands, |oscillator| oscillator.catch_up(at)),
         }
         let shown = WallTime::from_nanos(self.wall.shows(at));
         let within = self.bounded(truth, shown);
@@ -182,7 +182,7 @@ impl LyingClock {
         Duration::from_nanos(self.resolution)
     }
 
-    fn each(&mut self, hands: Hands, change: impl Fn(&mut Hand)) {
+    fn each(&mut self, hands: Hands, change: impl Fn(&mut Oscillator)) {
         if hands.monotonic() {
             change(&mut self.monotonic);
         }

@@ -5,8 +5,8 @@
 mod clock;
 mod clocks;
 mod fault;
-mod hand;
 mod mischief;
+mod oscillator;
 
 pub use clock::{ClockReading, LyingClock};
 pub use clocks::{LyingClocks, StruckFault};

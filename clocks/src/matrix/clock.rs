@@ -252,7 +252,7 @@ impl MatrixClock {
     /// Forgets the removed members whose events are all stable. Returns how many.
     ///
     /// Their vectors are still refused, like those of strangers. But they could join again, which
-    /// must not happen: only their next life may. If you prune version vectors,
+    /// must not happen: only their next incarnation may. If you prune version vectors,
     /// [retire](crate::Retired::retire) these members first.
     pub fn forget(&mut self, proof: &StabilityCertificate) -> usize {
         let before = self.removed.len();

@@ -3,7 +3,7 @@
 use core::fmt;
 
 use super::step::{Leaf, MAX_DEPTH, WHOLE, width};
-use crate::small::Small;
+use crate::small::SmallVec;
 use crate::{Causality, Relation};
 
 /// All events that somebody knows at some moment. Send it with messages, and store it with values.
@@ -48,14 +48,14 @@ use crate::{Causality, Relation};
 /// [`TreeStamp::MAX_DEPTH`](crate::TreeStamp::MAX_DEPTH).
 #[derive(Clone, Eq, Hash, PartialEq)]
 pub struct TreeEvent {
-    leaves: Small<Leaf, 8>,
+    leaves: SmallVec<Leaf, 8>,
 }
 
 impl TreeEvent {
     /// Creates a value that knows no events.
     pub fn new() -> Self {
         Self {
-            leaves: Small::from_slice(&[Leaf::new(0, 0)]),
+            leaves: SmallVec::from_slice(&[Leaf::new(0, 0)]),
         }
     }
 
@@ -164,14 +164,14 @@ impl Causality for TreeEvent {
 
 /// Normalises a list of leaves: joins sibling leaves of the same height.
 struct Normal {
-    leaves: Small<Leaf, 8>,
+    leaves: SmallVec<Leaf, 8>,
     end: u128,
 }
 
 impl Normal {
     fn new() -> Self {
         Self {
-            leaves: Small::new(),
+            leaves: SmallVec::new(),
             end: 0,
         }
     }

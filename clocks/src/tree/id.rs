@@ -3,13 +3,13 @@
 use core::fmt;
 
 use super::step::Part;
-use crate::small::Small;
+use crate::small::SmallVec;
 
 /// The parts that a stamp owns, at least one. They are disjoint, in order, and never two halves of
 /// the same part, so each id has one representation.
 #[derive(Clone, Eq, Hash, PartialEq)]
 pub(super) struct Id {
-    parts: Small<Part, 4>,
+    parts: SmallVec<Part, 4>,
 }
 
 impl Id {
@@ -19,14 +19,14 @@ impl Id {
 
     fn of(part: Part) -> Self {
         Self {
-            parts: Small::from_slice(&[part]),
+            parts: SmallVec::from_slice(&[part]),
         }
     }
 
     /// Creates an id from parts in order. Returns `None` if there are none or they overlap.
     pub(super) fn from_parts(parts: impl Iterator<Item = Part>) -> Option<Self> {
         let mut id = Self {
-            parts: Small::new(),
+            parts: SmallVec::new(),
         };
         for part in parts {
             id.append(part)?;
@@ -67,7 +67,7 @@ impl Id {
             .parts()
             .split_at(self.parts().partition_point(goes_left));
         let of = |parts| Self {
-            parts: Small::from_slice(parts),
+            parts: SmallVec::from_slice(parts),
         };
         Some((of(left), of(right)))
     }
@@ -81,7 +81,7 @@ impl Id {
             return Some(Self::of(l.parent()));
         }
         let mut sum = Self {
-            parts: Small::new(),
+            parts: SmallVec::new(),
         };
         loop {
             let next = match (left.split_first(), right.split_first()) {

@@ -6,7 +6,7 @@
 use super::id::Id;
 use super::step::{Leaf, Part};
 use super::{TreeEvent, TreeExhausted};
-use crate::small::Small;
+use crate::small::SmallVec;
 
 /// Raises `event` within `id`. Changes nothing if the maximum height is reached.
 pub(super) fn tick(id: &Id, event: &mut TreeEvent) -> Result<(), TreeExhausted> {
@@ -124,7 +124,7 @@ fn fill(event: &mut TreeEvent, part: Part, from: usize, count: usize, to: u64) {
 /// Levels all parts of an id, the deepest first, because the height of a part depends on its
 /// siblings, which are at least as deep. Returns whether anything changed.
 fn fill_all(id: &Id, event: &mut TreeEvent) -> bool {
-    let mut order: Small<Part, 4> = Small::from_slice(id.parts());
+    let mut order: SmallVec<Part, 4> = SmallVec::from_slice(id.parts());
     order
         .as_mut_slice()
         .sort_unstable_by_key(|part| core::cmp::Reverse(part.depth()));
@@ -150,7 +150,7 @@ fn grow(event: &mut TreeEvent, part: Part, level: Level) -> Result<(), TreeExhau
         return Ok(());
     }
     // The siblings along the path to the part: first those on its left, then those on its right.
-    let mut leaves: Small<Leaf, 8> = Small::new();
+    let mut leaves: SmallVec<Leaf, 8> = SmallVec::new();
     let beside = depth + 1..=part.depth();
     for depth in beside.clone().filter(|depth| part.turns_right_at(*depth)) {
         leaves.push(Leaf::new(depth, height));

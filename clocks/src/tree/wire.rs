@@ -6,7 +6,7 @@ use super::id::Id;
 use super::step::{Leaf, MAX_DEPTH, Part, WHOLE, widest_at, width};
 use super::{TreeEvent, TreeStamp};
 use crate::codec::{Reader, put_varint};
-use crate::small::Small;
+use crate::small::SmallVec;
 use crate::wire::{DecodeError, finish};
 
 impl TreeEvent {
@@ -49,7 +49,7 @@ impl TreeEvent {
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let mut depths: Small<u8, 16> = Small::new();
+        let mut depths: SmallVec<u8, 16> = SmallVec::new();
         let mut bits = Bits::new(reader);
         let mut shape = Shape::new();
         while let Some(depth) = shape.next_leaf(&mut bits)? {
@@ -67,7 +67,7 @@ impl TreeEvent {
         }
         // Each height takes at least one byte. Check this before allocating.
         reader.need(depths.len() as u64)?;
-        let mut leaves: Small<Leaf, 8> = Small::new();
+        let mut leaves: SmallVec<Leaf, 8> = SmallVec::new();
         let mut is_least = false;
         for depth in depths {
             let above = reader.varint()?;
@@ -143,7 +143,7 @@ impl TreeStamp {
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let mut parts: Small<Part, 4> = Small::new();
+        let mut parts: SmallVec<Part, 4> = SmallVec::new();
         let mut bits = Bits::new(reader);
         let mut shape = Shape::new();
         let mut previous = None;

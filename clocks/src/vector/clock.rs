@@ -33,7 +33,7 @@ pub struct VectorClock {
 
 impl VectorClock {
     /// Creates a clock that has seen no events. After a restart, use it with the [next
-    /// life](Actor::next_life) of the actor, or call [`resume`](Self::resume).
+    /// incarnation](Actor::next_life) of the actor, or call [`resume`](Self::resume).
     pub fn new(actor: Actor) -> Self {
         Self::resume(actor, VersionVector::new())
     }

@@ -59,7 +59,7 @@ use crate::{Actor, Causality, Relation};
 /// If you drop the set of a deleted key, its counters are lost. When the same actor creates the key
 /// again, it counts from one, and a replica that was away takes the new values for old, deleted
 /// ones. Riak lost data this way (riak_kv, pull request 1094). To prevent this, create missing keys
-/// as a **new life** of the actor ([`Actor::next_life`]), or drop a set only once a
+/// as a **new incarnation** of the actor ([`Actor::next_life`]), or drop a set only once a
 /// [`StabilityCertificate`](crate::StabilityCertificate) covers it.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -225,8 +225,8 @@ impl<V> DottedSet<V> {
         Relation::from_surplus(!other.includes(self), !self.includes(other))
     }
 
-    /// Whether this set knows all events of the other, and that all values that were replaced there
-    /// are replaced.
+    /// Whether this set knows all events of `other`, and has replaced all values that `other` has
+    /// replaced.
     fn includes(&self, other: &Self) -> bool {
         let mut mine = self.histories.iter().peekable();
         other.histories.iter().all(|theirs| {
@@ -389,8 +389,9 @@ impl<V> DottedPutError<V> {
 /// Two replicas have different values for the same event. Nothing was merged, because one of the
 /// values would be lost.
 ///
-/// Either two replicas use the same identity, or one lost its state and did not begin a new life.
-/// Give one of them a new [`Incarnation`](crate::Incarnation), and write its values again.
+/// Either two replicas use the same identity, or one lost its state and did not begin a new
+/// incarnation. Give one of them a new [`Incarnation`](crate::Incarnation), and write its values
+/// again.
 ///
 /// ```
 /// use quorate_clocks::{Actor, DottedSet, Incarnation, NodeId, VersionVector};

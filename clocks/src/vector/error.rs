@@ -12,7 +12,7 @@ use crate::Actor;
 /// let mut vector = VersionVector::from(Dot { actor, counter: u64::MAX });
 /// let refused = vector.increment(actor).unwrap_err();
 /// assert_eq!(refused.actor, actor);
-/// // The next life of the node has its own counter.
+/// // The next incarnation of the node has its own counter.
 /// assert!(vector.increment(actor.next_life().expect("not the last")).is_ok());
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
@@ -70,7 +70,7 @@ impl Gap {
 ///
 /// Either we lost our state, or another process uses our identity. If we continued to count, new
 /// events would get the names of old ones, and others would ignore them as duplicates. Continue as
-/// the [next life](Actor::next_life), which has its own counter.
+/// the [next incarnation](Actor::next_life), which has its own counter.
 ///
 /// ```
 /// use quorate_clocks::{Actor, Incarnation, NodeId, VectorClock};
@@ -79,7 +79,7 @@ impl Gap {
 /// let mut before = VectorClock::new(actor);
 /// before.tick()?;
 ///
-/// // The disk is lost. The process must continue as the actor's next life.
+/// // The disk is lost. The process must continue as the actor's next incarnation.
 /// let mut after = VectorClock::new(actor);
 /// assert!(after.receive(before.vector()).is_err());
 /// let mut after = VectorClock::new(actor.next_life().expect("not the last"));

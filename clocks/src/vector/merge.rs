@@ -5,7 +5,7 @@ use core::ops::ControlFlow;
 
 use super::VersionVector;
 use super::walk::{Entry, actor, walk};
-use crate::small::Small;
+use crate::small::SmallVec;
 
 impl VersionVector {
     /// Adds everything that the other vector includes.
@@ -75,7 +75,7 @@ impl VersionVector {
     /// The events that both vectors include.
     #[must_use]
     pub fn meet(&self, other: &Self) -> Self {
-        let mut entries = Small::new();
+        let mut entries = SmallVec::new();
         let (mine, theirs) = (self.entries.as_slice(), other.entries.as_slice());
         let _ = walk::<()>(mine, theirs, |of, mine, theirs| {
             let both = mine.min(theirs);

@@ -5,7 +5,7 @@ use core::fmt;
 
 use super::walk::{Entry, actor, equal, includes, relation};
 use super::{Applied, CounterExhausted, Dot, DotRange, Gap};
-use crate::small::Small;
+use crate::small::SmallVec;
 use crate::{Actor, Causality, Incarnation, NodeId, Relation};
 
 /// Counts the events of each actor that went into a version. Tells newer versions from conflicting
@@ -55,12 +55,12 @@ use crate::{Actor, Causality, Incarnation, NodeId, Relation};
 #[cfg_attr(feature = "serde", serde(try_from = "Vec<Dot>", into = "Vec<Dot>"))]
 pub struct VersionVector {
     /// In ascending order. Counters are at least one.
-    pub(super) entries: Small<Entry, 8>,
+    pub(super) entries: SmallVec<Entry, 8>,
 }
 
 impl VersionVector {
     const EMPTY: Self = Self {
-        entries: Small::Inline {
+        entries: SmallVec::Inline {
             len: 0,
             items: [[0; 3]; 8],
         },

@@ -79,7 +79,7 @@ fn compare<const ROWS: usize, const WIDTH: usize>(seeds: u64, processes: usize) 
 }
 
 #[test]
-fn trap_40_what_is_certain_is_so_and_the_rate_of_mistakes_is_within_the_claim() {
+fn what_is_certain_is_so_and_the_rate_of_mistakes_is_within_the_claim() {
     for (name, seen) in [
         ("2 × 16, 8 processes", compare::<2, 16>(10, 8)),
         ("2 × 64, 32 processes", compare::<2, 64>(3, 32)),
@@ -99,7 +99,7 @@ fn trap_40_what_is_certain_is_so_and_the_rate_of_mistakes_is_within_the_claim() 
 /// Checks that the chance is useful, because always answering 1 would be correct too. Two processes
 /// continue from a common past, and one is ahead.
 #[test]
-fn trap_40_the_claim_is_as_large_as_the_rate_and_not_larger() {
+fn the_claim_is_as_large_as_the_rate_and_not_larger() {
     const TRIALS: u32 = 20_000;
     for (ahead, expected) in [(1, 0.000_24), (10, 0.021), (30, 0.14), (100, 0.63)] {
         let (mut claimed, mut mistaken) = (0.0, 0.0);
@@ -151,7 +151,7 @@ fn trap_40_the_claim_is_as_large_as_the_rate_and_not_larger() {
 
 /// `relate` only returns certain answers, so the check of random histories finds no error.
 #[test]
-fn trap_40_a_relation_never_says_what_only_probably_is() {
+fn a_relation_never_says_what_only_probably_is() {
     struct Bloom(Vec<BloomClock<2, 8>>);
 
     impl Subject for Bloom {

@@ -50,7 +50,7 @@ const WAITING: Received = Received::Buffered {
 };
 
 #[test]
-fn trap_37_an_event_is_stable_only_when_every_row_has_it() {
+fn an_event_is_stable_only_when_every_row_has_it() {
     let mut matrix = MatrixClock::with_members([A, B, C]).expect("three");
     let dot = Dot {
         actor: A,
@@ -71,7 +71,7 @@ fn trap_37_an_event_is_stable_only_when_every_row_has_it() {
 }
 
 #[test]
-fn trap_37_a_silent_member_blocks_stability_until_it_is_removed_with_a_final_row() {
+fn a_silent_member_blocks_stability_until_it_is_removed_with_a_final_row() {
     let mut matrix = MatrixClock::with_members([A, B, C]).expect("three");
     // `c` sends one message, which only `b` receives, and becomes silent.
     matrix.record(C, &vector([(C, 1)])).expect("a member");
@@ -115,13 +115,13 @@ fn trap_37_a_silent_member_blocks_stability_until_it_is_removed_with_a_final_row
     };
     assert_eq!(matrix.record(B, &vector([(C, 2)])), Err(beyond));
     assert_eq!(matrix, before);
-    // It may return as its next life.
+    // It may return as its next incarnation.
     let next = C.next_life().expect("not the last");
     assert_eq!(matrix.join(next, &matrix.stable()), Ok(()));
 }
 
 #[test]
-fn trap_37_stability_never_goes_back_when_members_join() {
+fn stability_never_goes_back_when_members_join() {
     let mut matrix = MatrixClock::with_members([A, B]).expect("two");
     for member in [A, B] {
         matrix.record(member, &vector([(A, 5)])).expect("a member");
@@ -140,7 +140,7 @@ fn trap_37_stability_never_goes_back_when_members_join() {
 }
 
 #[test]
-fn trap_37_late_messages_of_a_removed_member_are_refused_and_not_delivered() {
+fn late_messages_of_a_removed_member_are_refused_and_not_delivered() {
     let [mut a, mut b, mut c] = group([A, B, C], BroadcastLimits::default());
     let first = say(&mut c, "counts");
     let second = say(&mut c, "does not count");
@@ -176,7 +176,7 @@ fn trap_37_late_messages_of_a_removed_member_are_refused_and_not_delivered() {
 }
 
 #[test]
-fn trap_37_messages_are_kept_until_all_members_have_acknowledged_them() {
+fn messages_are_kept_until_all_members_have_acknowledged_them() {
     let [mut a, mut b, mut c] = group([A, B, C], BroadcastLimits::default());
     let message = say(&mut a, "remember");
     let all = DotRange::new(A, 1, u64::MAX).expect("many");
@@ -192,7 +192,7 @@ fn trap_37_messages_are_kept_until_all_members_have_acknowledged_them() {
 }
 
 #[test]
-fn trap_38_out_of_order_doubled_and_missing_messages_come_once_and_in_causal_order() {
+fn out_of_order_doubled_and_missing_messages_come_once_and_in_causal_order() {
     let [mut a, mut b, mut c] = group([A, B, C], BroadcastLimits::default());
     let one = say(&mut a, "one");
     let two = say(&mut a, "two");
@@ -224,7 +224,7 @@ fn trap_38_out_of_order_doubled_and_missing_messages_come_once_and_in_causal_ord
 }
 
 #[test]
-fn trap_38_own_messages_count_as_delivered_and_what_was_not_polled_does_not() {
+fn own_messages_count_as_delivered_and_what_was_not_polled_does_not() {
     let [mut a, mut b, _] = group([A, B, C], BroadcastLimits::default());
     let mine = say(&mut a, "mine");
     assert_eq!(a.delivered(), &vector([(A, 1)]));
@@ -240,7 +240,7 @@ fn trap_38_own_messages_count_as_delivered_and_what_was_not_polled_does_not() {
 }
 
 #[test]
-fn trap_38_our_own_id_ahead_of_us_is_amnesia() {
+fn our_own_id_ahead_of_us_is_amnesia() {
     let [mut a, mut b, _] = group([A, B, C], BroadcastLimits::default());
     let lost = say(&mut a, "before the disk was lost");
     b.receive(lost.clone()).expect("a member");
@@ -271,7 +271,7 @@ fn trap_38_our_own_id_ahead_of_us_is_amnesia() {
 }
 
 #[test]
-fn trap_38_memory_is_bounded_and_back_pressure_says_who_and_what() {
+fn memory_is_bounded_and_back_pressure_says_who_and_what() {
     let limits = BroadcastLimits {
         pending_messages: 3,
         ..BroadcastLimits::default()
@@ -300,7 +300,7 @@ fn trap_38_memory_is_bounded_and_back_pressure_says_who_and_what() {
 }
 
 #[test]
-fn trap_38_later_messages_make_room_for_the_one_that_all_wait_for() {
+fn later_messages_make_room_for_the_one_that_all_wait_for() {
     let limits = BroadcastLimits {
         pending_bytes: 3 * 124,
         ..BroadcastLimits::default()
@@ -323,7 +323,7 @@ fn trap_38_later_messages_make_room_for_the_one_that_all_wait_for() {
 }
 
 #[test]
-fn trap_38_a_hostile_sender_takes_no_more_than_the_limit() {
+fn a_hostile_sender_takes_no_more_than_the_limit() {
     let limits = BroadcastLimits {
         pending_messages: 16,
         pending_bytes: 1000,
@@ -347,7 +347,7 @@ fn trap_38_a_hostile_sender_takes_no_more_than_the_limit() {
 }
 
 #[test]
-fn trap_38_a_sender_waits_for_acknowledgements() {
+fn a_sender_waits_for_acknowledgements() {
     let limits = BroadcastLimits {
         kept_messages: 2,
         ..BroadcastLimits::default()
@@ -378,7 +378,7 @@ fn trap_38_a_sender_waits_for_acknowledgements() {
 }
 
 #[test]
-fn trap_38_a_new_member_starts_with_a_vector_and_strangers_are_refused() {
+fn a_new_member_starts_with_a_vector_and_strangers_are_refused() {
     let [mut a, mut b] = group([A, B], BroadcastLimits::default());
     let old = say(&mut a, "old");
     b.receive(old.clone()).expect("a member");
@@ -418,7 +418,7 @@ fn trap_38_a_new_member_starts_with_a_vector_and_strangers_are_refused() {
 }
 
 #[test]
-fn trap_39_the_senders_entry_is_the_next_and_no_other_is_ahead() {
+fn the_senders_entry_is_the_next_and_no_other_is_ahead() {
     let message =
         |vector, sender| BroadcastMessage::new(sender, vector, Vec::new()).expect("counted");
     let [mut a, ..] = group([A, B, C], BroadcastLimits::default());
@@ -440,7 +440,7 @@ fn trap_39_the_senders_entry_is_the_next_and_no_other_is_ahead() {
 }
 
 #[test]
-fn trap_39_a_duplicate_with_an_equal_vector_is_dropped_and_not_stuck() {
+fn a_duplicate_with_an_equal_vector_is_dropped_and_not_stuck() {
     let [mut a, mut b, _] = group([A, B, C], BroadcastLimits::default());
     let first = say(&mut a, "first");
     b.receive(first.clone()).expect("a member");

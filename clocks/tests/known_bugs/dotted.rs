@@ -4,8 +4,8 @@ use quorate_clocks::{
     Actor, DottedPutError, DottedSet, Incarnation, NodeId, Relation, VersionVector,
 };
 
-const fn actor(node: u64, life: u64) -> Actor {
-    Actor::new(NodeId(node), Incarnation(life))
+const fn actor(node: u64, incarnation: u64) -> Actor {
+    Actor::new(NodeId(node), Incarnation(incarnation))
 }
 
 const A: Actor = actor(1, 1);
@@ -18,7 +18,7 @@ fn values<V: Clone>(set: &DottedSet<V>) -> Vec<V> {
 /// With one version vector for each value, every write by a client that has not seen the latest one
 /// looks concurrent to all earlier writes, and the values pile up (riak_test #383).
 #[test]
-fn trap_30_two_interleaved_writers_never_make_more_than_two_values() {
+fn two_interleaved_writers_never_make_more_than_two_values() {
     let mut key = DottedSet::new();
     // Both clients read, then both write, again and again.
     let mut seen = [key.context(), key.context()];
@@ -41,7 +41,7 @@ fn trap_30_two_interleaved_writers_never_make_more_than_two_values() {
 }
 
 #[test]
-fn trap_31_a_write_replaces_what_it_saw_and_nothing_else() {
+fn a_write_replaces_what_it_saw_and_nothing_else() {
     let nothing = VersionVector::new();
     let mut key = DottedSet::new();
     key.put(&nothing, A, 1).unwrap();
@@ -60,7 +60,7 @@ fn trap_31_a_write_replaces_what_it_saw_and_nothing_else() {
 /// Two nodes with the same id wrote different values with the same actor and counter (riak_kv
 /// #814).
 #[test]
-fn trap_32_sync_is_idempotent_and_commutative_and_refuses_skewed_dots() {
+fn sync_is_idempotent_and_commutative_and_refuses_skewed_dots() {
     let nothing = VersionVector::new();
     let (mut ours, mut theirs) = (DottedSet::new(), DottedSet::new());
     ours.put(&nothing, A, "a").unwrap();
@@ -86,7 +86,7 @@ fn trap_32_sync_is_idempotent_and_commutative_and_refuses_skewed_dots() {
 
 /// If a deletion left no trace, a replica that was away would undo it.
 #[test]
-fn trap_33_what_was_deleted_does_not_come_back() {
+fn what_was_deleted_does_not_come_back() {
     let mut key = DottedSet::new();
     key.put(&VersionVector::new(), A, "old").unwrap();
     let away = key.clone();
@@ -114,22 +114,23 @@ fn trap_33_what_was_deleted_does_not_come_back() {
 /// tombstone. The tombstone of another replica then deleted the new value (riak_kv #1094,
 /// "doomstone").
 #[test]
-fn trap_33_a_key_created_again_is_not_covered_by_its_old_tombstone() {
+fn a_key_created_again_is_not_covered_by_its_old_tombstone() {
     let mut tombstone = DottedSet::new();
     tombstone.put(&VersionVector::new(), A, "old").unwrap();
     let seen = tombstone.context();
     tombstone.delete(&seen, A).unwrap();
 
-    // If the key is created as a new life, old knowledge does not affect it.
+    // If the key is created as a new incarnation, old knowledge does not affect it.
     let mut again = DottedSet::new();
-    let life = A.next_life().unwrap();
-    again.put(&VersionVector::new(), life, "new").unwrap();
+    let restarted = A.next_life().unwrap();
+    again.put(&VersionVector::new(), restarted, "new").unwrap();
     again.sync(&tombstone).unwrap();
     assert_eq!(values(&again), ["new"]);
     tombstone.sync(&again).unwrap();
     assert_eq!(values(&tombstone), ["new"]);
 
-    // If it is created as the old life, a client that remembers the old values reveals the error.
+    // If it is created as the old incarnation, a client that remembers the old values reveals the
+    // error.
     let mut doomed = DottedSet::new();
     match doomed.put(&seen, A, "new") {
         Err(DottedPutError::Amnesia { value, amnesia }) => {

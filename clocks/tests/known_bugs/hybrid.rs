@@ -31,7 +31,7 @@ fn at(millis: u64, counter: u32) -> HybridClock {
 }
 
 #[test]
-fn trap_01_a_stamp_is_above_all_before_it_and_takes_the_wall_time_where_that_is() {
+fn a_stamp_is_above_all_before_it_and_takes_the_wall_time_where_that_is() {
     assert_eq!(at(10, 3).now(pt(11)), Ok(stamp(11, 0)));
     assert_eq!(at(10, 3).now(pt(10)), Ok(stamp(10, 4)));
     assert_eq!(at(10, 3).now(pt(9)), Ok(stamp(10, 4)));
@@ -40,7 +40,7 @@ fn trap_01_a_stamp_is_above_all_before_it_and_takes_the_wall_time_where_that_is(
 
 proptest! {
     #[test]
-    fn trap_01_stamps_grow_whatever_the_wall_clock_shows(
+    fn stamps_grow_whatever_the_wall_clock_shows(
         walls in prop::collection::vec(
             prop_oneof![any::<u64>(), 0..3_000_000_u64, Just(0), Just(u64::MAX)], 1..60
         ),
@@ -60,7 +60,7 @@ proptest! {
 /// An implementation ignored the counter of the message, so the next stamp could equal or precede
 /// the received one (calimero-network/core #2662).
 #[test]
-fn trap_02_a_receipt_is_above_the_message_and_the_clock_in_all_four_cases() {
+fn a_receipt_is_above_the_message_and_the_clock_in_all_four_cases() {
     let cases = [
         // clock, message, pt, result
         ((10, 3), (10, 7), 10, (10, 8)),
@@ -79,7 +79,7 @@ fn trap_02_a_receipt_is_above_the_message_and_the_clock_in_all_four_cases() {
 }
 
 #[test]
-fn trap_04_a_rejection_changes_nothing_and_the_bound_is_exact() {
+fn a_rejection_changes_nothing_and_the_bound_is_exact() {
     let mut clock = at(1_000, 5);
     let mut untouched = clock.clone();
     for (millis, counter) in [(1_101, 0), (1_101, FULL), (5_000, 0)] {
@@ -99,7 +99,7 @@ fn trap_04_a_rejection_changes_nothing_and_the_bound_is_exact() {
 
 /// An unsigned subtraction made old stamps look far ahead (hybrid-clocks #17).
 #[test]
-fn trap_05_an_old_message_is_no_drift() {
+fn an_old_message_is_no_drift() {
     let now = 1_700_000_000_000;
     for old in [0, 1, now - 10 * 365 * DAY, now - 101, now] {
         let received = at(now, 0).receive(PEER, stamp(old, 0), pt(now));
@@ -114,7 +114,7 @@ fn trap_05_an_old_message_is_no_drift() {
 }
 
 #[test]
-fn trap_06_messages_at_the_bound_cannot_ratchet_the_clock_past_it() {
+fn messages_at_the_bound_cannot_ratchet_the_clock_past_it() {
     let mut clock = HybridClock::new(BOUND);
     for _ in 0..1_000 {
         // The largest accepted stamps: relative to the wall clock, and to the clock's latest stamp.
@@ -133,7 +133,7 @@ fn trap_06_messages_at_the_bound_cannot_ratchet_the_clock_past_it() {
 /// clock is behind. Each node keeps its own limit. The error contains both numbers, and the stamp
 /// is accepted later.
 #[test]
-fn trap_07_poison_is_not_relayed_past_the_bound_of_the_next_node() {
+fn poison_is_not_relayed_past_the_bound_of_the_next_node() {
     let (mut ann, mut bob) = (at(1_000, 0), at(900, 0));
     let relayed = ann.receive(PEER, stamp(1_100, 0), pt(1_000)).unwrap();
     let before = bob.clone();
@@ -157,7 +157,7 @@ fn trap_07_poison_is_not_relayed_past_the_bound_of_the_next_node() {
 }
 
 #[test]
-fn trap_08_a_full_counter_waits_or_carries_as_told_and_never_wraps() {
+fn a_full_counter_waits_or_carries_as_told_and_never_wraps() {
     let full = |millis, overflow| at(millis, FULL).with_overflow(overflow);
     let refused = |clock: &mut HybridClock, wall, lead, limit, ready| {
         let before = clock.clone();
@@ -198,7 +198,7 @@ fn trap_08_a_full_counter_waits_or_carries_as_told_and_never_wraps() {
 
 /// hybrid-clocks 0.5.3 accepts such a message and then panics.
 #[test]
-fn trap_09_a_message_with_a_full_counter_is_passed_or_refused() {
+fn a_message_with_a_full_counter_is_passed_or_refused() {
     let mut clock = at(10, 0);
     assert_eq!(
         clock.receive(PEER, stamp(12, FULL), pt(10)),
@@ -232,7 +232,7 @@ fn trap_09_a_message_with_a_full_counter_is_passed_or_refused() {
 }
 
 #[test]
-fn trap_10_the_largest_number_from_the_wire_is_refused_before_any_sum() {
+fn the_largest_number_from_the_wire_is_refused_before_any_sum() {
     let wire = HybridStamp::from_bytes([0xFF; 8]);
     for overflow in [
         Overflow::Wait,
@@ -263,7 +263,7 @@ fn trap_10_the_largest_number_from_the_wire_is_refused_before_any_sum() {
 /// At a million stamps a second, a 16-bit counter is full after 65 ms, and an hour takes 55,000
 /// counters. The test is scaled down: one stamp per millisecond, and 64 stamps per counter.
 #[test]
-fn trap_11_an_hour_set_back_at_full_rate() {
+fn an_hour_set_back_at_full_rate() {
     let start = PackedStamp::<6>::new(2 * HOUR, 0).expect("it fits");
     let clock = HybridClock::resume(start, BOUND);
 
@@ -293,7 +293,7 @@ fn trap_11_an_hour_set_back_at_full_rate() {
 }
 
 #[test]
-fn trap_11_a_lead_is_one_event_for_each_crossing() {
+fn a_lead_is_one_event_for_each_crossing() {
     let mut clock = HybridClock::new(BOUND).with_overflow(Overflow::CarryAlways);
     let mut watch = ClockWatch::new(NodeId(1), Duration::from_millis(50));
     let mut events = Vec::new();
@@ -327,7 +327,7 @@ fn trap_11_a_lead_is_one_event_for_each_crossing() {
 /// CockroachDB #23214. Stamps that were issued a day ahead cannot be revoked. After a restart, the
 /// clock continues above them immediately.
 #[test]
-fn trap_12_a_restart_after_a_day_forward_and_back_does_not_hang() {
+fn a_restart_after_a_day_forward_and_back_does_not_hang() {
     let ahead = Duration::from_millis(200);
     for overflow in [
         Overflow::Wait,
@@ -368,7 +368,7 @@ fn trap_12_a_restart_after_a_day_forward_and_back_does_not_hang() {
 }
 
 #[test]
-fn trap_12_a_day_forward_and_back_is_two_events() {
+fn a_day_forward_and_back_is_two_events() {
     let mut watch = ClockWatch::new(NodeId(1), Duration::from_millis(50));
     let mut see = |monotonic, wall| watch.handle_time(Instant::from_millis(monotonic), pt(wall));
     assert_eq!(see(500, DAY), None);
@@ -395,7 +395,7 @@ fn trap_12_a_day_forward_and_back_is_two_events() {
 
 /// See CockroachDB #23744.
 #[test]
-fn trap_13_no_stamp_passes_the_stored_bound_and_the_next_life_starts_at_it() {
+fn no_stamp_passes_the_stored_bound_and_the_next_incarnation_starts_at_it() {
     let ahead = Duration::from_millis(20);
     let mut clock = DurableHybridClock::new(BOUND, ahead);
     let mut disk = HybridStamp::ZERO;
@@ -442,13 +442,13 @@ fn trap_13_no_stamp_passes_the_stored_bound_and_the_next_life_starts_at_it() {
 
 /// The same for clocks that threads share, with one bound for all threads.
 #[test]
-fn trap_13_no_stamp_of_any_thread_or_handle_passes_the_stored_bound() {
+fn no_stamp_of_any_thread_or_handle_passes_the_stored_bound() {
     let ahead = Duration::from_millis(20);
     let mut disk = HybridStamp::ZERO;
     let mut last = HybridStamp::ZERO;
-    for life in 0..4 {
+    for incarnation in 0..4 {
         // Each run begins half a second before the end of the previous one.
-        let begin = 1_000 + 500 * life;
+        let begin = 1_000 + 500 * incarnation;
         let atomic = AtomicDurableHybridClock::restart(disk, BOUND, ahead);
         let sharded = ShardedHybridClock::restart(disk, BOUND, ahead, 2);
         let mut handles =
@@ -491,7 +491,7 @@ fn trap_13_no_stamp_of_any_thread_or_handle_passes_the_stored_bound() {
                 largest = largest.max(issued);
             }
         }
-        assert!(largest > last, "life {life}");
+        assert!(largest > last, "incarnation {incarnation}");
         last = largest;
     }
     // A clock without a bound never needs a write.
@@ -501,7 +501,7 @@ fn trap_13_no_stamp_of_any_thread_or_handle_passes_the_stored_bound() {
 }
 
 #[test]
-fn trap_15_packed_order_is_the_order_of_the_parts_and_what_does_not_fit_is_refused() {
+fn packed_order_is_the_order_of_the_parts_and_what_does_not_fit_is_refused() {
     assert_eq!(HybridStamp::new(1 << 48, 0), None);
     assert_eq!(HybridStamp::new(0, 1 << 16), None);
     assert_eq!(
@@ -526,7 +526,7 @@ fn trap_15_packed_order_is_the_order_of_the_parts_and_what_does_not_fit_is_refus
 
 proptest! {
     #[test]
-    fn trap_15_packed_order_is_the_order_of_the_parts(
+    fn packed_order_is_the_order_of_the_parts(
         a in (0..4_u64, 0..3_u32, 0..3_u64), b in (0..4_u64, 0..3_u32, 0..3_u64),
         corner_a in 0..8_u8, corner_b in 0..8_u8,
     ) {
@@ -562,7 +562,7 @@ proptest! {
     clippy::disallowed_methods,
     reason = "the clock has no threads; those who share it do"
 )]
-fn trap_16_threads_on_one_clock_get_distinct_stamps_that_grow() {
+fn threads_on_one_clock_get_distinct_stamps_that_grow() {
     const EACH: usize = 100_000;
     let clock = AtomicHybridClock::new(Duration::MAX);
     let start = Barrier::new(3);
@@ -608,7 +608,7 @@ fn trap_16_threads_on_one_clock_get_distinct_stamps_that_grow() {
     clippy::disallowed_methods,
     reason = "the clock has no threads; those who share it do"
 )]
-fn trap_16_threads_with_a_handle_each_get_distinct_stamps_that_grow() {
+fn threads_with_a_handle_each_get_distinct_stamps_that_grow() {
     const EACH: u64 = 20_000;
     let clock = ShardedHybridClock::new(Duration::MAX, 3);
     let received = AtomicU64::new(0);
@@ -660,7 +660,7 @@ fn trap_16_threads_with_a_handle_each_get_distinct_stamps_that_grow() {
 }
 
 #[test]
-fn trap_17_equal_stamps_of_two_nodes_are_ordered_by_the_node() {
+fn equal_stamps_of_two_nodes_are_ordered_by_the_node() {
     let (mut ann, mut bob) = (at(10, 0), at(10, 0));
     let stamped = |stamp, node| NodeStamp {
         stamp,
@@ -674,7 +674,7 @@ fn trap_17_equal_stamps_of_two_nodes_are_ordered_by_the_node() {
 
 /// Two machines were cloned from one image, and both are node 1.
 #[test]
-fn trap_17_a_stamp_with_our_id_that_we_never_issued_is_told() {
+fn a_stamp_with_our_id_that_we_never_issued_is_told() {
     let watch = ClockWatch::new(NodeId(1), BOUND);
     let (mut clock, mut twin) = (at(10, 0), at(10, 0));
     let stamped = |stamp, node| NodeStamp {
@@ -709,7 +709,7 @@ fn trap_17_a_stamp_with_our_id_that_we_never_issued_is_told() {
 /// After one overflow, stamps stayed ahead of the time forever (cpython #138862), or the counter
 /// was never reset (gofrs/uuid #253).
 #[test]
-fn trap_41_the_counter_starts_again_with_each_tick_and_a_carry_ends_when_time_catches_up() {
+fn the_counter_starts_again_with_each_tick_and_a_carry_ends_when_time_catches_up() {
     let mut clock = at(10, 40_000);
     assert_eq!(clock.now(pt(11)), Ok(stamp(11, 0)));
     // Each millisecond has the full range of the counter.

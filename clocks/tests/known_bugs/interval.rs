@@ -24,7 +24,7 @@ const MILLI: Duration = Duration::from_millis(1);
 /// An interval is certainly before another if it ends before the other begins. If they overlap or
 /// touch, the order is unknown, and no `bool` pretends otherwise.
 #[test]
-fn trap_19_intervals_that_overlap_are_in_no_order() {
+fn intervals_that_overlap_are_in_no_order() {
     let cases = [
         (interval(0, 9), interval(10, 19), Some(true)),
         (interval(0, 10), interval(10, 19), None),
@@ -41,7 +41,7 @@ fn trap_19_intervals_that_overlap_are_in_no_order() {
 }
 
 #[test]
-fn trap_19_commit_wait_lasts_until_the_stamp_is_certainly_past() {
+fn commit_wait_lasts_until_the_stamp_is_certainly_past() {
     let mut clock = IntervalClock::new(DriftRate::NONE);
     clock.step(at(0), interval(0, 10));
     let mut wait = CommitWait::begin(&clock, at(0)).unwrap();
@@ -60,7 +60,7 @@ fn trap_19_commit_wait_lasts_until_the_stamp_is_certainly_past() {
 
 /// If the duration of a wait is only computed once, it is too short when the clock is free running.
 #[test]
-fn trap_19_commit_wait_grows_with_the_error_of_a_free_running_clock() {
+fn commit_wait_grows_with_the_error_of_a_free_running_clock() {
     let drift = DriftRate::from_ppm(100_000).unwrap(); // 10 %, to make the effect visible
     let mut clock = IntervalClock::new(drift).with_free_running_after(5 * MILLI);
     clock.step(at(0), interval(0, 18));
@@ -89,7 +89,7 @@ fn trap_19_commit_wait_grows_with_the_error_of_a_free_running_clock() {
 }
 
 #[test]
-fn trap_19_commit_wait_never_ends_on_a_clock_that_is_not_synchronised() {
+fn commit_wait_never_ends_on_a_clock_that_is_not_synchronised() {
     let never = IntervalClock::new(DriftRate::NONE);
     assert_eq!(
         CommitWait::begin(&never, at(0)),
@@ -115,7 +115,7 @@ fn trap_19_commit_wait_never_ends_on_a_clock_that_is_not_synchronised() {
 /// If a hybrid stamp is ahead of the wall clock, its error is `stamp - (wall - error)`
 /// (YugabyteDB).
 #[test]
-fn trap_20_a_leading_hybrid_stamp_widens_the_interval() {
+fn a_leading_hybrid_stamp_widens_the_interval() {
     let error = 3 * MILLI;
     let wall = date(1_000);
     let now = TimeInterval::around(wall, error);
@@ -135,7 +135,7 @@ fn trap_20_a_leading_hybrid_stamp_widens_the_interval() {
 
 /// An interval that ends before it begins would be before itself.
 #[test]
-fn trap_21_an_inverted_interval_cannot_be_made() {
+fn an_inverted_interval_cannot_be_made() {
     let refused = TimeInterval::new(date(2), date(1)).unwrap_err();
     assert_eq!((refused.earliest, refused.latest), (date(2), date(1)));
     assert!(TimeInterval::try_from((date(2), date(1))).is_err());

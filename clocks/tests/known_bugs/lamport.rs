@@ -12,7 +12,7 @@ const fn stamp(time: u64, node: u64) -> LamportStamp {
 /// Receiving moves past the larger stamp, the node breaks ties, the end of the counter is an error,
 /// and a smaller stamp does not mean an earlier event.
 #[test]
-fn trap_22_a_receipt_passes_both_and_a_smaller_stamp_is_no_cause() {
+fn a_receipt_passes_both_and_a_smaller_stamp_is_no_cause() {
     let mut clock = LamportClock::new(NodeId(1));
     assert_eq!(clock.receive(stamp(7, 2)), Ok(stamp(8, 1)));
     assert_eq!(clock.receive(stamp(3, 2)), Ok(stamp(9, 1)));

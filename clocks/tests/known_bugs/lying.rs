@@ -42,7 +42,7 @@ fn lead(event: &Event) -> Duration {
 /// the bound ahead of the true time, and at most the bound ahead of the node's own clock. A clock
 /// with this bound as `max_drift` refuses no stamp (Kulkarni et al. 2014, Corollary 1).
 #[test]
-fn trap_03_no_stamp_leads_by_more_than_the_clocks_are_apart() {
+fn no_stamp_leads_by_more_than_the_clocks_are_apart() {
     let error = 20 * MILLI;
     let mut furthest = Duration::ZERO;
     for seed in 0..SEEDS {
@@ -64,7 +64,7 @@ fn trap_03_no_stamp_leads_by_more_than_the_clocks_are_apart() {
 
 /// There is no time daemon here. The bound is the largest difference between the clocks.
 #[test]
-fn trap_03_the_lead_is_bounded_by_the_skew_that_there_was() {
+fn the_lead_is_bounded_by_the_skew_that_there_was() {
     for seed in 0..SEEDS {
         let mischief = ClockMischief::new()
             .with_every(40 * MILLI)
@@ -83,7 +83,7 @@ fn trap_03_the_lead_is_bounded_by_the_skew_that_there_was() {
 /// The millisecond of a stamp comes from the wall clock of its node or of a node that it heard of
 /// (Theorem 3). Its counter is at most the number of causes in that millisecond (Corollary 2).
 #[test]
-fn trap_03_stamps_show_a_wall_clock_and_counters_count_causes() {
+fn stamps_show_a_wall_clock_and_counters_count_causes() {
     let mut largest = 0;
     for seed in 0..SEEDS {
         let clocks = LyingClocks::seeded(NOON, nodes(), &disciplined(10 * MILLI), seed);
@@ -108,7 +108,7 @@ fn trap_03_stamps_show_a_wall_clock_and_counters_count_causes() {
 /// with ε in ticks (Corollary 3). This does not hold if the clock is set back, which the paper
 /// excludes.
 #[test]
-fn trap_03_the_counter_is_bounded_by_nodes_and_skew() {
+fn the_counter_is_bounded_by_nodes_and_skew() {
     let error = 8 * MILLI;
     let mut largest = 0;
     for seed in 0..SEEDS {
@@ -134,7 +134,7 @@ fn trap_03_the_counter_is_bounded_by_nodes_and_skew() {
 /// nodes, and even if clocks are set back. The reason is that the first and the last event of a
 /// chain in one millisecond are at most as far apart as the wall clocks.
 #[test]
-fn trap_03_the_counter_is_bounded_by_skew_and_delay() {
+fn the_counter_is_bounded_by_skew_and_delay() {
     let (error, delay) = (20 * MILLI, 2 * MILLI);
     let bound = ((2 * error + MILLI).as_nanos() / delay.as_nanos()) as u32;
     let mut largest = 0;
@@ -156,7 +156,7 @@ fn trap_03_the_counter_is_bounded_by_skew_and_delay() {
 /// A node with a wrong clock cannot drag the others along: they refuse its stamps, and their own
 /// bound limits the effect.
 #[test]
-fn trap_03_one_clock_that_breaks_the_assumption_moves_the_others_by_no_more_than_they_allow() {
+fn one_clock_that_breaks_the_assumption_moves_the_others_by_no_more_than_they_allow() {
     let error = 20 * MILLI;
     let broken = NodeId(3);
     let mut refused = 0;

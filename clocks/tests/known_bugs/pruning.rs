@@ -51,7 +51,7 @@ proptest! {
     /// Pruning must not change the relation. It may become unknown, and restoring the vectors then
     /// gives the answer.
     #[test]
-    fn trap_28_pruning_never_makes_an_order_that_was_not_there(a in vectors(), b in vectors()) {
+    fn pruning_never_makes_an_order_that_was_not_there(a in vectors(), b in vectors()) {
         let tables = tables();
         let pruned = |vector: &VersionVector| {
             tables.each_ref().map(|table| table.prune(vector).unwrap())
@@ -76,7 +76,7 @@ proptest! {
 
 /// A vector that includes all events of the retired actors has no entries for them.
 #[test]
-fn trap_28_what_has_seen_everything_of_the_gone_is_small() {
+fn what_has_seen_everything_of_the_gone_is_small() {
     let [.., table] = tables();
     let mut vector: VersionVector = GONE.map(|actor| Dot::new(actor, 4)).into_iter().collect();
     vector.increment(STAYS[0]).unwrap();
@@ -87,7 +87,7 @@ fn trap_28_what_has_seen_everything_of_the_gone_is_small() {
 
 /// Pruning needs a certificate, and a certificate only covers events that all members have seen.
 #[test]
-fn trap_28_nobody_is_retired_whose_events_a_member_has_not_seen() {
+fn nobody_is_retired_whose_events_a_member_has_not_seen() {
     let [a, b] = STAYS;
     let [gone, ..] = GONE;
     let all = VersionVector::from(Dot::new(gone, 4));
@@ -119,7 +119,7 @@ fn trap_28_nobody_is_retired_whose_events_a_member_has_not_seen() {
 
 /// Pruned vectors from a peer that contradict the table are refused.
 #[test]
-fn trap_28_a_forged_pruned_vector_is_refused() {
+fn a_forged_pruned_vector_is_refused() {
     let [.., table] = tables();
     let honest = table.prune(&VersionVector::new()).unwrap();
     let forge = |left: &VersionVector, lacking: &VersionVector| {
@@ -153,7 +153,7 @@ fn trap_28_a_forged_pruned_vector_is_refused() {
 
 /// Vectors that are impossible with every table are refused when they are decoded.
 #[test]
-fn trap_28_bytes_of_no_table_are_refused() {
+fn bytes_of_no_table_are_refused() {
     let bytes = |table: u64, left: &VersionVector, lacking: &VersionVector| {
         let mut bytes = table.to_be_bytes().to_vec();
         left.encode(&mut bytes);
@@ -174,7 +174,7 @@ fn trap_28_bytes_of_no_table_are_refused() {
 
 /// Two members retire actors at different times, and the larger of two actors leaves first.
 #[test]
-fn trap_28_tables_that_follow_the_groups_order_compare() {
+fn tables_that_follow_the_groups_order_compare() {
     let [first, second, third] = [GONE[1], GONE[0], GONE[2]];
     let silent = actor(6);
     let removals = [(first, 4), (silent, 0), (second, 4), (third, 4)];

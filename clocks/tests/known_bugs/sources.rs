@@ -9,7 +9,7 @@ use quorate_clocks::{
 
 /// A laptop sleeps through the night. CockroachDB took this for a clock jump and exited (#28470).
 #[test]
-fn trap_14_a_suspend_is_no_jump_if_the_monotonic_clock_counts_it() {
+fn a_suspend_is_no_jump_if_the_monotonic_clock_counts_it() {
     let night = Duration::from_secs(8 * 3_600);
     let mut machine =
         ManualClock::new(Instant::ORIGIN).with_wall(WallTime::from_millis(1_700_000_000_000));
@@ -53,7 +53,7 @@ macro_rules! assert_apart {
 /// The compiler distinguishes monotonic and wall time, and stamps of different counter sizes. The
 /// documentation of `WallTime`, `Instant` and `PackedStamp` has examples that do not compile.
 #[test]
-fn trap_18_clocks_of_different_epochs_and_units_do_not_mix() {
+fn clocks_of_different_epochs_and_units_do_not_mix() {
     assert_apart!(Instant, WallTime);
     assert_apart!(WallTime, Instant);
     assert_apart!(HybridStamp, PackedStamp<20>);
@@ -73,7 +73,7 @@ fn trap_18_clocks_of_different_epochs_and_units_do_not_mix() {
 /// Dates before 1970 and after 2554 cause no panic. uhlc 0.9.0 panics there.
 #[cfg(feature = "std")]
 #[test]
-fn trap_18_a_date_out_of_range_is_the_nearest_that_can_be_told() {
+fn a_date_out_of_range_is_the_nearest_that_can_be_told() {
     use std::time::SystemTime;
     let before = SystemTime::UNIX_EPOCH - Duration::from_secs(3_600);
     assert_eq!(WallTime::from(before), WallTime::UNIX_EPOCH);

@@ -12,7 +12,7 @@ fn fork(stamp: TreeStamp) -> (TreeStamp, TreeStamp) {
 /// The paper's comparison is only right for normalised trees, so a leaf and a node that represent
 /// the same function must be the same value.
 #[test]
-fn trap_34_trees_are_kept_in_normal_form_and_others_are_refused() {
+fn trees_are_kept_in_normal_form_and_others_are_refused() {
     // Two halves that are raised by one are the same as the whole, raised by one.
     let (mut left, mut right) = fork(TreeStamp::seed());
     left.event().unwrap();
@@ -58,7 +58,7 @@ fn trap_34_trees_are_kept_in_normal_form_and_others_are_refused() {
 /// #141). The crate `itc` 0.1.3 panics there, and also if a stamp without an id counts an event,
 /// which does not compile here: see the example of `TreeEvent`.
 #[test]
-fn trap_35_a_join_undoes_a_fork_and_overlapping_ids_are_an_error() {
+fn a_join_undoes_a_fork_and_overlapping_ids_are_an_error() {
     let mut stamp = TreeStamp::seed();
     stamp.event().unwrap();
     let bytes = stamp.to_bytes();
@@ -97,7 +97,7 @@ fn trap_35_a_join_undoes_a_fork_and_overlapping_ids_are_an_error() {
 
 /// Ids get deeper with every fork that is not joined again (bitwalker/swarm #97).
 #[test]
-fn trap_36_forks_that_never_join_end_at_a_depth_and_not_in_a_stack_overflow() {
+fn forks_that_never_join_end_at_a_depth_and_not_in_a_stack_overflow() {
     let mut stamp = TreeStamp::seed();
     let mut forks = 0;
     let deepest = loop {
@@ -132,7 +132,7 @@ fn trap_36_forks_that_never_join_end_at_a_depth_and_not_in_a_stack_overflow() {
 
 /// Similarly, members that come and go must not make the trees of the others grow forever.
 #[test]
-fn trap_36_ten_thousand_forks_and_joins_leave_the_size_bounded() {
+fn ten_thousand_forks_and_joins_leave_the_size_bounded() {
     const MEMBERS: usize = 16;
     let mut random = SplitMix64::new(36);
     let mut members = vec![TreeStamp::seed()];
@@ -175,7 +175,7 @@ fn trap_36_ten_thousand_forks_and_joins_leave_the_size_bounded() {
 /// Riak #679 with trees: a replica that lost its disk continues with an old stamp, and its new
 /// events look like known ones.
 #[test]
-fn trap_27_a_stamp_that_is_older_than_what_it_let_out_is_told() {
+fn a_stamp_that_is_older_than_what_it_let_out_is_told() {
     let (ann, mut bob) = fork(TreeStamp::seed());
     let (mut ann, mut cid) = fork(ann);
     let backup = ann.to_bytes();

@@ -29,7 +29,7 @@ fn hash(value: &impl Hash) -> u64 {
 /// In `crdts` 7.3.2, a clock with a zero entry is greater than the empty clock, and the empty clock
 /// is greater than it.
 #[test]
-fn trap_23_missing_is_zero_in_equality_order_hash_and_bytes() {
+fn missing_is_zero_in_equality_order_hash_and_bytes() {
     let (zero, empty) = (vector(&[(1, 0)]), VersionVector::new());
     assert_eq!(zero, empty);
     assert_eq!(hash(&zero), hash(&empty));
@@ -50,7 +50,7 @@ fn trap_23_missing_is_zero_in_equality_order_hash_and_bytes() {
         (&[1, 1, 1, 0][..], "an entry of zero"),
         (&[2, 2, 1, 5, 1, 1, 5], "entries out of order"),
         (&[2, 1, 1, 5, 1, 1, 6], "an actor twice"),
-        (&[2, 1, 2, 5, 1, 1, 6], "lives out of order"),
+        (&[2, 1, 2, 5, 1, 1, 6], "incarnations out of order"),
     ] {
         assert!(VersionVector::from_bytes(bytes).is_err(), "{what}");
     }
@@ -81,7 +81,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
-    fn trap_24_laws_of_order_and_bounds(
+    fn laws_of_order_and_bounds(
         a in small_vector(),
         b in small_vector(),
         c in small_vector(),
@@ -159,7 +159,7 @@ impl Subject for Vectors {
 
 /// Vectors are ordered like their sets of causes, for few and for many processes.
 #[test]
-fn trap_25_vectors_are_ordered_exactly_as_sets_of_causes_are() {
+fn vectors_are_ordered_exactly_as_sets_of_causes_are() {
     for seed in 0..40 {
         for processes in [2, 5, 8, 9, 20] {
             let plan = Plan {
@@ -175,7 +175,7 @@ fn trap_25_vectors_are_ordered_exactly_as_sets_of_causes_are() {
 }
 
 #[test]
-fn trap_24_the_laws_hold_for_what_random_histories_make() {
+fn the_laws_hold_for_what_random_histories_make() {
     let mut clocks = Vectors::new(10);
     let mut samples = vec![VersionVector::new()];
     for step in 0..60_usize {
@@ -196,7 +196,7 @@ fn trap_24_the_laws_hold_for_what_random_histories_make() {
 
 /// A counter that wraps would make a replica's newest write its oldest.
 #[test]
-fn trap_26_a_full_counter_is_an_error_and_so_is_a_larger_number_on_the_wire() {
+fn a_full_counter_is_an_error_and_so_is_a_larger_number_on_the_wire() {
     let mut full = vector(&[(1, u64::MAX), (2, 1)]);
     let before = full.clone();
     assert_eq!(full.increment(actor(1)).unwrap_err().actor, actor(1));
@@ -231,7 +231,7 @@ fn trap_26_a_full_counter_is_an_error_and_so_is_a_larger_number_on_the_wire() {
 /// A replica that lost its disk and counted from one again lost its writes silently (riak_kv #679).
 /// So did two replicas with the same id (OpenRiak riak_kv #47).
 #[test]
-fn trap_27_a_lost_disk_is_noticed_and_a_new_life_counts_for_itself() {
+fn a_lost_disk_is_noticed_and_a_new_incarnation_counts_for_itself() {
     let node = actor(1);
     let mut before = VectorClock::new(node);
     for _ in 0..5 {
@@ -255,7 +255,7 @@ fn trap_27_a_lost_disk_is_noticed_and_a_new_life_counts_for_itself() {
     assert_eq!(after.merge(&backup), Err(amnesia));
     assert_eq!(after, unchanged);
 
-    // With a new life, its writes are distinct.
+    // With a new incarnation, its writes are distinct.
     let mut after = VectorClock::new(node.next_life().unwrap());
     let write = after.tick().unwrap();
     assert!(!backup.contains(write));
@@ -266,7 +266,7 @@ fn trap_27_a_lost_disk_is_noticed_and_a_new_life_counts_for_itself() {
 
 /// Like `validate_op` of `crdts`, and like version vectors with exceptions (WinFS).
 #[test]
-fn trap_29_a_gap_is_named_or_kept_as_an_exception_until_it_is_filled() {
+fn a_gap_is_named_or_kept_as_an_exception_until_it_is_filled() {
     let dot = |counter| Dot::new(actor(1), counter);
     let mut strict = vector(&[(1, 3)]);
     let gap = strict.apply(dot(5)).unwrap_err();
@@ -296,7 +296,7 @@ fn trap_29_a_gap_is_named_or_kept_as_an_exception_until_it_is_filled() {
 
 /// A model of a clock that knows fewer relations.
 #[test]
-fn trap_23_there_is_always_an_answer() {
+fn there_is_always_an_answer() {
     let (a, b) = (vector(&[(1, 2), (2, 1)]), vector(&[(1, 1), (3, 1)]));
     assert_eq!(a.relate(&b), Some(Relation::Concurrent));
 }

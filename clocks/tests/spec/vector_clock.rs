@@ -87,8 +87,8 @@ proptest! {
 
     #[test]
     fn vectors_survive_their_bytes(dots in prop::collection::vec((any::<u64>(), any::<u64>(), any::<u64>()), 0..20)) {
-        let dots = dots.into_iter().map(|(node, life, counter)| {
-            Dot::new(Actor::new(NodeId(node), Incarnation(life)), counter)
+        let dots = dots.into_iter().map(|(node, incarnation, counter)| {
+            Dot::new(Actor::new(NodeId(node), Incarnation(incarnation)), counter)
         });
         let vector: VersionVector = dots.collect();
         prop_assert_eq!(VersionVector::from_bytes(&vector.to_bytes()), Ok(vector));

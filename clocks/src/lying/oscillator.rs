@@ -1,4 +1,4 @@
-//! What one clock shows, as a function of the true time.
+//! The reading of one simulated clock, as a function of the true time.
 
 /// One in parts per billion.
 const BILLION: i64 = 1_000_000_000;
@@ -6,7 +6,7 @@ const BILLION: i64 = 1_000_000_000;
 /// A clock that counts nanoseconds at a constant speed between two faults. What it shows does not
 /// depend on how often it is read.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
-pub(super) struct Hand {
+pub(super) struct Oscillator {
     /// The true time of the last fault.
     at: u64,
     /// What the clock showed then: nanoseconds, and billionths of a nanosecond.
@@ -22,7 +22,7 @@ pub(super) struct Hand {
     jumped: bool,
 }
 
-impl Hand {
+impl Oscillator {
     pub(super) const fn new(at: u64, shown: u64) -> Self {
         Self {
             at,
@@ -35,8 +35,7 @@ impl Hand {
         }
     }
 
-    /// What the clock shows at a true time. An earlier time than that of the last fault counts as
-    /// that.
+    /// The reading at a true time. A time before the last fault counts as the time of that fault.
     pub(super) fn shows(&self, at: u64) -> u64 {
         match self.missed {
             Some(_) => self.shown,
@@ -132,23 +131,23 @@ mod tests {
 
     #[test]
     fn it_counts_at_its_speed_from_where_it_is() {
-        let mut hand = Hand::new(100, 7);
-        hand.drift(100, 500_000_000);
+        let mut oscillator = Oscillator::new(100, 7);
+        oscillator.drift(100, 500_000_000);
         assert_eq!(
-            [100, 101, 102, 110].map(|at| hand.shows(at)),
+            [100, 101, 102, 110].map(|at| oscillator.shows(at)),
             [7, 8, 10, 22]
         );
-        assert_eq!(hand.shows(0), 7, "time that went back is no time");
-        hand.drift(103, -500_000_000);
+        assert_eq!(oscillator.shows(0), 7, "an earlier time counts nothing");
+        oscillator.drift(103, -500_000_000);
         // Half a nanosecond was left over.
-        assert_eq!([103, 104, 106].map(|at| hand.shows(at)), [11, 12, 13]);
-        hand.drift(104, i32::MIN);
-        assert_eq!(hand.shows(u64::MAX), 12);
+        assert_eq!([103, 104, 106].map(|at| oscillator.shows(at)), [11, 12, 13]);
+        oscillator.drift(104, i32::MIN);
+        assert_eq!(oscillator.shows(u64::MAX), 12);
     }
 
     #[test]
     fn a_stopped_clock_continues_or_catches_up() {
-        let mut frozen = Hand::new(0, 0);
+        let mut frozen = Oscillator::new(0, 0);
         frozen.freeze(10);
         frozen.freeze(20);
         assert_eq!(frozen.shows(1_000), 10);
@@ -167,10 +166,10 @@ mod tests {
     #[test]
     fn the_drift_rate_is_relative_to_the_counted_time() {
         let kept = |ppb| {
-            let mut hand = Hand::new(0, 0);
-            hand.drift(0, ppb);
-            assert_eq!(hand.kept(0), Some(0), "it did not run yet");
-            hand.kept(1)
+            let mut oscillator = Oscillator::new(0, 0);
+            oscillator.drift(0, ppb);
+            assert_eq!(oscillator.kept(0), Some(0), "it did not run yet");
+            oscillator.kept(1)
         };
         assert_eq!(kept(0), Some(0));
         assert_eq!(kept(100_000_000), Some(90_909_091));
@@ -186,7 +185,7 @@ mod tests {
         fn it_is_one_line_however_often_it_is_settled(
             ppb in any::<i32>(), shown in any::<u64>(), at in any::<u64>(), between in any::<[u64; 3]>(),
         ) {
-            let mut once = Hand::new(0, shown);
+            let mut once = Oscillator::new(0, shown);
             once.drift(0, ppb);
             let mut often = once.clone();
             let mut between = between.map(|between| between.min(at));
