@@ -73,7 +73,7 @@ impl Index {
             distance += 1;
         }
         self.len -= 1;
-        // Move the following slots up, so that no gap ends a search for them.
+        // Shift the following slots back, because a lookup stops at the first empty slot.
         loop {
             let next = self.after(at);
             let moved = self.slots.get(next).copied().unwrap_or_default();
@@ -129,7 +129,7 @@ impl Index {
         (at + 1) & self.slots.len().wrapping_sub(1)
     }
 
-    /// The distance of a slot from its home.
+    /// How far a slot is from the position that its hash selects.
     fn distance(&self, slot: u64, at: usize) -> usize {
         at.wrapping_sub(hash_of(slot) as usize) & self.slots.len().wrapping_sub(1)
     }

@@ -1,4 +1,4 @@
-//! An array that can be frozen while it changes.
+//! A copy-on-write array, so that a snapshot can be written while the store changes.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

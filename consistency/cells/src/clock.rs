@@ -36,7 +36,8 @@ use crate::Version;
 pub struct CellClock {
     latest: Option<Answer>,
     observed: BTreeMap<Bytes, Observed>,
-    /// The cells that filled `observed` before. So the latest ones are never forgotten.
+    /// The previous generation of `observed`. With two generations, recent cells are never
+    /// forgotten.
     observed_before: BTreeMap<Bytes, Observed>,
 }
 
@@ -86,8 +87,8 @@ impl CellClock {
 
     /// By how much the store's clock may be ahead of [`store_time`](Self::store_time).
     ///
-    /// A deadline that was computed from `store_time` comes earlier for others by up to this time.
-    /// So who relies on his own deadline must subtract it.
+    /// A deadline that was computed from `store_time` comes earlier for other clients by up to this
+    /// time. Subtract it from a deadline that you rely on.
     pub fn uncertainty(&self) -> Duration {
         self.latest
             .map_or(Duration::ZERO, |answer| answer.received.since(answer.sent))

@@ -45,7 +45,7 @@ impl Cell {
 }
 
 impl Cells {
-    /// The cell under `key`, if its time is not over.
+    /// The cell under `key`, unless it has expired.
     fn get(&self, key: &[u8], now: WallTime) -> Option<&Entry> {
         let cell = self.by_key.get(key).filter(|cell| !cell.is_over(now));
         cell.map(|cell| &cell.entry)
@@ -160,8 +160,8 @@ impl MemoryCells {
                 keep_until: swap.keep.map(|keep| now.saturating_add(keep)),
             };
             cells.insert(swap.key.clone(), cell);
-            // More than one, so that a store that was full gets smaller, and few, so that no write
-            // takes long.
+            // Free more than one, so that a full store shrinks, but few, so that each write stays
+            // fast.
             cells.free(now, 2);
         }
         Ok(Swapped::Done {

@@ -7,10 +7,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{BoxFuture, CellError, CellStore, Swap, Swapped};
 
-/// The delays between two tries are random, and at most so long.
+/// The delay between two tries is random. Its upper bound grows from the first value to the second.
 const SHORTEST_CEILING: Duration = Duration::from_millis(10);
 const LONGEST_CEILING: Duration = Duration::from_millis(500);
-/// Longer times are cut to this one, because an instant that is much later cannot be represented.
+/// The longest wait. A much later instant could overflow.
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
 /// Sends a write until the store says whether it is done, for at most `within`.
@@ -69,9 +69,11 @@ pub(crate) async fn retry<'a, T>(
         let error = match timeout_at(deadline, call()).await {
             Ok(Err(error @ (CellError::Unknown(_) | CellError::NotDone(_)))) => error,
             Ok(answer) => return answer,
+            // Dropping the call does not recall a request that was sent.
             Err(elapsed) => CellError::Unknown(elapsed.into()),
         };
-        // A copy whose outcome is unknown may still arrive, whatever happens to later copies.
+        // Invariant: `NotDone` is returned only if every copy was refused. A copy whose outcome is
+        // unknown may still arrive, whatever happens to later copies.
         let error = match earlier.take() {
             Some(unknown @ CellError::Unknown(_)) => unknown,
             _ => error,

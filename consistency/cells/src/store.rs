@@ -1,4 +1,4 @@
-//! What a store must offer, and how its answers are to be read.
+//! The trait that a store implements, with its requests, answers and errors.
 
 use std::fmt;
 use std::future::Future;

@@ -9,10 +9,10 @@ use tokio::time::timeout;
 
 use crate::attempt::Attempt;
 use crate::body::Body;
-use crate::service::{IDEMPOTENT_OMITTED, IDEMPOTENT_REPLAYED};
+use crate::recorded::{IDEMPOTENT_OMITTED, IDEMPOTENT_REPLAYED};
 use crate::{IdempotencyLayer, Problem, grpc, recorded};
 
-/// What tells requests apart.
+/// The key and fingerprint of a request.
 pub(crate) struct Identity {
     pub(crate) key: Key,
     pub(crate) fingerprint: Fingerprint,
@@ -21,10 +21,10 @@ pub(crate) struct Identity {
 
 pub(crate) enum Admission<'a> {
     Run(Attempt),
-    /// The store is down, and the route runs its requests all the same.
+    /// The store is down, and the route is set to `fail_open`.
     Unprotected,
     Answer(Response<Body>),
-    /// The store does not say whether the key is claimed. This future goes on trying.
+    /// The store did not answer in time, so the key may be claimed. The future keeps trying.
     Late(BoxFuture<'a, Result<Result<Run, Claim>, OnceError>>),
 }
 
@@ -42,7 +42,7 @@ impl IdempotencyLayer {
             let claim = match timeout(PATIENCE, &mut claiming).await {
                 Ok(Ok(Ok(run))) => return Admission::Run(Attempt::new(self, run)),
                 Ok(Ok(Err(claim))) => claim,
-                // The lease ends the claim, too, and can be shorter than the patience.
+                // A lease shorter than `PATIENCE` ends the claim first, with a store error.
                 Ok(Err(OnceError::Store(_))) | Err(_) if self.fails_open => {
                     shell::count_store_error();
                     return Admission::Unprotected;

@@ -26,7 +26,7 @@ pub(crate) struct Answer {
     pub(crate) response: Response<Body>,
     pub(crate) class: Class,
     pub(crate) record: Bytes,
-    /// The room that the record takes until it is written.
+    /// The record's share of the memory limit, held until the record is written.
     pub(crate) room: Option<OwnedSemaphorePermit>,
 }
 
@@ -38,7 +38,7 @@ pub(crate) enum Read {
     Begun(Response<Body>, Box<Stream>, Finish),
 }
 
-/// What was seen of a body.
+/// The parts of a body that decide its class and its record.
 pub(crate) struct Ending<'a> {
     /// All data, or `None` if it is not kept.
     pub(crate) data: Option<&'a Bytes>,
@@ -54,8 +54,8 @@ impl Answer {
         layer: &IdempotencyLayer,
         is_grpc: bool,
     ) -> Read {
-        // The transaction has the record. The one of a failure counts only if the transaction was
-        // not committed, and makes sure that it never will be.
+        // The handler's transaction has the real record. The record of a failure is stored only if
+        // that transaction was not committed, and then it prevents a late commit.
         if response.extensions().get::<RecordedIn>().is_some() {
             let failed = Self::failed(is_grpc);
             return Read::Ended(Self { response, ..failed });

@@ -1,4 +1,4 @@
-//! Bodies in memory.
+//! Buffers bodies in memory, within a limit for each body and one for all.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -25,10 +25,11 @@ where
     body.map_err(Into::into).boxed_unsync()
 }
 
-/// The least room for all bodies. A small limit for one body must not limit how many requests run.
+/// The minimum size of the shared memory pool. A small limit for one body must not limit how many
+/// requests run.
 const LEAST_ROOM: usize = 64 << 20;
 
-/// The most bytes of one body in memory, and the room that all bodies share.
+/// The memory limits: the maximum size of one body, and a pool of bytes that all bodies share.
 #[derive(Clone, Debug)]
 pub(crate) struct Room {
     pub(crate) most: usize,
@@ -63,24 +64,23 @@ pub(crate) struct Buffer {
     pub(crate) data: Bytes,
     pub(crate) trailers: Option<HeaderMap>,
     error: Option<BoxError>,
-    /// What the data takes of the room.
+    /// The data's share of the pool.
     pub(crate) room: Option<OwnedSemaphorePermit>,
 }
 
-/// Why no more of a body was read.
+/// Why reading a body stopped.
 #[derive(Debug, Eq, PartialEq)]
 pub(crate) enum End {
     Complete,
     /// The body is larger than [`Room::most`].
     TooLarge,
-    /// Other bodies take the room.
+    /// Other bodies have used up the pool.
     NoRoom,
     /// The sender broke off.
     Broken,
 }
 
 impl Buffer {
-    /// A body that is complete.
     pub(crate) fn whole(data: Bytes, trailers: Option<HeaderMap>) -> Self {
         Self {
             data,
@@ -89,7 +89,6 @@ impl Buffer {
         }
     }
 
-    /// A body that fails.
     pub(crate) fn broken(error: BoxError) -> Self {
         Self {
             error: Some(error),
@@ -117,7 +116,7 @@ impl Buffer {
         }
     }
 
-    /// Adds what a body returned. Returns `None` if reading can go on.
+    /// Adds the result of polling a body. Returns `None` if reading can go on.
     pub(crate) fn add(
         &mut self,
         frame: Option<Result<Frame<Bytes>, BoxError>>,
@@ -125,7 +124,7 @@ impl Buffer {
     ) -> Option<End> {
         match frame.map(|frame| frame.map(Frame::into_data)) {
             Some(Ok(Ok(data))) => self.append(data, room),
-            // Trailers end a body. That of tonic can stay pending after them.
+            // Trailers end a body. tonic's body can stay pending after them.
             Some(Ok(Err(other))) => {
                 self.trailers = other.into_trailers().ok();
                 Some(End::Complete)
@@ -161,7 +160,7 @@ impl Buffer {
         None
     }
 
-    /// A body with what was read, and then the rest.
+    /// A body that yields the buffered data, and then `rest`.
     pub(crate) fn followed_by(self, rest: Option<Body>) -> Body {
         boxed(Replayed { read: self, rest })
     }

@@ -57,8 +57,7 @@ fn asks_for_correction(status: StatusCode) -> bool {
 
 pub(crate) fn class_of_http(status: StatusCode) -> Class {
     match status {
-        // The next try can be answered otherwise, and the handler refused this one before it did
-        // anything.
+        // The handler refused before it had any effect, and a retry may succeed.
         StatusCode::UNAUTHORIZED
         | StatusCode::FORBIDDEN
         | StatusCode::CONFLICT

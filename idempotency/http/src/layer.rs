@@ -58,7 +58,7 @@ pub struct IdempotencyLayer {
     pub(crate) is_required: bool,
     pub(crate) fails_open: bool,
     pub(crate) room: Room,
-    /// Limits the claims that go on after their clients were told that the store is down.
+    /// Limits the claims that keep running after their clients got `StoreDown`.
     pub(crate) late: Arc<Semaphore>,
     pub(crate) tasks: TaskTracker,
 }

@@ -30,8 +30,9 @@ pub use quorate_idempotency::{
 };
 #[doc(no_inline)]
 pub use quorate_idempotency_tokio::{Once, OnceError, Resolution};
+pub use recorded::{IDEMPOTENT_OMITTED, IDEMPOTENT_REPLAYED};
 pub use retry::{IDEMPOTENT_PROBLEM, IDEMPOTENT_RETRY, Retry};
-pub use service::{IDEMPOTENCY_KEY, IDEMPOTENT_OMITTED, IDEMPOTENT_REPLAYED, Idempotent};
+pub use service::{IDEMPOTENCY_KEY, Idempotent};
 
 /// An error of any type.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;

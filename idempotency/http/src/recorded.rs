@@ -19,7 +19,14 @@ use quorate_idempotency::Class;
 use quorate_idempotency_tokio::shell::Ending;
 
 use crate::body::{Body, Buffer};
-use crate::{IDEMPOTENT_OMITTED, Problem, grpc};
+use crate::{Problem, grpc};
+
+/// Is `true` in an answer that was recorded earlier. Scripts in browsers see it only if CORS
+/// exposes it.
+pub const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
+/// Lists what a replay lacks of the first answer, separated by commas: the names of headers and
+/// trailers, and `body`. Scripts in browsers see it only if CORS exposes it.
+pub const IDEMPOTENT_OMITTED: HeaderName = HeaderName::from_static("idempotent-omitted");
 
 const VERSION: u8 = 1;
 
@@ -47,7 +54,8 @@ const KEPT: [&str; 19] = [
     "vary",
 ];
 
-/// The headers that concern one connection or one moment. They are neither recorded nor missed.
+/// The headers that concern one connection or one moment. They are neither recorded nor listed as
+/// omitted.
 const OF_TRANSPORT: [&str; 6] = [
     "connection",
     "content-length",
@@ -90,7 +98,8 @@ pub(crate) fn encode(
     record.write()
 }
 
-/// The outcome of an attempt with this record. It loses its body if the store refuses its size.
+/// The outcome of an attempt with this record. If the store refuses its size, it is retried without
+/// the body.
 pub(crate) fn ending(class: Class, record: Bytes) -> Ending {
     Ending {
         class,

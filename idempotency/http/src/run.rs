@@ -45,8 +45,8 @@ pub(crate) async fn run<E>(
         Admission::Late(claiming) => {
             tracing::error!("the store of idempotency keys does not answer");
             reply(Ok(Problem::StoreDown.answer(identity.is_grpc)));
-            // If the claim arrives, the request did not run. Without this, its retries would find
-            // it in doubt.
+            // The claim may still succeed, although the request will not run. Release the key then,
+            // or retries would find it in doubt.
             if let Ok(_place) = layer.late.try_acquire()
                 && let Ok(Ok(run)) = claiming.await
             {
@@ -93,7 +93,19 @@ async fn work<E>(
 }
 
 /// Records an answer before it is sent. If the store does not answer in time, the client gets its
-/// answer, and this goes on for the lease of the attempt.
+/// answer, and the report goes on for the lease of the attempt.
+///
+/// If the handler called `record_in`, its transaction should have stored the answer. The report is
+/// then that of a failure (see [`Answer::read`]). It finds out whether the transaction was
+/// committed, and otherwise makes sure that it never will be.
+///
+/// | the report finds | the client gets | with `record_in` |
+/// |---|---|---|
+/// | no outcome, and writes this one (`Now`) | the response | `NotCommitted` |
+/// | an outcome of this attempt (`Before`) | what a retry gets | the response |
+/// | the key lost, and a retry would run or take over | the response | `NotCommitted` if the answer was final, else the response |
+/// | the key lost, and a retry would not run | what a retry gets | what a retry gets |
+/// | no answer of the store | the response | the response |
 async fn record(
     layer: &IdempotencyLayer,
     attempt: &Attempt,
@@ -115,6 +127,7 @@ async fn record(
         );
         Problem::NotCommitted.answer_of(layer, is_grpc)
     };
+    // The record counts against the memory limit until it is written.
     let _room = answer.room;
     let ending = recorded::ending(answer.class, answer.record);
     let mut reporting = pin!(shell::report(&attempt.run, ending));
@@ -128,7 +141,7 @@ async fn record(
         Ok(Reported::Now) if is_recorded => not_committed(),
         Ok(Reported::Superseded(Claim::Run(_) | Claim::TakeOver(_))) if is_final => not_committed(),
         Ok(Reported::Before(_)) if is_recorded => response,
-        // Nobody else has an answer.
+        // No other attempt has an answer that this one could contradict.
         Ok(Reported::Now | Reported::Superseded(Claim::Run(_) | Claim::TakeOver(_))) => response,
         Ok(Reported::Before(retry) | Reported::Superseded(retry)) => {
             admission::answer(retry, is_grpc)

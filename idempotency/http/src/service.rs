@@ -26,14 +26,8 @@ use crate::{BoxError, IdempotencyLayer, Problem, grpc};
 
 /// The request header with the key. Browsers send it to other origins only if CORS allows it.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
-/// Is `true` in an answer that was recorded earlier. Scripts in browsers see it only if CORS
-/// exposes it.
-pub const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
-/// Lists what a replay lacks of the first answer, separated by commas: the names of headers and
-/// trailers, and `body`. Scripts in browsers see it only if CORS exposes it.
-pub const IDEMPOTENT_OMITTED: HeaderName = HeaderName::from_static("idempotent-omitted");
 
-/// What a running request takes of the room for bodies, besides its body.
+/// The memory that a running request is charged for, in addition to its body.
 const TASK_BYTES: usize = 4 << 10;
 
 /// A service with an [`IdempotencyLayer`].
@@ -160,7 +154,7 @@ async fn serve<E: Send + 'static>(
         Err(problem) => return Ok(problem.answer(is_grpc)),
     };
     let identity = Identity {
-        fingerprint: layer.tell_apart(&parts, &body.data),
+        fingerprint: layer.fingerprint_request(&parts, &body.data),
         key,
         is_grpc,
     };
@@ -181,7 +175,7 @@ async fn serve<E: Send + 'static>(
 }
 
 impl IdempotencyLayer {
-    /// The key of a request, or `None` if the request passes.
+    /// The key of a request, or `None` if the request bypasses the layer.
     fn key_of(&self, request: &Parts) -> Result<Option<Key>, Problem> {
         let (is_grpc, path) = (grpc::is_grpc(&request.headers), request.uri.path());
         if !self.methods.contains(&request.method) || (is_grpc && grpc::is_standard_service(path)) {
@@ -239,7 +233,7 @@ impl IdempotencyLayer {
         }
     }
 
-    fn tell_apart(&self, request: &Parts, body: &Bytes) -> Fingerprint {
+    fn fingerprint_request(&self, request: &Parts, body: &Bytes) -> Fingerprint {
         let uri = &request.uri;
         // A nested router has cut the front of the path off.
         #[cfg(feature = "axum")]

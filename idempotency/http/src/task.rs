@@ -1,4 +1,4 @@
-//! Work that goes on when its caller leaves.
+//! A future that runs to its end even if its caller is cancelled.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -6,8 +6,8 @@ use std::pin::pin;
 use quorate_cells::BoxFuture;
 use tokio::runtime::Handle;
 
-/// Runs in the task of its caller, which saves a change of the thread. When this is dropped before
-/// the work is done, the rest runs in a task of its own.
+/// Runs in the task of its caller, which saves a switch of threads. If it is dropped early, the
+/// rest of the work is spawned.
 pub(crate) struct Task {
     work: Option<BoxFuture<'static, ()>>,
     runtime: Handle,
@@ -21,11 +21,11 @@ impl Task {
         }
     }
 
-    /// Works until `answer` is there, or longer.
+    /// Polls the work until `answer` is ready. Unfinished work continues in a task of its own.
     pub(crate) async fn until<T>(mut self, answer: impl Future<Output = T>) -> T {
         let mut answer = pin!(answer);
         poll_fn(|context| {
-            // Work that panics is not put back.
+            // Taken out while it is polled, so that `Drop` does not spawn work that has panicked.
             if let Some(mut work) = self.work.take()
                 && work.as_mut().poll(context).is_pending()
             {

@@ -128,6 +128,7 @@ impl ClientSessions {
                 first_unacknowledged: request.first_unacknowledged,
             });
         }
+        // Free ended sessions first, because `session` borrows the table from here on.
         if self.totals.requests >= self.limits.requests {
             self.collect(now, SLICE);
         }
@@ -136,10 +137,16 @@ impl ClientSessions {
             let absent = self.absent(request.session);
             return Err(SessionBeginError::absent(request.session, absent));
         };
+        // Acknowledge before the limits are checked. A full table gets room from acknowledgements,
+        // so a refused request must still deliver its own.
         session.renew(now, &limits);
         session.acknowledge(request.first_unacknowledged, &mut self.totals);
         queue_again(&mut self.queue, session);
 
+        // Invariant: a number that ever got `Run` is below `first_unacknowledged`, or in exactly
+        // one of `running`, `replied` and `dropped`. So a number that passes these four checks is
+        // new. The client will not retry what it acknowledged, so those requests can be forgotten
+        // (Ongaro, section 6.3). A late copy is still refused.
         let first_unacknowledged = session.first_unacknowledged;
         if sequence < first_unacknowledged {
             return Ok(SessionBegin::TooOld {
@@ -169,6 +176,7 @@ impl ClientSessions {
         if session.dropped.get(sequence).is_some() {
             return Ok(SessionBegin::AlreadyApplied);
         }
+        // The limits apply only to new requests, so a retry gets its answer from a full table too.
         if sequence - first_unacknowledged >= limits.window {
             return Err(SessionBeginError::Rejected {
                 sequence,
@@ -213,6 +221,8 @@ impl ClientSessions {
         let Some(session) = live(&mut self.table, id, now) else {
             return Err(SessionCompleteError::absent(id, self.absent(id), response));
         };
+        // Only a running request can complete. So the first response stays, and a late completion
+        // cannot bring back a number that was acknowledged.
         let Some(fingerprint) = session.running.remove(sequence) else {
             let first_unacknowledged = session.first_unacknowledged;
             return Err(if sequence < first_unacknowledged {

@@ -51,7 +51,7 @@ impl Table {
         let at = match self.free.pop() {
             Some(at) => at,
             None => {
-                // Memory ends long before 2^32 sessions.
+                // Memory runs out long before 2^32 sessions.
                 let Ok(at) = u32::try_from(self.sessions.len()) else {
                     return;
                 };

@@ -50,7 +50,7 @@ const MAX_SHARDS: usize = 1024;
 /// shards by chance, so with smaller shares one shard is full long before the others.
 const MIN_SHARE: u64 = 64;
 
-/// The number of shards if `wanted` are asked for.
+/// The number of shards to use when the caller asks for `wanted`.
 pub(super) fn shards(limits: &Limits, wanted: usize) -> usize {
     let mut shards = wanted.clamp(1, MAX_SHARDS).next_power_of_two();
     while shards > 1 && !is_ample(limits, shards) {

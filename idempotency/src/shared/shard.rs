@@ -6,7 +6,7 @@ use core::task::Waker;
 
 use super::Joined;
 use super::join::Join;
-use crate::store::Standing;
+use crate::store::AttemptState;
 use crate::sync::{Arc, AtomicU64, Mutex, MutexGuard, Ordering};
 use crate::{AttemptToken, Key, KeyStore};
 
@@ -111,7 +111,7 @@ impl Shard {
     pub(super) fn enter(&self, ticket: &Ticket, waker: Waker) -> Entered {
         let mut inner = self.lock();
         match inner.store.standing(&ticket.key, ticket.token) {
-            Standing::Runs => {}
+            AttemptState::Runs => {}
             ended => return Entered::Told(Joined::of(ended)),
         }
         if !self.waiting.add() {

@@ -11,7 +11,7 @@ use quorate_clocks::Instant;
 
 use super::join::Join;
 use super::shard::{Entered, Shard, Ticket};
-use crate::store::Standing;
+use crate::store::AttemptState;
 use crate::sync::Arc;
 use crate::{AttemptToken, Key};
 
@@ -33,11 +33,11 @@ pub enum Joined {
 }
 
 impl Joined {
-    pub(super) fn of(standing: Standing) -> Self {
+    pub(super) fn of(standing: AttemptState) -> Self {
         match standing {
-            Standing::Completed(Some(response)) => Self::Replay(response),
-            Standing::Completed(None) => Self::AlreadyApplied,
-            Standing::Runs | Standing::Ended => Self::AskAgain,
+            AttemptState::Completed(Some(response)) => Self::Replay(response),
+            AttemptState::Completed(None) => Self::AlreadyApplied,
+            AttemptState::Runs | AttemptState::Ended => Self::AskAgain,
         }
     }
 }

@@ -38,6 +38,9 @@ impl KeyStore {
         hash: u32,
         take_token: impl FnOnce(&mut u64) -> Option<u64>,
     ) -> Result<Claim, ClaimError> {
+        // Invariant: a key has at most one attempt that can report, the one whose token is in its
+        // record. A new attempt gets `Run` only if no earlier one may have had an unrecorded
+        // effect. Otherwise it gets `TakeOver`.
         let now = self.advance(now);
         let lease = self.lease_of(request)?;
         self.check_birth(request.born_at)?;
@@ -45,6 +48,7 @@ impl KeyStore {
         let Request {
             key, fingerprint, ..
         } = request;
+        // The lookup comes before the limits, so a full store still answers retries.
         let place = self.records.find_hashed(key, hash);
         let record = self.records.at(place);
         let (earlier_attempts, reached, born_at, in_doubt) =
@@ -69,6 +73,9 @@ impl KeyStore {
                 }
             };
 
+        // Both steps that can fail come before the record is written, so a refused claim leaves no
+        // attempt behind. The new token is larger than all earlier ones, which fences off the
+        // previous attempt: see `record_of`.
         let place = self.make_room(key, place)?;
         let token = take_token(&mut self.next_token).ok_or(ClaimError::TokensExhausted)?;
         let until = now.saturating_add(lease);
@@ -85,6 +92,7 @@ impl KeyStore {
             reached,
             born_at,
             state: State::Running { until, in_doubt },
+            // The record outlives the lease, so that a retry after a crash learns of the doubt.
             expires_at: until.saturating_add(self.policy.abandoned),
         };
         self.records.put(place, key, record, self.time);
@@ -127,6 +135,8 @@ impl KeyStore {
                 }
             });
         }
+        // A key from before the horizon may have run and been forgotten. A key without a creation
+        // time cannot be told from a new one.
         let born_at = request.born_at?;
         let horizon = self.horizon(request.key.scope());
         (born_at < horizon).then_some(Claim::TooOld { horizon })
@@ -144,6 +154,7 @@ impl KeyStore {
 
 /// Answers a request whose key has a live record. `None` if the request may run.
 fn answer(record: &Record, fingerprint: Fingerprint, now: Instant) -> Option<Claim> {
+    // Checked first: another request must neither get this response nor take this key over.
     if record.fingerprint != fingerprint {
         return Some(Claim::Mismatch {
             stored: record.fingerprint,

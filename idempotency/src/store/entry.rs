@@ -8,16 +8,16 @@ use super::record::{Record, State, Time};
 use super::scopes::{Listed, Responses};
 use crate::Key;
 
-/// What a snapshot contains of a key.
+/// The part of a key's state that goes into a snapshot.
 #[derive(Clone)]
 pub(super) struct Entry {
     pub(super) key: Key,
     pub(super) record: Record,
 }
 
-/// How the store finds and expires an entry.
+/// The derived state with which the store finds and expires an entry.
 #[derive(Clone)]
-pub(super) struct Upkeep {
+pub(super) struct Bookkeeping {
     pub(super) hash: u32,
     pub(super) scope: u32,
     /// The neighbours in the list of [`listed`], or [`NONE`](super::scopes::NONE).
@@ -31,14 +31,14 @@ pub(super) struct Upkeep {
     pub(super) reserves_room: bool,
 }
 
-/// What an entry adds to the sums.
+/// An entry's share of the limits.
 #[derive(Clone, Copy)]
-pub(super) struct Weight {
+pub(super) struct Usage {
     pub(super) running: u64,
     pub(super) responses: Responses,
 }
 
-impl Weight {
+impl Usage {
     pub(super) fn of(record: &Record, reserves_room: bool) -> Self {
         Self {
             running: u64::from(matches!(record.state, State::Running { .. })),

@@ -104,7 +104,7 @@ pub use request::Request;
 pub use snapshot::FrozenKeys;
 
 #[cfg(feature = "shared")]
-pub(crate) use {secret::Secret as HashSecret, shard::Standing};
+pub(crate) use {secret::Secret as HashSecret, shard::AttemptState};
 
 /// Decides whether a request runs, and remembers how it was answered.
 ///

@@ -10,7 +10,7 @@ pub(super) struct Record {
     pub(super) fingerprint: Fingerprint,
     /// The latest attempt.
     pub(super) token: AttemptToken,
-    /// How many attempts there were.
+    /// The number of attempts so far.
     pub(super) number: u32,
     /// The highest step that any attempt recorded, or 0.
     pub(super) reached: u64,
@@ -32,7 +32,7 @@ pub(super) enum State {
     Completed {
         /// `None` if only the fact that the request ran is kept.
         response: Option<Bytes>,
-        /// Counts completions and dropped responses. Room is made in this order.
+        /// Grows with each completion and each dropped response. Records are evicted in this order.
         order: u64,
     },
 }

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use quorate_clocks::{Instant, TimingWheel, WheelStep};
 
-use super::entry::{Entry, Upkeep, Weight, listed, may_expire_at, next_due, too_old_at};
+use super::entry::{Bookkeeping, Entry, Usage, listed, may_expire_at, next_due, too_old_at};
 use super::record::{Record, Time};
 use super::scopes::{Listed, NONE, Responses, Scope, Scopes};
 use super::secret::Secret;
@@ -15,7 +15,7 @@ use crate::index::Index;
 use crate::pages::Pages;
 use crate::{AttemptToken, Key};
 
-/// Set in the timers of scopes. The timers of records have the place of the record.
+/// Marks a timer that belongs to a scope. Without this bit, the timer holds the place of a record.
 const OF_SCOPE: u32 = 1 << 31;
 
 #[derive(Clone)]
@@ -24,11 +24,11 @@ pub(super) struct Records {
     index: Index,
     entries: Pages<Entry>,
     /// For each place of `entries`.
-    upkeep: Vec<Upkeep>,
+    bookkeeping: Vec<Bookkeeping>,
     /// Unused places in `entries`.
     free: Vec<u32>,
-    /// When a lease, a record or something of a scope may expire. A timer is never late, and may be
-    /// early.
+    /// When a lease, a record, a tombstone or a horizon may expire. A timer may be early, but is
+    /// never late.
     timers: TimingWheel<u32>,
     pub(super) scopes: Scopes,
     pub(super) tombstones: Tombstones,
@@ -81,7 +81,7 @@ impl Records {
             secret,
             index: Index::new(),
             entries: Pages::new(),
-            upkeep: Vec::new(),
+            bookkeeping: Vec::new(),
             free: Vec::new(),
             timers: TimingWheel::new(),
             key_age,
@@ -116,10 +116,10 @@ impl Records {
             && let Some(entry) = self.entries.get(at)
             && entry.record.token == token
             && entry.key == *key
-            && let Some(upkeep) = self.upkeep.get(at as usize)
+            && let Some(bookkeeping) = self.bookkeeping.get(at as usize)
         {
             return Place {
-                hash: upkeep.hash,
+                hash: bookkeeping.hash,
                 at: Some(at),
             };
         }
@@ -128,8 +128,8 @@ impl Records {
 
     fn note_attempt(&mut self, token: AttemptToken, at: u32) {
         if self.recent.is_empty() {
-            // A store for one row of a database is read and written for each call, and does without
-            // these 4 KiB.
+            // A store in a database row is restored for each call, so small stores skip this cache
+            // of 4 KiB.
             if self.index.len() < 16 {
                 return;
             }
@@ -160,24 +160,24 @@ impl Records {
         let Some(entry) = self.entries.get_mut(at) else {
             return;
         };
-        let Some(upkeep) = self.upkeep.get_mut(at as usize) else {
+        let Some(bookkeeping) = self.bookkeeping.get_mut(at as usize) else {
             return;
         };
-        let scope = upkeep.scope;
+        let scope = bookkeeping.scope;
         let (was_listed, less) = (
             listed(&entry.record),
-            Weight::of(&entry.record, upkeep.reserves_room),
+            Usage::of(&entry.record, bookkeeping.reserves_room),
         );
         change(&mut entry.record);
-        upkeep.reserves_room = entry.record.is_leased(time);
+        bookkeeping.reserves_room = entry.record.is_leased(time);
         let (is_listed, more) = (
             listed(&entry.record),
-            Weight::of(&entry.record, upkeep.reserves_room),
+            Usage::of(&entry.record, bookkeeping.reserves_room),
         );
-        let next = next_due(&entry.record, upkeep.reserves_room, self.key_age, time);
-        if next != upkeep.due {
-            upkeep.due = next;
-            self.timers.reschedule(upkeep.timer, next);
+        let next = next_due(&entry.record, bookkeeping.reserves_room, self.key_age, time);
+        if next != bookkeeping.due {
+            bookkeeping.due = next;
+            self.timers.reschedule(bookkeeping.timer, next);
         }
         if let Some(listed) = was_listed {
             self.unlink(at, listed);
@@ -190,8 +190,8 @@ impl Records {
     }
 
     fn insert(&mut self, hash: u32, key: &Key, record: Record, time: Time) {
-        // Memory ends long before 2^31 records.
-        let unused = u32::try_from(self.upkeep.len()).unwrap_or(OF_SCOPE);
+        // Memory runs out long before 2^31 records.
+        let unused = u32::try_from(self.bookkeeping.len()).unwrap_or(OF_SCOPE);
         let at = self.free.pop().unwrap_or(unused);
         if at >= OF_SCOPE {
             return;
@@ -204,7 +204,7 @@ impl Records {
         }
         let reserves_room = record.is_leased(time);
         let due = next_due(&record, reserves_room, self.key_age, time);
-        let upkeep = Upkeep {
+        let bookkeeping = Bookkeeping {
             hash,
             scope,
             before: NONE,
@@ -213,11 +213,11 @@ impl Records {
             timer: self.timers.insert(due, at),
             reserves_room,
         };
-        match self.upkeep.get_mut(at as usize) {
-            Some(free) => *free = upkeep,
-            None => self.upkeep.push(upkeep),
+        match self.bookkeeping.get_mut(at as usize) {
+            Some(free) => *free = bookkeeping,
+            None => self.bookkeeping.push(bookkeeping),
         }
-        self.add_weight(scope, Weight::of(&record, reserves_room));
+        self.add_weight(scope, Usage::of(&record, reserves_room));
         let listed = listed(&record);
         let key = key.clone();
         self.entries.put(at, Entry { key, record });
@@ -235,8 +235,8 @@ impl Records {
     }
 
     fn remove_at(&mut self, at: u32, time: Time) {
-        if let Some(upkeep) = self.upkeep.get(at as usize) {
-            self.timers.cancel(upkeep.timer);
+        if let Some(bookkeeping) = self.bookkeeping.get(at as usize) {
+            self.timers.cancel(bookkeeping.timer);
             self.forget(at, time);
         }
     }
@@ -279,15 +279,15 @@ impl Records {
         let Some(entry) = self.entries.get(at) else {
             return;
         };
-        let Some(upkeep) = self.upkeep.get_mut(at as usize) else {
+        let Some(bookkeeping) = self.bookkeeping.get_mut(at as usize) else {
             return;
         };
-        if !upkeep.reserves_room || entry.record.is_leased(time) {
+        if !bookkeeping.reserves_room || entry.record.is_leased(time) {
             return;
         }
-        upkeep.reserves_room = false;
-        let scope = upkeep.scope;
-        let [less, more] = [true, false].map(|reserves| Weight::of(&entry.record, reserves));
+        bookkeeping.reserves_room = false;
+        let scope = bookkeeping.scope;
+        let [less, more] = [true, false].map(|reserves| Usage::of(&entry.record, reserves));
         self.subtract_weight(scope, less);
         self.add_weight(scope, more);
     }
@@ -297,14 +297,14 @@ impl Records {
         let Some(entry) = self.entries.get(at) else {
             return;
         };
-        let Some(upkeep) = self.upkeep.get_mut(at as usize) else {
+        let Some(bookkeeping) = self.bookkeeping.get_mut(at as usize) else {
             return;
         };
-        let next = next_due(&entry.record, upkeep.reserves_room, self.key_age, time);
+        let next = next_due(&entry.record, bookkeeping.reserves_room, self.key_age, time);
         // At `Instant::MAX` no later time exists.
         if next > time.now {
-            upkeep.timer = self.timers.insert(next, at);
-            upkeep.due = next;
+            bookkeeping.timer = self.timers.insert(next, at);
+            bookkeeping.due = next;
         }
     }
 
@@ -344,13 +344,13 @@ impl Records {
         if let Some(listed) = listed(&entry.record) {
             self.unlink(at, listed);
         }
-        let Some(upkeep) = self.upkeep.get(at as usize) else {
+        let Some(bookkeeping) = self.bookkeeping.get(at as usize) else {
             return;
         };
-        let scope = upkeep.scope;
-        self.index.remove(upkeep.hash, at);
+        let scope = bookkeeping.scope;
+        self.index.remove(bookkeeping.hash, at);
         self.free.push(at);
-        self.subtract_weight(scope, Weight::of(&entry.record, upkeep.reserves_room));
+        self.subtract_weight(scope, Usage::of(&entry.record, bookkeeping.reserves_room));
         self.key_bytes -= entry.key.len_bytes() as u64;
         if let Some(of_key) = self.scopes.get_mut(scope) {
             of_key.keys -= 1;
@@ -365,7 +365,7 @@ impl Records {
         let Some(scope) = self.scopes.get_mut(at) else {
             return false;
         };
-        let Some(kind) = self.tombstones.expired(scope, time) else {
+        let Some(kind) = scope.expired(&self.tombstones, time) else {
             return false;
         };
         self.tombstones.pop(scope.queue_mut(kind));
@@ -394,7 +394,7 @@ impl Records {
             .chain(horizon.map(|horizon| horizon.saturating_add(self.key_age)))
             .min();
         // At `Instant::MAX` no later time exists.
-        let has_come = time.now == Instant::MAX && self.tombstones.expired(scope, time).is_none();
+        let has_come = time.now == Instant::MAX && scope.expired(&self.tombstones, time).is_none();
         let Some(next) = next.filter(|_| !has_come) else {
             return;
         };
@@ -409,13 +409,13 @@ impl Records {
         }
     }
 
-    /// The first record of a list: it makes room before the others.
+    /// The first record of a list, which is evicted first.
     pub(super) fn oldest(&self, scope: &str, listed: Listed) -> Option<(Place, &Key, &Record)> {
         let scope = self.scopes.get(self.scopes.find(scope)?)?;
         let at = scope.list(listed).first;
         let entry = self.entries.get(at)?;
         let place = Place {
-            hash: self.upkeep.get(at as usize)?.hash,
+            hash: self.bookkeeping.get(at as usize)?.hash,
             at: Some(at),
         };
         Some((place, &entry.key, &entry.record))
@@ -442,10 +442,10 @@ impl Records {
         }
         self.key_age = key_age;
         self.timers = TimingWheel::new();
-        for (at, upkeep) in (0..).zip(&mut self.upkeep) {
+        for (at, bookkeeping) in (0..).zip(&mut self.bookkeeping) {
             if let Some(entry) = self.entries.get(at) {
-                upkeep.due = next_due(&entry.record, upkeep.reserves_room, key_age, time);
-                upkeep.timer = self.timers.insert(upkeep.due, at);
+                bookkeeping.due = next_due(&entry.record, bookkeeping.reserves_room, key_age, time);
+                bookkeeping.timer = self.timers.insert(bookkeeping.due, at);
             }
         }
         for at in 0..self.scopes.slots() {
@@ -457,10 +457,10 @@ impl Records {
     }
 
     fn link(&mut self, at: u32, listed: Listed) {
-        let Some(upkeep) = self.upkeep.get_mut(at as usize) else {
+        let Some(bookkeeping) = self.bookkeeping.get_mut(at as usize) else {
             return;
         };
-        let Some(scope) = self.scopes.get_mut(upkeep.scope) else {
+        let Some(scope) = self.scopes.get_mut(bookkeeping.scope) else {
             return;
         };
         let list = scope.list_mut(listed);
@@ -468,22 +468,22 @@ impl Records {
         if list.first == NONE {
             list.first = at;
         }
-        (upkeep.before, upkeep.after) = (last, NONE);
-        if let Some(last) = self.upkeep.get_mut(last as usize) {
+        (bookkeeping.before, bookkeeping.after) = (last, NONE);
+        if let Some(last) = self.bookkeeping.get_mut(last as usize) {
             last.after = at;
         }
     }
 
     fn unlink(&mut self, at: u32, listed: Listed) {
-        let Some(upkeep) = self.upkeep.get(at as usize) else {
+        let Some(bookkeeping) = self.bookkeeping.get(at as usize) else {
             return;
         };
-        let (scope, before, after) = (upkeep.scope, upkeep.before, upkeep.after);
-        if let Some(upkeep) = self.upkeep.get_mut(before as usize) {
-            upkeep.after = after;
+        let (scope, before, after) = (bookkeeping.scope, bookkeeping.before, bookkeeping.after);
+        if let Some(bookkeeping) = self.bookkeeping.get_mut(before as usize) {
+            bookkeeping.after = after;
         }
-        if let Some(upkeep) = self.upkeep.get_mut(after as usize) {
-            upkeep.before = before;
+        if let Some(bookkeeping) = self.bookkeeping.get_mut(after as usize) {
+            bookkeeping.before = before;
         }
         if let Some(scope) = self.scopes.get_mut(scope) {
             let list = scope.list_mut(listed);
@@ -496,7 +496,7 @@ impl Records {
         }
     }
 
-    fn add_weight(&mut self, scope: u32, more: Weight) {
+    fn add_weight(&mut self, scope: u32, more: Usage) {
         self.running += more.running;
         self.responses.add(more.responses);
         if let Some(scope) = self.scopes.get_mut(scope) {
@@ -504,7 +504,7 @@ impl Records {
         }
     }
 
-    fn subtract_weight(&mut self, scope: u32, less: Weight) {
+    fn subtract_weight(&mut self, scope: u32, less: Usage) {
         self.running -= less.running;
         self.responses.subtract(less.responses);
         if let Some(scope) = self.scopes.get_mut(scope) {
@@ -512,8 +512,7 @@ impl Records {
         }
     }
 
-    /// What a snapshot needs: the records, the scopes and the tombstones. They cannot be found by
-    /// key.
+    /// Copies the records, scopes and tombstones for a snapshot. The copy has no index of keys.
     pub(super) fn freeze(&self) -> Self {
         Self {
             entries: self.entries.clone(),

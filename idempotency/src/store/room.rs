@@ -23,7 +23,7 @@ use super::scopes::Listed;
 use super::tombstones::{KeyDigest, Kind};
 use crate::{ClaimError, ExtendError, Forgotten, Key, Pressure, Resource};
 
-/// The limit that keeps something from being added.
+/// A limit that would be exceeded.
 #[derive(Clone, Copy)]
 pub(super) struct Shortage {
     resource: Resource,
@@ -227,13 +227,13 @@ impl KeyStore {
         })
     }
 
-    /// Takes one step towards the end of a shortage.
+    /// Frees or evicts one item, to reduce a shortage.
     fn relieve(&mut self, scope: &str, shortage: Shortage) -> Result<(), Shortage> {
         if self.records.forget_one(self.time) != Forgetting::Idle {
             return Ok(());
         }
-        // Nothing is expired. Only now may something live make room, or replicas that expire at
-        // other times would disagree.
+        // Evict live records only when nothing expired is left. Otherwise replicas that free
+        // expired records at different times would evict different records.
         if self.policy.pressure == Pressure::Refuse {
             return Err(shortage);
         }
@@ -245,7 +245,7 @@ impl KeyStore {
                 Ok(())
             }
             Resource::Keys | Resource::KeysOfScope | Resource::KeyBytes => {
-                self.bury_oldest(scope, shortage)
+                self.evict_oldest(scope, shortage)
             }
             Resource::Scopes | Resource::Tombstones | Resource::TombstonesOfScope => Err(shortage),
         }
@@ -253,7 +253,7 @@ impl KeyStore {
 
     /// Replaces the oldest completed record of a scope by a tombstone. Records without a response
     /// go first.
-    fn bury_oldest(&mut self, scope: &str, shortage: Shortage) -> Result<(), Shortage> {
+    fn evict_oldest(&mut self, scope: &str, shortage: Shortage) -> Result<(), Shortage> {
         let applied = self.records.oldest(scope, Listed::Applied);
         let oldest = applied.or_else(|| self.records.oldest(scope, Listed::Replayable));
         let (place, key, record) = oldest.ok_or(shortage)?;

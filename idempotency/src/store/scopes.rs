@@ -1,12 +1,13 @@
-//! What belongs to one scope: its share of the limits, and what can make room in it.
+//! The state of each scope: its use of the limits, and its records in the order of eviction.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, TimerId};
 
+use super::record::Time;
 use super::secret::Secret;
-use super::tombstones::{Kind, Queue};
+use super::tombstones::{Kind, Queue, Tombstones};
 use crate::index::Index;
 
 /// Marks a place that does not exist.
@@ -26,7 +27,7 @@ impl List {
     };
 }
 
-/// The list of a completed record. Only completed records can make room.
+/// The eviction list that a completed record is in. Only completed records can be evicted.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Listed {
     /// Without a response.
@@ -35,7 +36,7 @@ pub(super) enum Listed {
     Replayable,
 }
 
-/// The room for responses.
+/// The memory that responses use or have reserved.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Responses {
     /// Number of attempts for which the largest response is reserved.
@@ -97,6 +98,12 @@ impl Scope {
             horizon: Instant::ORIGIN,
             timer: None,
         }
+    }
+
+    /// The kind of an expired tombstone of this scope.
+    pub(super) fn expired(&self, tombstones: &Tombstones, time: Time) -> Option<Kind> {
+        let has_expired = |kind: &Kind| tombstones.has_expired(self.queue(*kind), time);
+        [Kind::Opaque, Kind::Aged].into_iter().find(has_expired)
     }
 
     pub(super) const fn tombstones(&self) -> u64 {
@@ -179,7 +186,7 @@ impl Scopes {
         }
         let at = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
-            // Memory ends long before 2^32 scopes.
+            // Memory runs out long before 2^32 scopes.
             u32::try_from(self.slots.len() - 1).unwrap_or(NONE)
         });
         if let Some(free) = self.slots.get_mut(at as usize) {

@@ -41,6 +41,9 @@ impl KeyStore {
         response: Bytes,
     ) -> Result<Completion, CompleteError> {
         let now = self.advance(now);
+        // The token decides who may complete, not the lease. While nobody has taken over, a late
+        // outcome is still the only one, and storing it removes the doubt. A completion never
+        // creates a record: a forgotten key may belong to another request by now.
         let place = self.records.find_attempt(key, token);
         let Running {
             until, in_doubt, ..
@@ -56,12 +59,14 @@ impl KeyStore {
 
         let (response, retain) = match self.policy.of(class) {
             Remember::Replay { retain } => {
+                // Fail before any change, so that the caller can complete with a smaller response.
                 let limit = self.limits.response_bytes;
                 let bytes = response.len() as u64;
                 if bytes > limit {
                     return Err(CompleteError::ResponseTooLarge { limit, response });
                 }
-                // Room was reserved until the lease expired.
+                // Room was reserved until the lease expired. After that, the response is dropped if
+                // it does not fit, but the fact that the request ran is always kept.
                 let fits = now < until || self.make_room_for_response(key.scope(), bytes).is_ok();
                 (fits.then_some(response), retain)
             }
@@ -251,6 +256,7 @@ impl KeyStore {
         let record = self.records.at(place);
         match record.filter(|record| record.is_live(self.time)) {
             Some(record) if record.token == token => Ok(record),
+            // Tokens only grow, so a larger one belongs to a later attempt.
             Some(record) if record.token > token => {
                 Err(NotRunning::Superseded { by: record.token })
             }
@@ -313,7 +319,8 @@ impl KeyStore {
         if let Some(record) = self.records.at(place)
             && let State::Running { in_doubt, .. } = record.state
         {
-            // Without its record, the key would be refused as `Claim::TooOld`.
+            // The retry needs the record for an earlier attempt's doubt or for finished steps. An
+            // old key needs it too, or it would be refused as `Claim::TooOld`.
             let is_too_old = record.born_at.is_some_and(|born_at| born_at < horizon);
             if in_doubt || record.reached > 0 || is_too_old {
                 self.stop(place, in_doubt);
@@ -324,6 +331,7 @@ impl KeyStore {
         Completion::Freed
     }
 
+    /// The next number in the order of completions.
     const fn take_order(&mut self) -> u64 {
         let order = self.next_order;
         // Each call takes one, so this does not overflow in practice.

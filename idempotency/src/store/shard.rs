@@ -10,7 +10,7 @@ use crate::{AttemptToken, Key, Limits, Policy, PolicyError};
 
 /// The state of an attempt, for the tasks that wait for it.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(crate) enum Standing {
+pub(crate) enum AttemptState {
     /// The attempt runs, and its lease has not expired.
     Runs,
     /// The attempt has completed. The response is `None` if it is not kept.
@@ -31,12 +31,12 @@ impl KeyStore {
         Ok(store)
     }
 
-    pub(crate) fn standing(&self, key: &Key, token: AttemptToken) -> Standing {
+    pub(crate) fn standing(&self, key: &Key, token: AttemptToken) -> AttemptState {
         let place = self.records.find_attempt(key, token);
         match self.record_of(place, token).map(|record| &record.state) {
-            Ok(State::Running { until, .. }) if self.time.now < *until => Standing::Runs,
-            Ok(State::Completed { response, .. }) => Standing::Completed(response.clone()),
-            _ => Standing::Ended,
+            Ok(State::Running { until, .. }) if self.time.now < *until => AttemptState::Runs,
+            Ok(State::Completed { response, .. }) => AttemptState::Completed(response.clone()),
+            _ => AttemptState::Ended,
         }
     }
 

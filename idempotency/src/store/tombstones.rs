@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 use quorate_clocks::Instant;
 
 use super::record::Time;
-use super::scopes::Scope;
 use super::secret::Secret;
 use crate::index::Index;
 use crate::{Fingerprint, Key};
@@ -138,7 +137,7 @@ impl Tombstones {
                 slot
             }
             None => {
-                // Memory ends long before 2^31 tombstones.
+                // Memory runs out long before 2^31 tombstones.
                 let slot = u32::try_from(self.slots.len()).unwrap_or(NONE);
                 if slot >= NONE {
                     return;
@@ -183,12 +182,10 @@ impl Tombstones {
         self.slots.get(queue.first as usize).map(Tombstone::at)
     }
 
-    /// The kind of an expired tombstone of the scope.
-    pub(super) fn expired(&self, scope: &Scope, time: Time) -> Option<Kind> {
-        [Kind::Opaque, Kind::Aged].into_iter().find(|kind| {
-            let first = self.slots.get(scope.queue(*kind).first as usize);
-            first.is_some_and(|first| !first.is_live(time))
-        })
+    /// Whether the first tombstone of a queue has expired.
+    pub(super) fn has_expired(&self, queue: &Queue, time: Time) -> bool {
+        let first = self.slots.get(queue.first as usize);
+        first.is_some_and(|first| !first.is_live(time))
     }
 
     fn hash(&self, digest: KeyDigest) -> u32 {

@@ -179,12 +179,12 @@ pub async fn renewing<T>(run: &Run, work: impl Future<Output = T>) -> T {
     // After `abandoned`, the store forgets a key whose lease has expired.
     let longest_run = run.0.longest_run.min(keys.policy.abandoned);
     let end = deadline_after(longest_run.saturating_sub(since.elapsed()));
-    let _listed = keys.at_work.list(cell, *token, end);
+    let _listed = keys.local_attempts.list(&cell.name, *token, end);
     let mut renewals = pin!(async {
         let lease = keys.policy.lease;
         sleep((lease / 3).saturating_sub(since.elapsed())).await;
         // In a box, since few attempts come this far.
-        Box::pin(Heartbeat::of(cell, *token).keep_up(&keys.driver, lease, end)).await;
+        Box::pin(Heartbeat::of(&cell.name, *token).keep_up(&keys.driver, lease, end)).await;
         std::future::pending().await
     });
     let mut work = pin!(work);
@@ -279,6 +279,8 @@ impl State {
         ending: &Ending,
     ) -> Result<Completion, OnceError> {
         let token = self.token;
+        // The write expects the version of the cell that this attempt's claim wrote. A takeover
+        // changes that version, so at most one attempt can commit its work with a record.
         let prepared = (self.keys.driver).prepare(&self.cell, &self.known, |machine, time| {
             self.complete(machine, time.now, token, ending)
         });
@@ -298,12 +300,13 @@ impl State {
                 loaded.ok().and_then(Result::ok)
             }
         };
-        // The claim created the cell in the store of `Once`, and another attempt would have left it
-        // there.
+        // The claim created the cell, and a takeover would not remove it. So a missing cell means
+        // another store, or a lost claim.
         if seen.is_some_and(|seen| seen.entry.is_none()) {
             return Err(OnceError::NoClaim { token });
         }
-        // The failure that follows must not put a key in doubt again that was resolved as not done.
+        // The caller reports a failure next. That report must not claim the key again, or a key
+        // that was resolved as not done would be in doubt once more.
         self.has_ended.store(true, Ordering::Relaxed);
         Err(OnceError::Superseded { token })
     }

@@ -52,7 +52,8 @@ struct Suspect {
 
 enum Finding {
     InDoubt(Key, AttemptToken),
-    /// The attempt has stopped, if the wall clock is right. One lease later, this process knows.
+    /// The attempt has stopped if the wall clock is right. Watching the cell for one lease confirms
+    /// it.
     Suspect,
     Clear,
 }
@@ -116,7 +117,7 @@ impl Once {
             if resolution == Resolution::NotDone {
                 *machine = cell.restore(None)?;
                 machine.skip_tokens_to(AttemptToken(token.0.saturating_add(1)));
-                // The time of the cell must go on from here.
+                // Store the current time, from which observers of the new version count on.
                 machine.expire(now);
                 return Ok(Decision::Write(()));
             }
@@ -222,10 +223,10 @@ impl Keys {
         if !machine.in_doubt(machine.now()).is_empty() {
             return Ok(Finding::InDoubt(key, token));
         }
-        if self.at_work.has(cell) {
+        if self.local_attempts.has(&cell.name) {
             return Ok(Finding::Clear);
         }
-        let heartbeat = Heartbeat::of(cell, token);
+        let heartbeat = Heartbeat::of(&cell.name, token);
         let (beat, time) = self.driver.look(&heartbeat, deadline).await?;
         Ok(if has_expired && beat.until <= time.now {
             Finding::InDoubt(key, token)

@@ -1,4 +1,4 @@
-//! Tells retries that a slow attempt is still at work.
+//! Tells retries that a slow attempt is still running.
 //!
 //! An attempt does not renew its lease in the cell of its key. At REPEATABLE READ, a transaction
 //! that began before such a write could not record its answer there. So each slow attempt writes to
@@ -21,8 +21,7 @@ use quorate_clocks::Instant;
 use quorate_idempotency::{AttemptToken, Claim};
 use tokio::time::{self, sleep};
 
-use crate::OnceError;
-use crate::keys::{CLOCKS_DIFFER, KeyCell};
+use crate::{CLOCKS_DIFFER, OnceError};
 
 const VERSION: u8 = 1;
 
@@ -40,55 +39,46 @@ pub(crate) struct Beat {
 /// The attempts that run in this server: the cell of each key, and the instant from which the
 /// attempt counts as hung.
 ///
-/// A server replaces no attempt at a key while one of its own is at work, even if the heartbeats
+/// A server never takes over a key while one of its own attempts runs there, even if the heartbeats
 /// are late. Otherwise a slow store would multiply the attempts, whose heartbeats would slow it
 /// down further.
 #[derive(Default)]
-pub(crate) struct AtWork(Mutex<BTreeSet<Worker>>);
+pub(crate) struct LocalAttempts(Mutex<BTreeSet<LocalAttempt>>);
 
-type Worker = (Bytes, time::Instant, AttemptToken);
+type LocalAttempt = (Bytes, time::Instant, AttemptToken);
 
-struct Listed<'a>(&'a AtWork, Worker);
+struct Listed<'a>(&'a LocalAttempts, LocalAttempt);
 
-impl AtWork {
-    pub(crate) fn has(&self, cell: &KeyCell) -> bool {
-        let not_hung = (
-            cell.key().clone(),
-            time::Instant::now(),
-            AttemptToken(u64::MAX),
-        );
-        let workers = self.workers();
-        let next = workers.range(not_hung..).next();
-        next.is_some_and(|(name, ..)| name == cell.key())
+impl LocalAttempts {
+    pub(crate) fn has(&self, cell: &Bytes) -> bool {
+        let not_hung = (cell.clone(), time::Instant::now(), AttemptToken(u64::MAX));
+        let attempts = self.attempts();
+        let next = attempts.range(not_hung..).next();
+        next.is_some_and(|(name, ..)| name == cell)
     }
 
     /// Lists an attempt until the result is dropped.
-    pub(crate) fn list(
-        &self,
-        cell: &KeyCell,
-        token: AttemptToken,
-        end: time::Instant,
-    ) -> impl Sized {
-        let worker = (cell.key().clone(), end, token);
-        self.workers().insert(worker.clone());
-        Listed(self, worker)
+    pub(crate) fn list(&self, cell: &Bytes, token: AttemptToken, end: time::Instant) -> impl Sized {
+        let attempt = (cell.clone(), end, token);
+        self.attempts().insert(attempt.clone());
+        Listed(self, attempt)
     }
 
-    fn workers(&self) -> MutexGuard<'_, BTreeSet<Worker>> {
+    fn attempts(&self) -> MutexGuard<'_, BTreeSet<LocalAttempt>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Listed<'_> {
     fn drop(&mut self) {
-        self.0.workers().remove(&self.1);
+        self.0.attempts().remove(&self.1);
     }
 }
 
 impl Heartbeat {
-    pub(crate) fn of(cell: &KeyCell, token: AttemptToken) -> Self {
+    pub(crate) fn of(cell: &Bytes, token: AttemptToken) -> Self {
         let prefix = format!("alive/{}/", token.0);
-        let name = [prefix.as_bytes(), cell.key()].concat().into();
+        let name = [prefix.as_bytes(), cell].concat().into();
         Self { name, token }
     }
 

@@ -14,13 +14,11 @@ use quorate_idempotency::{
 };
 use tokio::time;
 
-use crate::OnceError;
-use crate::heartbeat::{AtWork, Heartbeat};
+use crate::heartbeat::{Heartbeat, LocalAttempts};
+use crate::{CLOCKS_DIFFER, OnceError};
 
 /// How long a client waits for the store.
 pub const PATIENCE: Duration = Duration::from_secs(5);
-/// Cells are kept longer than needed by this time, since the clocks of a store's servers differ.
-pub(crate) const CLOCKS_DIFFER: Duration = Duration::from_secs(5 * 60);
 /// The start of the name of each key's cell.
 pub(crate) const PREFIX: &str = "idempotency/";
 /// A cell has one key, and the store limits the size of its answer.
@@ -42,16 +40,14 @@ const LIMITS: Limits = Limits {
 pub(crate) struct Keys {
     pub(crate) policy: Policy,
     pub(crate) driver: Driver,
-    pub(crate) at_work: Arc<AtWork>,
+    pub(crate) local_attempts: Arc<LocalAttempts>,
 }
 
-/// The cell of one key.
 pub(crate) struct KeyCell {
-    name: Bytes,
+    pub(crate) name: Bytes,
     policy: Policy,
 }
 
-/// The answer to a claim.
 pub(crate) struct Claimed {
     pub(crate) claim: Claim,
     pub(crate) known: Known,
@@ -65,7 +61,7 @@ impl Keys {
         Self {
             policy,
             driver,
-            at_work: Arc::default(),
+            local_attempts: Arc::default(),
         }
     }
 
@@ -90,8 +86,12 @@ impl Keys {
         Ok(self.decide(request, None, PATIENCE, |_| false).await?.claim)
     }
 
-    /// An attempt whose lease has expired in the key's cell is still in progress while it has a
-    /// heartbeat, or while this server is [at work](AtWork) on the key.
+    /// Claims a key in its cell. The new state is written only if `writes` accepts the claim.
+    ///
+    /// An attempt never renews its lease in the key's cell, so an expired lease does not prove a
+    /// crash. The attempt counts as in progress while it runs [in this server](LocalAttempts), or
+    /// while its [`Heartbeat`] lasts. Both checks only delay a takeover. Safety comes from the
+    /// conditional write: of all claims that saw one version of the cell, at most one is written.
     async fn decide(
         &self,
         request: Request<'_>,
@@ -101,15 +101,17 @@ impl Keys {
     ) -> Result<Claimed, OnceError> {
         let (started, deadline) = (time::Instant::now(), deadline_after(within));
         let cell = self.cell(request.key());
+        // The attempt whose heartbeat was found to have ended. Only this one may be taken over.
         let mut without_heartbeat = None;
         loop {
             let decide = |machine: &mut KeyStore, time: Time| {
+                // Read before `claim`, which replaces the attempt in `machine`.
                 let unreported =
                     unreported(machine, request).filter(|token| Some(*token) != without_heartbeat);
                 let claim = machine.claim(time.now, request)?;
                 let overdue = unreported.filter(|_| matches!(claim, Claim::TakeOver(_)));
                 if let Some(token) = overdue
-                    && self.at_work.has(&cell)
+                    && self.local_attempts.has(&cell.name)
                 {
                     let in_progress = Claim::InProgress {
                         token,
@@ -118,6 +120,8 @@ impl Keys {
                     };
                     return Ok(Decision::Keep((in_progress, None)));
                 }
+                // This closure cannot wait for the heartbeat's cell. So a takeover is discarded for
+                // now, and `overdue` asks the code below to load that cell.
                 Ok(if overdue.is_none() && writes(&claim) {
                     Decision::Write((claim, None))
                 } else {
@@ -127,8 +131,10 @@ impl Keys {
             let changed = self.driver.change(&cell, known, deadline, decide).await?;
             let (mut claim, overdue) = changed.answer;
             if let Some(token) = overdue {
-                let heartbeat = Heartbeat::of(&cell, token);
+                let heartbeat = Heartbeat::of(&cell.name, token);
                 let Some(in_progress) = heartbeat.in_progress(&self.driver, deadline).await? else {
+                    // Decide again. If the attempt has completed meanwhile, the write of the
+                    // takeover conflicts, and the driver decides with the new state.
                     (known, without_heartbeat) = (Some(changed.known), overdue);
                     continue;
                 };

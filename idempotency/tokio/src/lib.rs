@@ -22,6 +22,9 @@ pub use once::{Once, Outcome};
 pub use quorate_idempotency::{AttemptToken, Fingerprint, Key, Policy, PolicyError, Remember};
 pub use slot::next_slot;
 
+/// Cells are kept this much longer than needed, since the clocks of a store's servers differ.
+const CLOCKS_DIFFER: std::time::Duration = std::time::Duration::from_secs(5 * 60);
+
 /// The steps of [`Once::run`], for `quorate-idempotency-http`, which answers its client between
 /// them. No part of the public API.
 #[doc(hidden)]

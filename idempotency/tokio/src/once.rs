@@ -16,9 +16,9 @@ use quorate_idempotency::{
 
 use crate::attempt::{Ending, Reported, renewing, report};
 use crate::events::{count_store_error, note};
-use crate::keys::{CLOCKS_DIFFER, Keys, cell_name};
+use crate::keys::{Keys, cell_name};
 use crate::waiting::Waiting;
-use crate::{BoxError, OnceError, Run, admission};
+use crate::{BoxError, CLOCKS_DIFFER, OnceError, Run, admission};
 
 /// Marks with a longer retention are kept forever, since stores cannot represent every date.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
@@ -160,9 +160,9 @@ impl Once {
         };
         let attempt = async {
             let result = catch_panic(async { work(run.clone()).await }).await;
-            // After `record_in`, only the transaction may record success. The failure that is
-            // reported here counts only if that transaction was not committed, and makes sure that
-            // it never will be.
+            // After `record_in`, only the transaction may record success. So a failure is reported
+            // here. It is stored only if the transaction was not committed, and then it prevents a
+            // late commit.
             let ending = match &result {
                 Ok(Ok(answer)) if !run.uses_transaction() => {
                     Ending::of(Class::Success, Some(answer.clone()))
@@ -229,7 +229,7 @@ impl Outcome {
         }
     }
 
-    /// Combines what the work returned with what the store said about it.
+    /// Combines the result of the work with the store's answer to the report.
     fn after(
         run: &Run,
         result: Result<Bytes, BoxError>,

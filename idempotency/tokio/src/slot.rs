@@ -56,8 +56,8 @@ async fn next_slot_by(
     key_of(name, longest_time.as_nanos())?;
     let period = period.as_nanos();
     let returned = latest.load(Ordering::Relaxed);
-    // In this order, the sum errs to the late side, and in the loop to the early side. So no slot
-    // is returned twice.
+    // `skipped` and `wall` are read at slightly different times. In this order their sum errs to
+    // the late side, and in the loop to the early side. So no slot is returned twice.
     let (ahead, started) = (skipped(), wall().as_nanos());
     if started < returned {
         let behind = Duration::from_nanos(returned - started);
@@ -80,7 +80,8 @@ async fn next_slot_by(
     }
 }
 
-/// The nanoseconds that a test with paused time has skipped. They count as time of the wall clock.
+/// The nanoseconds that a test with paused time has skipped. They count as time of the wall clock,
+/// as in `OwnClock::tokio`. Here they are read separately, because `LATEST` must not include them.
 #[allow(clippy::disallowed_methods, reason = "a driver reads the clock")]
 fn skipped() -> u128 {
     let paused = Instant::now().into_std();

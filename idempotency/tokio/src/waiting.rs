@@ -17,7 +17,7 @@ use crate::keys::Keys;
 const MOST: usize = 1_000;
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
-/// The answer that several requests wait for, once it is there.
+/// The answer that several requests wait for.
 type Awaited = tokio::sync::Mutex<Option<Claim>>;
 
 pub(crate) struct Waiting {
@@ -62,7 +62,7 @@ impl Waiting {
                 Err(_) | Ok(Claim::InProgress { .. }) => {}
                 Ok(Claim::Run(_)) => return None,
                 Ok(in_doubt @ Claim::TakeOver(_)) => {
-                    // The others need not ask one by one.
+                    // Share the answer, so that the other waiters need not query the store.
                     if !is_repeatable {
                         *answer = Some(in_doubt);
                     }

@@ -64,7 +64,7 @@ impl EtcdCells {
     async fn load_cell(&self, key: &[u8]) -> Result<Seen, CellError> {
         check_key(key)?;
         let answer = self.client.kv_client().get(self.key(key), None).await;
-        let answer = answer.map_err(fate)?;
+        let answer = answer.map_err(classify)?;
         let entry = answer.kvs().first().map(entry).transpose()?;
         Ok(Seen { entry, time: None })
     }
@@ -86,7 +86,7 @@ impl EtcdCells {
                 .get(self.key(&from), Some(range.with_keys_only()))
                 .await;
         }
-        let answer = answer.map_err(fate)?;
+        let answer = answer.map_err(classify)?;
         let key = |found: &KeyValue| {
             found
                 .key()
@@ -111,7 +111,7 @@ impl EtcdCells {
         let mut lease = NO_LEASE;
         if let Some(keep) = swap.keep {
             let lasting = self.leases.lasting(keep, &self.client).await;
-            // Only the cell of this write matters, and it was not sent.
+            // The write itself was not sent, so a failed grant leaves its cell unchanged.
             lease = lasting.map_err(|error| CellError::NotDone(error.into()))?;
         }
         let options = PutOptions::new().with_lease(lease);
@@ -135,7 +135,7 @@ impl EtcdCells {
         {
             self.leases.forget(keep, lease).await;
         }
-        let answer = answer.map_err(fate)?;
+        let answer = answer.map_err(classify)?;
         if answer.succeeded() {
             let revision = answer.header().map_or(ABSENT, |header| header.revision());
             let version = version(revision);
@@ -210,12 +210,12 @@ fn entry(found: &KeyValue) -> Result<Entry, CellError> {
     })
 }
 
-/// Only these answers say that the server refused the request. All others may hide that it was
-/// done.
+/// Maps an error to `NotDone` if the server certainly refused the request, and otherwise to
+/// `Unknown`.
 ///
 /// `ResourceExhausted` is not among them, because a full server can apply a write and still answer
 /// with this code.
-fn fate(error: Error) -> CellError {
+fn classify(error: Error) -> CellError {
     let refused = match &error {
         Error::GRpcStatus(status) => matches!(
             status.code(),

@@ -1,3 +1,5 @@
+//! Cells as rows of the table `quorate_cell`.
+
 use quorate_cells::rows::{self, CellRow};
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, SwapIn, Swapped, Version,
@@ -98,8 +100,9 @@ impl CellStore for MySqlCells {
             swap.check(Self::MAX_VALUE_BYTES)?;
             let mut lent = Lent::from(&self.pool).await.map_err(not_done)?;
             check_packet(&mut lent.connection, swap).await?;
-            // The error of a duplicate would skip the commit. The count of rows is the same for new
-            // and existing keys, so the write id in the cell decides.
+            // A duplicate key must not raise an error, which would skip the commit. The row count
+            // is the same for new and existing keys, so the write id in the cell shows who wrote
+            // it.
             let on_duplicate = match swap.expected {
                 None => "on duplicate key update write_id = write_id",
                 Some(_) => "",
@@ -108,7 +111,7 @@ impl CellStore for MySqlCells {
             let (write, select) = (write(swap), select(&swap.key, &foreign_value));
             let statements = format!("{write} {on_duplicate}; {select}");
             let rows = lent.transact(&statements).await;
-            Ok(rows::outcome(swap, rows.and_then(seen).map_err(fate)?))
+            Ok(rows::outcome(swap, rows.and_then(seen).map_err(classify)?))
         })
     }
 }
@@ -140,7 +143,7 @@ impl SwapIn<MySqlConnection> for MySqlCells {
                 Err(error) => match number(&error) {
                     Some(DUPLICATE_KEY) => Ok(Swapped::Conflict(None)),
                     Some(NO_SUCH_SAVEPOINT) => Err(no_transaction()),
-                    _ => Err(fate(error)),
+                    _ => Err(classify(error)),
                 },
             }
         })
@@ -223,7 +226,7 @@ fn not_done(error: sqlx::Error) -> CellError {
 
 /// Whether a write that failed may have been done. Any error that is not a known refusal may come
 /// after the commit.
-fn fate(error: sqlx::Error) -> CellError {
+fn classify(error: sqlx::Error) -> CellError {
     let is_replica = matches!(error, sqlx::Error::Configuration(_));
     if is_replica || number(&error).is_some_and(|number| REFUSALS.contains(&number)) {
         not_done(error)

@@ -1,7 +1,7 @@
 use quorate_clocks::{Instant, SystemClock, WallTime};
 
-/// The wall time, which follows the monotonic clock while the file is open. So a clock that is set
-/// ends no lease.
+/// The wall time at `open`, advanced by the monotonic clock. So setting the system's clock expires
+/// no lease.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     own: SystemClock,

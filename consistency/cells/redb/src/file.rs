@@ -68,7 +68,7 @@ impl CellFile {
     }
 }
 
-/// Without the check, redb trusts a file that was closed in order.
+/// The integrity check is needed because redb trusts a file that was closed cleanly.
 fn builder() -> Builder {
     let mut builder = Builder::new();
     builder.set_cache_size(CACHE_BYTES);

@@ -22,7 +22,7 @@ pub(crate) struct Request {
 pub(crate) fn run(file: &CellFile, clock: Clock, mut waiting: mpsc::Receiver<Request>) {
     let mut batch = Vec::new();
     while waiting.blocking_recv_many(&mut batch, MAX_BATCH) > 0 {
-        // A sender that does not wait for its answer any more is no error.
+        // A caller may have been cancelled, so a closed channel is no error.
         match write(file, clock, &batch) {
             Ok(answers) => {
                 for (request, answer) in batch.drain(..).zip(answers) {
@@ -46,7 +46,7 @@ fn write(file: &CellFile, clock: Clock, batch: &[Request]) -> Result<Vec<Swapped
         let now = clock.now();
         let answers = batch.iter().map(|request| tables.swap(&request.swap, now));
         let answers: Vec<_> = answers.collect::<Result<_, Error>>()?;
-        // Faster than cells are written, so the file does not grow with those that are over.
+        // Deletes more cells than the batch can write, so expired cells do not pile up.
         tables.delete_expired(now, 2 * batch.len())?;
         drop(tables);
         let is_conflict = |answer: &Swapped| matches!(answer, Swapped::Conflict(_));

@@ -47,7 +47,7 @@ pub(crate) async fn load(
 ) -> Result<Seen, CellError> {
     let script = LOAD.key(key);
     let answer = script.invoke_async(&mut connection).await;
-    let (time, content) = answer.map_err(fate)?;
+    let (time, content) = answer.map_err(classify)?;
     seen(time, content)
 }
 
@@ -69,7 +69,7 @@ pub(crate) async fn swap(
         .arg(content(swap))
         .arg(expiry(swap));
     let answer = script.invoke_async(&mut connection).await;
-    let answer: Vec<u8> = answer.map_err(fate)?;
+    let answer: Vec<u8> = answer.map_err(classify)?;
     let mut rest = &answer[..];
     let mut number = || rest.try_get_u32().map(u64::from);
     match (number(), number(), rest) {
@@ -103,7 +103,7 @@ async fn create(
         .arg(("NX", "GET", expiry(swap)))
         .cmd("TIME");
     let answers = commands.query_async(connection).await;
-    let (found, time): (RedisResult<Content>, RedisResult<Time>) = answers.map_err(fate)?;
+    let (found, time): (RedisResult<Content>, RedisResult<Time>) = answers.map_err(classify)?;
     let Ok(found) = found else { return Ok(None) };
     let time = time.map_err(|error| CellError::Unknown(error.into()))?;
     match found {
@@ -165,7 +165,7 @@ fn wall_time((seconds, micros): Time) -> WallTime {
 /// The scripts write with their last command, so a script that fails has done nothing. The commands
 /// of a pipeline return their own errors, which do not come here. All this holds only for a command
 /// that was sent once.
-pub(crate) fn fate(error: RedisError) -> CellError {
+pub(crate) fn classify(error: RedisError) -> CellError {
     if error.code().is_some() || error.is_connection_refusal() {
         CellError::NotDone(error.into())
     } else {

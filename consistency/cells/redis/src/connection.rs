@@ -97,7 +97,8 @@ impl<C: ConnectionLike + Clone> Connection<C> {
         }
     }
 
-    /// Leaves the server if that can help the next call. Returns the error for the caller.
+    /// Drops the connection if reconnecting can help the next call. Returns the error for the
+    /// caller.
     pub(crate) async fn failed(&self, number: u64, error: CellError) -> CellError {
         let trouble = Trouble::of(&error);
         let is_replica = trouble == Some(Trouble::Replica);
@@ -165,7 +166,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A failure that a new connection may end.
+/// A failure that reconnecting may fix.
 #[derive(Clone, Copy, Eq, PartialEq)]
 enum Trouble {
     Broken,

@@ -7,7 +7,7 @@ use quorate_cells::{CellError, Page};
 use redis::aio::ConnectionLike;
 use redis::{ErrorKind, Script, ServerErrorKind};
 
-use crate::commands::fate;
+use crate::commands::classify;
 
 /// How many keys one `SCAN` looks at. It stops after the bucket of its hash table in which it
 /// reaches this number, so it can return a few more.
@@ -62,7 +62,7 @@ pub(crate) async fn page(
     let answer = script.invoke_async(&mut connection).await;
     let (next, found): Answer = answer.map_err(|error| {
         if error.kind() != ErrorKind::Server(ServerErrorKind::CrossSlot) {
-            return fate(error);
+            return classify(error);
         }
         let message = "cannot list cells that are spread over a cluster; that needs a prefix with a hash tag, such as {cells}:";
         CellError::NotDone(message.into())

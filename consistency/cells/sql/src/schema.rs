@@ -108,14 +108,17 @@ impl Schema {
     /// See [`raise_fence`](crate::raise_fence).
     pub fn raise_fence(&self, resource: &str, token: u64) -> String {
         let changes = format!("fence.newest < {token}");
+        // The token is read in a second statement. At READ COMMITTED its new snapshot shows a raise
+        // that the first statement waited for.
         let raise = self.raise(resource, "newest", &token.to_string(), &changes);
         format!("{raise}; {}", self.select_fence("newest::text", resource))
     }
 
     /// See [`raise_fence_for`](crate::raise_fence_for).
     pub fn raise_fence_for(&self, resource: &str, token: u64, grant: u128) -> String {
-        // A raise without a grant leaves the id of an earlier holder in the row. So the id only
-        // counts for `grant_token`.
+        // A larger token wins. An equal token wins only if no grant has raised it yet, so of two
+        // holders with one token only the first passes. A raise without a grant leaves the id of an
+        // earlier holder in the row, so the id only counts for `grant_token`.
         let changes = format!(
             "fence.newest < {token} or fence.newest = {token} and fence.grant_token is distinct from {token}"
         );
@@ -138,6 +141,9 @@ impl Schema {
     /// Sets `columns` to `values` if the fence is missing or `changes` is true. Only then does it
     /// wait for transactions.
     fn raise(&self, resource: &str, columns: &str, values: &str, changes: &str) -> String {
+        // `changes` is tested twice. The first test, on the snapshot, skips the locks for a raise
+        // that would change nothing. The second one, on the locked row, keeps the fence from going
+        // back if another raise came first.
         let (table, lock) = (self.fences(), self.lock_key(resource));
         let select = self.select_fence("", resource);
         format!(
@@ -148,9 +154,11 @@ impl Schema {
         )
     }
 
-    /// The lock on the row protects the transaction. But new transactions get that lock before a
-    /// raise that waits for it, and could starve the raise. The advisory lock comes first, and has
-    /// a fair queue.
+    /// Returns the fence's row if `passes` is true, and locks it until the transaction ends.
+    ///
+    /// The shared lock on the row keeps a raise out. But new transactions can join that lock while
+    /// a raise waits for it, and could starve the raise. So both first take an advisory lock, whose
+    /// queue is fair.
     fn check(&self, resource: &str, passes: &str) -> String {
         let select = self.select_fence("newest::text", resource);
         let lock = self.lock_key(resource);

@@ -1,3 +1,5 @@
+//! Cells as rows of the table `quorate_cell`.
+
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, SwapIn, Swapped, Version,
     check_key, rows,
@@ -199,7 +201,7 @@ async fn write(
     }
     // The row arrives before the commit, which can still fail. Only `fetch_all` waits for the
     // commit.
-    let mut times = write.fetch_all(connection).await.map_err(fate)?;
+    let mut times = write.fetch_all(connection).await.map_err(classify)?;
     Ok(times.pop().map(|micros| rows::done(swap, micros)))
 }
 
@@ -227,7 +229,7 @@ fn not_done(error: sqlx::Error) -> CellError {
 
 /// Whether a write that failed may have been done. After an error of the disk, the commit may be in
 /// the file.
-fn fate(error: sqlx::Error) -> CellError {
+fn classify(error: sqlx::Error) -> CellError {
     if code(&error).is_some_and(|code| REFUSALS.contains(&code)) {
         not_done(error)
     } else {

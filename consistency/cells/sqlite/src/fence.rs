@@ -1,3 +1,5 @@
+//! Fences as rows of the table `quorate_fence`, and the transactions that they protect.
+
 use std::ops::{Deref, DerefMut};
 
 use quorate_cells::rows::{self, FenceRow, Holder};

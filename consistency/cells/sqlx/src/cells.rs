@@ -1,3 +1,5 @@
+//! Cells as rows of the table `quorate_cell`. `quorate-cells-sql` has the statements.
+
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_cells::{
@@ -24,7 +26,7 @@ pub struct PgCells {
     function: Arc<Mutex<Function>>,
 }
 
-/// What is known about the function of [`call`].
+/// Whether the database has the PL/pgSQL function of [`call`].
 #[derive(Debug, Default)]
 enum Function {
     #[default]
@@ -157,7 +159,7 @@ impl PgCells {
             Err(error) if has_code(&error, NO_ACTIVE_SQL_TRANSACTION) => Err(CellError::NotDone(
                 "cannot write the cell in a transaction: the connection has none. Call `begin` first".into(),
             )),
-            Err(error) => Err(fate(error)),
+            Err(error) => Err(classify(error)),
         }
     }
 
@@ -177,7 +179,7 @@ impl PgCells {
         if let Some(function) = &function {
             match connection.first_text(call.by_function(function)).await {
                 Err(error) if CANNOT_CALL.iter().any(|code| has_code(&error, code)) => {}
-                answer => return answer.map_err(fate),
+                answer => return answer.map_err(classify),
             }
         }
         let answer = connection.first_text(call.statement(&self.schema)).await;
@@ -185,7 +187,7 @@ impl PgCells {
         if function.is_some() && answer.is_ok() {
             self.work_without_function();
         }
-        answer.map_err(fate)
+        answer.map_err(classify)
     }
 
     /// Only the first calls ask the database.
@@ -272,7 +274,7 @@ fn not_done(error: sqlx::Error) -> CellError {
 ///
 /// An `ERROR` of the server rolls the statement back. Everything else ends the connection, and may
 /// hide that the statement was committed before.
-fn fate(error: sqlx::Error) -> CellError {
+fn classify(error: sqlx::Error) -> CellError {
     /// The server says itself that it does not know.
     const STATEMENT_COMPLETION_UNKNOWN: &str = "40003";
     let rolled_back = error

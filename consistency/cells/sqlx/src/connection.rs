@@ -1,4 +1,4 @@
-//! Connections of the pool that do not stay with a server that is silent or cannot write.
+//! Wraps the pool, so that it replaces connections to a silent or read-only server.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;

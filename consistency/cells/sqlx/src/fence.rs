@@ -1,3 +1,9 @@
+//! Fences: the database refuses the transactions of every lease holder but the newest.
+//!
+//! A fence is a row with the newest token. A raise updates the row, and each fenced transaction
+//! holds a shared lock on it. So a raise waits for the open transactions of earlier holders, and
+//! their later transactions find the new token. `quorate-cells-sql` has the statements.
+
 use std::ops::{Deref, DerefMut};
 use std::pin::pin;
 use std::sync::Arc;
@@ -162,6 +168,7 @@ impl PgFence {
     }
 
     async fn try_begin(&self, statements: &str) -> Result<FencedTransaction, FenceError> {
+        // Created first, so that its `Drop` rolls back if the check fails.
         let mut transaction = FencedTransaction {
             connection: self.connections.acquire().await?,
         };
@@ -169,6 +176,9 @@ impl PgFence {
         let statements = AssertSqlSafe(statements).into_sql_str();
         let begun = PgTransactionManager::begin(connection, Some(statements)).await;
         begun.inspect_err(|error| connection.discard_if_read_only(error))?;
+        // The check runs inside the transaction, before the caller gets it. Its lock lasts until
+        // the commit, so no successor can raise the fence between the check and the caller's
+        // writes.
         let check = match self.grant {
             Some(grant) => self
                 .schema
@@ -188,6 +198,7 @@ impl PgFence {
         let mut connection = self.connections.acquire().await?;
         {
             let mut raised = pin!(self.pass(&mut connection, Step::Raise, raise));
+            // The timeout only logs. The raise keeps its place in the queue for the lock.
             if let Ok(answer) = timeout(SLOW_RAISE, &mut raised).await {
                 answer?;
             } else {

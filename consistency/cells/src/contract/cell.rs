@@ -1,4 +1,4 @@
-//! What a single client can see.
+//! Checks loads and swaps with a single client.
 
 use bytes::Bytes;
 
@@ -17,7 +17,7 @@ pub(super) async fn create_and_replace(kit: &Kit) -> Result<(), Violation> {
     let again = Swap::new(key.clone(), None, "other");
     kit.conflict("creating a cell that exists", &again).await?;
 
-    // Equal values, as a lease has them that is only renewed.
+    // Write an equal value, as the renewal of a lease may do.
     let renewed = Swap::new(key.clone(), Some(first), "value");
     let second = kit.write("writing an equal value", &renewed).await?;
     let late = Swap::new(key.clone(), Some(first), "late");

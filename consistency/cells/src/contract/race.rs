@@ -1,4 +1,4 @@
-//! What many clients at the same time can see.
+//! Checks loads and swaps with concurrent clients.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};

@@ -1,4 +1,4 @@
-//! The times in a store's answers, by which leases end.
+//! Checks the times in a store's answers, by which leases expire.
 
 use std::time::Duration;
 

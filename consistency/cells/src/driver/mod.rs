@@ -145,12 +145,17 @@ impl Driver {
         mut decide: impl FnMut(&mut M::State, Time) -> Result<Decision<T>, M::Error>,
     ) -> Result<Changed<T>, M::Error> {
         let key = machine.key();
+        // Until the store has answered once, its time is unknown. So the first call always loads.
         let mut known = match known {
             Some(known) if self.times().is_some() => known,
             _ => self.load(key, deadline).await?,
         };
         loop {
-            // In a block, so that the future does not keep the state, which is large.
+            // Invariant: a decision is written only over the version from which it was computed. So
+            // the written commands form one sequence, although no client holds a lock. A `Keep` is
+            // not checked against the store, and is as old as `known`.
+            //
+            // The block keeps the state, which is large, out of the future.
             let (answer, swap, time, machine_time) = {
                 let (mut state, time) = self.open(machine, &known)?;
                 match decide(&mut state, time)? {
@@ -170,6 +175,8 @@ impl Driver {
             };
             let sent = self.0.own.now();
             let left = deadline.saturating_duration_since(time::Instant::now());
+            // `settle` repeats the same write after a lost answer. Deciding again at that point
+            // could apply the command twice.
             known = match crate::settle(&*self.0.store, &swap, left).await? {
                 Swapped::Done {
                     version,
@@ -181,9 +188,13 @@ impl Driver {
                     return Ok(Changed {
                         answer,
                         known: Known(Some(Entry { version, value })),
+                        // Deadlines count from `time.now`, so this part of them is already used up.
                         spent: done.map_or(time.uncertainty, |done| instant(done).since(time.now)),
                     });
                 }
+                // Another write came first, or this one was done and then overwritten. In the
+                // second case `decide` finds its own effect in the new state, and must tolerate
+                // that.
                 Swapped::Conflict(Some(seen)) => self.learn(seen, sent),
                 Swapped::Conflict(None) => self.load(key, deadline).await?,
             };
@@ -249,6 +260,7 @@ impl Driver {
             wall: instant(wall),
             uncertainty: times.uncertainty(),
         };
+        // Keeps tokens growing after the store has lost writes: see the module's documentation.
         let floor = time.store.unwrap_or(time.wall);
         M::skip_tokens_to(&mut state, floor.as_nanos() / 1_000);
         Ok((state, time))
