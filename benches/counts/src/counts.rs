@@ -6,7 +6,7 @@ use std::fmt;
 use std::process::Command;
 use std::{env, fs};
 
-/// Runs each path where valgrind can tell it from the others.
+/// Runs each path inside the functions that delimit a count for valgrind.
 pub(crate) struct Paths;
 
 impl Paths {
@@ -105,7 +105,7 @@ impl Counts {
         self.0.len()
     }
 
-    /// The paths whose counts are not as accepted, in the order of their names.
+    /// The paths that differ from the baseline, sorted by name.
     pub(crate) fn differences(&self, accepted: &Self) -> Vec<Difference> {
         let mut differences = Vec::new();
         for (name, accepted) in &accepted.0 {
@@ -145,7 +145,8 @@ impl fmt::Display for Counts {
 
 impl Count {
     fn difference(&self, accepted: &Self, name: &str) -> Option<Difference> {
-        // Where a path takes a few instructions, one more is not noise but more than 3 %.
+        // On a short path, one extra instruction exceeds the tolerance. That is intended, since the
+        // counts have no noise.
         let instructions = self.instructions / accepted.instructions - 1.0;
         let allocations = self.allocations - accepted.allocations;
         let allocations_changed = allocations.abs() > 0.03 * accepted.allocations.max(1.0);
@@ -165,7 +166,7 @@ impl Count {
     }
 }
 
-/// A path that does not cost what was accepted.
+/// A path whose cost differs from the baseline.
 pub(crate) struct Difference {
     what: String,
     pub(crate) is_worse: bool,

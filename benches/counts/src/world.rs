@@ -22,7 +22,7 @@ pub(crate) struct World {
     files: Arc<dyn FileSystem>,
 }
 
-/// What can run. It also stands in for all threads.
+/// The queues of runnable tasks and workers. They replace all threads.
 #[derive(Default)]
 struct Ready {
     tasks: Mutex<VecDeque<Arc<Spawned>>>,
@@ -165,7 +165,7 @@ impl fmt::Debug for World {
     }
 }
 
-/// No worker runs in the middle of a task, so there is nothing to hold.
+// Workers never run during a task, so no wake-up needs to be held back.
 impl Schedule for Ready {
     fn schedule(&self, worker: Arc<dyn Run>) {
         lock(&self.workers).push_back(worker);

@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-use super::html::escaped;
 use crate::output::{Row, number};
 
 const WIDTH: f64 = 640.0;
@@ -84,4 +83,9 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
         );
     }
     out.push_str("</svg>\n");
+}
+
+pub(super) fn escaped(text: &str) -> String {
+    let text = text.replace('&', "&amp;").replace('<', "&lt;");
+    text.replace('>', "&gt;").replace('"', "&quot;")
 }

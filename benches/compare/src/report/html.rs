@@ -2,9 +2,10 @@
 
 use std::fmt::Write as _;
 
+use super::curves::{self, escaped};
+use super::programs;
 use super::results::{Comparison, Results};
 use super::sections::Section;
-use super::{curves, programs};
 use crate::output::{Row, number, times};
 
 const STYLE: &str = include_str!("style.css");
@@ -142,9 +143,4 @@ fn with_code(text: &str) -> String {
         }
     });
     parts.collect()
-}
-
-pub(super) fn escaped(text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('<', "&lt;");
-    text.replace('>', "&gt;").replace('"', "&quot;")
 }

@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 
 use serde::Deserialize;
 
-use super::sections::Section;
+use super::sections::{Build, Program, Section};
 use crate::output::Row;
 
 /// The options of cargo for all programs with the default profile. They are the same for any choice
@@ -21,29 +21,6 @@ const TUNED: &str = "--profile bench -p quorate-compare";
 /// The service is built alone. The comparisons enable features that it does not have for its users,
 /// and one of them removes its logging.
 const SERVICE: &str = "--profile untuned -p quorate";
-
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Program {
-    Compare,
-    RaftCores,
-    /// `quorate-compare` with the rivals that take long to build. Only [`Build::Untuned`] has them.
-    LargeRivals,
-    /// `quorate-compare`, which starts the program `quorate` beside it. Only for
-    /// [`Build::Untuned`].
-    Services,
-    /// Only for [`Build::Untuned`].
-    Cells,
-}
-
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Build {
-    /// As `cargo build --release` builds a new project.
-    Untuned,
-    /// With the profile `bench`.
-    Tuned,
-    /// Counts every allocation. Only its results about memory are used.
-    Counting,
-}
 
 /// A program for cargo to build.
 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]

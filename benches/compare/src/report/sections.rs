@@ -1,6 +1,27 @@
 //! The comparisons in the report, with what readers need to judge them.
 
-use super::programs::{Build, Program};
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Program {
+    Compare,
+    RaftCores,
+    /// `quorate-compare` with the rivals that take long to build. Only [`Build::Untuned`] has them.
+    LargeRivals,
+    /// `quorate-compare`, which starts the program `quorate` beside it. Only for
+    /// [`Build::Untuned`].
+    Services,
+    /// Only for [`Build::Untuned`].
+    Cells,
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Build {
+    /// As `cargo build --release` builds a new project.
+    Untuned,
+    /// With the profile `bench`.
+    Tuned,
+    /// Counts every allocation. Only its results about memory are used.
+    Counting,
+}
 
 /// A comparison, which runs as a process of its own.
 pub(super) struct Section {
@@ -141,7 +162,7 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Service",
         about: "Clients write values of 256 bytes under 1,000 keys to three nodes of `quorate serve` and of etcd. All nodes run on this \
                 machine and sync every write. Clients use the fastest protocol of each service: HTTP/1.1 for Quorate, gRPC for etcd. \
-                The range of a latency is p50 to p99. The memory is the sum of the resident peaks of the three nodes since their start. It \
+                In `report.html`, the range of a latency is p50 to p99. The memory is the sum of the resident peaks of the three nodes since their start. It \
                 includes the pages of the program, but not files that only the kernel caches.",
         program: Program::Services,
         arguments: "services --keys 1000 --runs 5 --seconds 1",
