@@ -10,7 +10,8 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::facts::{Facts, Read};
-use super::index::{Index, NONE};
+use super::ids::NONE;
+use super::index::Index;
 use super::kind::kind_of;
 use super::packed::Packed;
 use super::reads::{Reads, Unanswered};

@@ -1,40 +1,42 @@
 //! Finds the cycles that a promise forbids, for one order of the versions.
 //!
-//! A promise is kept if the versions of each key have an order without such a cycle. Lists show
-//! that order, so one look decides. For registers, and for appends that nobody read,
+//! A promise is kept if the versions of each key have an order without such a cycle (Adya, 1999).
+//! Lists show that order, so one pass decides. For registers, and for appends that nobody read,
 //! [`search`](super::search) tries other orders.
 
 use alloc::vec::Vec;
 
 use super::facts::Facts;
 use super::graph::{Graph, Returns, Scope, Step};
+use super::ids::TransactionId;
 use super::meter::{GaveUp, Meter};
 use super::promise::{Isolation, Order, Promise};
 use super::refutation::shorten;
-use super::serial::Sequence;
+use super::serial::{Sequence, sequence};
 use super::visible::missed;
 
 pub(super) struct Cycles<'a> {
     facts: &'a Facts<'a>,
     returns: &'a Returns,
     sequence: Sequence,
-    /// The number of edges to look at for shorter cycles, once there is one.
+    /// The number of edges to spend on finding shorter cycles, once one cycle is known.
     patience: u64,
-    /// For each order, the transactions that are part of any cycle.
+    /// For each [`Order`], the cached result of [`in_cycles`](Self::in_cycles).
     members: [Option<Vec<bool>>; 3],
 }
 
 impl<'a> Cycles<'a> {
+    /// Orders the versions as the transactions in `order` write them.
     pub(super) fn new(
         facts: &'a Facts<'a>,
         returns: &'a Returns,
-        sequence: Sequence,
+        order: &[TransactionId],
         patience: u64,
     ) -> Self {
         Self {
             facts,
             returns,
-            sequence,
+            sequence: sequence(facts, order),
             patience,
             members: [None, None, None],
         }
@@ -49,6 +51,8 @@ impl<'a> Cycles<'a> {
         use Isolation::{Causal, MonotonicView, ParallelSnapshot, Pram, ReadAtomic, ReadCommitted};
         let Promise { isolation, order } = promise;
         let steps = self.patience;
+        // Serializable forbids every cycle. So a cycle that a weaker isolation forbids lies among
+        // the transactions on its cycles, and the steps below ignore all others.
         let members = match self.members[order as usize].take() {
             Some(members) => members,
             None => {
@@ -66,15 +70,19 @@ impl<'a> Cycles<'a> {
             returns: self.returns,
             members: &members,
         };
-        let sees = matches!(
+        // These isolations restrict which writes a reader may miss, which the graph cannot express.
+        // They also imply read committed. That part is checked first, because `missed` needs a
+        // graph in which every cycle has a missed write.
+        let must_see = matches!(
             isolation,
             MonotonicView | ReadAtomic | Pram | Causal | ParallelSnapshot
         );
-        let of_graph = if sees { ReadCommitted } else { isolation };
+        let of_graph = if must_see { ReadCommitted } else { isolation };
         let mut cycles = Vec::new();
         if members.contains(&true) {
             cycles = in_graph(scope, Promise::new(of_graph, order), steps);
-            if cycles.is_empty() && sees {
+            if cycles.is_empty() && must_see {
+                // `missed` may prune by time only if no dependency contradicts real time.
                 let committed = Promise::new(ReadCommitted, Order::RealTime);
                 let has_times =
                     order == Order::RealTime || in_graph(scope, committed, 0).is_empty();
@@ -99,7 +107,7 @@ impl<'a> Cycles<'a> {
             facts: self.facts,
             sequence: &self.sequence,
             returns: self.returns,
-            members: &self.facts.counts,
+            members: &self.facts.committed,
         };
         let graph = Graph::new(scope, Promise::new(Isolation::Serializable, promise.order));
         let components = graph.components();

@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::ids::Pair;
-use super::index::{Index, Kind, NONE};
+use super::ids::{NONE, Pair};
+use super::index::{Index, Kind};
 use super::packed::Packed;
 use super::reads::Reads;
 use super::{Because, Edge};
@@ -21,7 +21,8 @@ use crate::{Outcome, Transactions};
 pub(super) struct Facts<'a> {
     pub(super) history: &'a Transactions,
     packed: &'a Packed,
-    pub(super) counts: Vec<bool>,
+    /// For each transaction, whether it is treated as committed. Its length is that of the history.
+    pub(super) committed: Vec<bool>,
     /// The reads, sorted by transaction. Those of transaction `t` start at `reads_of[t]`.
     pub(super) reads: Vec<Read>,
     pub(super) reads_of: Vec<u32>,
@@ -29,7 +30,7 @@ pub(super) struct Facts<'a> {
     pub(super) writes: Vec<u32>,
     pub(super) writes_of: Vec<u32>,
     pub(super) versions: Vec<Version>,
-    /// The objects, and an end.
+    /// The objects, and a sentinel that marks the end of the last one's versions.
     pub(super) objects: Vec<Object>,
     /// The reads of each version, likewise.
     pub(super) readers: Vec<u32>,
@@ -56,7 +57,9 @@ pub(super) struct Version {
 
 #[derive(Clone, Copy)]
 pub(super) struct Object {
+    /// The version that is the initial state.
     pub(super) first: u32,
+    /// The first version whose place in the order is unknown.
     pub(super) open: u32,
 }
 
@@ -68,8 +71,8 @@ impl<'a> Facts<'a> {
         let mut facts = Self {
             history: index.history,
             packed: index.packed,
-            counts: reads.counts,
-            reads: Vec::with_capacity(reads.sights.len()),
+            committed: reads.committed,
+            reads: Vec::with_capacity(reads.observations.len()),
             reads_of: Vec::new(),
             writes: Vec::new(),
             writes_of: Vec::new(),
@@ -84,7 +87,7 @@ impl<'a> Facts<'a> {
         let mut version_of = vec![NONE; index.writes.len()];
         let mut last_of = vec![NONE; operations.len()];
         let mut initial_of = vec![NONE; index.keys.len()];
-        let unseen = unseen(index, &facts.counts, &reads.place);
+        let unseen = unseen(index, &facts.committed, &reads.place);
         for (key, named) in index.keys.iter().enumerate() {
             let [from, to] = [reads.chain_of[key], reads.chain_of[key + 1]];
             let chain = &reads.chain[from as usize..to as usize];
@@ -102,7 +105,7 @@ impl<'a> Facts<'a> {
                 Kind::Register | Kind::List | Kind::Unwritten => {
                     facts.object();
                     for &write in chain {
-                        if !facts.counts[index.writes[write as usize].operation as usize] {
+                        if !facts.committed[index.writes[write as usize].operation as usize] {
                             continue;
                         }
                         version_of[write as usize] =
@@ -130,17 +133,19 @@ impl<'a> Facts<'a> {
             open: end,
         });
         facts.number_writes(operations.len());
-        for sight in &reads.sights {
-            let version = match index.writes.get(sight.write as usize) {
+        for observation in &reads.observations {
+            let version = match index.writes.get(observation.write as usize) {
                 // A set that misses a write saw its initial state, which is the version before.
-                Some(_) if sight.misses => version_of[sight.write as usize].wrapping_sub(1),
-                Some(_) => version_of[sight.write as usize],
-                None => initial_of[sight.key as usize],
+                Some(_) if observation.misses => {
+                    version_of[observation.write as usize].wrapping_sub(1)
+                }
+                Some(_) => version_of[observation.write as usize],
+                None => initial_of[observation.key as usize],
             };
             if (version as usize) < facts.versions.len() {
                 facts.reads.push(Read {
-                    operation: sight.operation,
-                    action: sight.action,
+                    operation: observation.operation,
+                    action: observation.action,
                     version,
                 });
             }
@@ -239,7 +244,7 @@ impl<'a> Facts<'a> {
         // For each process, its number and its last answered transaction.
         let mut last: Vec<(u64, u32)> = Vec::new();
         for (number, operation) in self.history.operations.iter().enumerate() {
-            if !self.counts[number] {
+            if !self.committed[number] {
                 continue;
             }
             let hash = hash_of(&operation.process);
@@ -260,10 +265,10 @@ impl<'a> Facts<'a> {
 
     /// About how many edges the graph of the history has.
     pub(super) fn edges(&self) -> u64 {
-        2 * (self.counts.len() + self.reads.len() + self.versions.len()) as u64
+        2 * (self.committed.len() + self.reads.len() + self.versions.len()) as u64
     }
 
-    /// Whether some writes were read whose order is not known.
+    /// Whether a transaction read a version whose place in the order is unknown.
     pub(super) fn has_registers(&self) -> bool {
         self.reads.iter().any(|read| {
             let object = self.versions[read.version as usize].object;
@@ -304,16 +309,18 @@ impl<'a> Facts<'a> {
     /// Returns the key of a version that a transaction wrote.
     pub(super) fn key(&self, version: Version) -> Bytes {
         let writer = version.writer as usize;
-        let mut deeds = self.packed.deeds(writer, &self.history.operations[writer]);
-        let deed = deeds.nth(version.action as usize);
-        deed.map(|(key, _)| key.clone()).unwrap_or_default()
+        let mut accesses = self
+            .packed
+            .accesses(writer, &self.history.operations[writer]);
+        let access = accesses.nth(version.action as usize);
+        access.map(|(key, _)| key.clone()).unwrap_or_default()
     }
 
     pub(super) fn call(&self, operation: u32) -> u64 {
         self.history.operations[operation as usize].call
     }
 
-    /// When a transaction returned; never if its outcome is unknown.
+    /// When a transaction returned; `u64::MAX` if it failed or its outcome is unknown.
     pub(super) fn ret(&self, operation: u32) -> u64 {
         let operation = &self.history.operations[operation as usize];
         match operation.output {
@@ -336,13 +343,10 @@ impl Groups {
 }
 
 /// The last writes of each key that nobody read. Of sets, all writes.
-fn unseen(index: &Index<'_>, counts: &[bool], place: &[u32]) -> Groups {
+fn unseen(index: &Index<'_>, committed: &[bool], place: &[u32]) -> Groups {
     let writes = index.writes.iter().enumerate().filter(|(number, write)| {
-        let is_set = matches!(
-            index.keys[write.key as usize].kind,
-            Kind::Set | Kind::Counter
-        );
-        counts[write.operation as usize] && (is_set || write.is_last && place[*number] == 0)
+        let is_set = index.keys[write.key as usize].kind.is_set();
+        committed[write.operation as usize] && (is_set || write.is_last && place[*number] == 0)
     });
     let writes = writes.map(|(number, write)| (write.key, number as u32));
     let (starts, numbers) = grouped(index.keys.len(), writes);
@@ -369,4 +373,11 @@ fn grouped(
         *next += 1;
     }
     (starts, numbers)
+}
+
+/// Whether the history says when its transactions were called and returned. Some file formats do
+/// not.
+pub(super) fn has_times(history: &Transactions) -> bool {
+    let mut operations = history.operations.iter();
+    operations.any(|operation| operation.call != 0 || operation.ret != u64::MAX)
 }

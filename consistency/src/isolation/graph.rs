@@ -11,6 +11,11 @@
 //! | overwritten | commit to commit | commit to commit | commit to commit | commit to start | start = commit |
 //! | missed | | | start to commit | start to commit | start = commit |
 //!
+//! In Adya's terms (1999), *overwritten* is a write dependency (ww), *read* a read dependency (wr),
+//! and *missed* an anti-dependency (rw). Splitting a transaction excludes the cycles that an
+//! isolation allows. At snapshot isolation, for example, a missed edge ends at a commit and begins
+//! at a start, so no cycle has two in a row. Write skew consists of two such edges.
+//!
 //! Real time has a node for each return, chained by time, so that the graph stays linear.
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -18,15 +23,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::facts::Facts;
-use super::ids::{Pair, VersionId};
-use super::index::NONE;
+use super::ids::{NONE, Pair, VersionId};
 use super::promise::{Isolation, Order, Promise};
 use super::serial::Sequence;
 
 /// The maximum number of cycles that are returned at once.
 pub(super) const MOST_CYCLES: usize = 1_000;
 
-/// One transaction comes before another.
+/// An edge between transactions, by their index in the history: `from` comes before `to`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Step {
     pub(super) from: u32,
@@ -82,14 +86,15 @@ pub(super) struct Returns {
 
 impl Returns {
     pub(super) fn new(facts: &Facts<'_>) -> Self {
-        let counted = (0..facts.counts.len() as u32).filter(|one| facts.counts[*one as usize]);
+        let counted =
+            (0..facts.committed.len() as u32).filter(|one| facts.committed[*one as usize]);
         let mut by_time: Vec<u32> = counted.filter(|one| facts.ret(*one) != u64::MAX).collect();
         by_time.sort_by_key(|one| facts.ret(*one));
-        let mut place = vec![NONE; facts.counts.len()];
+        let mut place = vec![NONE; facts.committed.len()];
         for (number, one) in by_time.iter().enumerate() {
             place[*one as usize] = number as u32;
         }
-        let before = (0..facts.counts.len() as u32).map(|one| {
+        let before = (0..facts.committed.len() as u32).map(|one| {
             let call = facts.call(one);
             by_time.partition_point(|other| facts.ret(*other) < call) as u32
         });
@@ -135,13 +140,13 @@ enum Kind {
 pub(super) struct Graph {
     /// The edges of node `n` start at `starts[n]`.
     starts: Vec<u32>,
-    ends: Vec<(u32, Kind)>,
+    ends: Vec<(Node, Kind)>,
     /// Whether transactions have different nodes for their start and commit.
     is_split: bool,
     transactions: u32,
 }
 
-/// What a cycle may consist of.
+/// The inputs of a graph: the history, and one order of its versions.
 #[derive(Clone, Copy)]
 pub(super) struct Scope<'a, 'b> {
     pub(super) facts: &'b Facts<'a>,
@@ -158,6 +163,8 @@ impl Graph {
             Order::RealTime => 2 * transactions as usize + scope.returns.by_time.len(),
             _ => 2 * transactions as usize,
         };
+        // Two passes build the adjacency array: one counts the edges of each node, one fills them
+        // in.
         let mut starts = vec![0; nodes + 1];
         each_edge(scope, promise, |from, _, _| starts[from as usize + 1] += 1);
         for node in 0..nodes {
@@ -178,13 +185,13 @@ impl Graph {
         }
     }
 
-    fn ends(&self, node: u32) -> &[(u32, Kind)] {
+    fn ends(&self, node: Node) -> &[(Node, Kind)] {
         let [from, to] = [0, 1].map(|next| self.starts[node as usize + next] as usize);
         &self.ends[from..to]
     }
 
     /// Returns the transaction of a node; `None` for a return.
-    fn transaction(&self, node: u32) -> Option<u32> {
+    fn transaction(&self, node: Node) -> Option<u32> {
         (node < 2 * self.transactions).then_some(node / 2)
     }
 
@@ -192,11 +199,14 @@ impl Graph {
     /// have `NONE`.
     pub(super) fn components(&self) -> Vec<u32> {
         let nodes = self.starts.len() - 1;
-        // While a node is on the stack, the lowest number that it reaches.
+        // `NONE` before a node is visited. Then the lowest visit number that it reaches, and
+        // `CLOSED` when its component is complete.
         let mut low = vec![NONE; nodes];
         let mut component = vec![NONE; nodes];
         let mut next_edge = self.starts.clone();
         let (mut number, mut components) = (0, 0);
+        // `open` is Tarjan's stack. `path` replaces recursion, since a path can be as long as the
+        // history. It holds each node with its visit number.
         let (mut open, mut path) = (Vec::new(), Vec::new());
         for root in 0..nodes as u32 {
             if low[root as usize] != NONE || self.ends(root).is_empty() {
@@ -215,7 +225,8 @@ impl Graph {
                     *at += 1;
                     match low[to as usize] {
                         NONE => path.push((to, number)),
-                        // Closed nodes have `OVER`.
+                        // `CLOSED` is above every visit number, so a complete component lowers
+                        // nothing.
                         other => low[node as usize] = low[node as usize].min(other),
                     }
                     continue;
@@ -228,9 +239,10 @@ impl Graph {
                 if reached != own {
                     continue;
                 }
+                // `node` reaches no earlier open node, so it is the root of a component.
                 let is_cycle = open.last() != Some(&node);
                 while let Some(member) = open.pop() {
-                    low[member as usize] = OVER;
+                    low[member as usize] = CLOSED;
                     if is_cycle {
                         component[member as usize] = components;
                     }
@@ -253,8 +265,8 @@ impl Graph {
         (0..self.transactions).map(is_member).collect()
     }
 
-    /// Returns a short cycle of each component, the shortest one first. Looks for shorter ones for
-    /// this number of edges.
+    /// Returns a short cycle of each component, the shortest one first. Stops after `steps` edges
+    /// or [`MOST_CYCLES`] cycles, but returns at least one if there is any.
     pub(super) fn cycles(
         &self,
         scope: Scope<'_, '_>,
@@ -272,18 +284,19 @@ impl Graph {
             round: 0,
             steps: 0,
         };
-        let mut best: BTreeMap<u32, (u32, Vec<End>)> = BTreeMap::new();
+        let mut best: BTreeMap<u32, (u32, Vec<PathEdge>)> = BTreeMap::new();
         for node in 0..2 * self.transactions {
             let component = components[node as usize];
+            // Every cycle has a commit, so the searches need not begin at starts.
             if component == NONE || self.is_split && node % 2 == 0 {
                 continue;
             }
             let length = best.get(&component).map_or(u32::MAX, |(length, _)| *length);
-            let is_over = search.steps > steps || best.len() == MOST_CYCLES;
-            if length <= 2 || is_over && length < u32::MAX {
+            let is_exhausted = search.steps > steps || best.len() == MOST_CYCLES;
+            if length <= 2 || is_exhausted && length < u32::MAX {
                 continue;
             }
-            if is_over && !best.is_empty() {
+            if is_exhausted && !best.is_empty() {
                 break;
             }
             if let Some(found) = search.shortest(node, length) {
@@ -297,7 +310,7 @@ impl Graph {
     }
 
     /// Describes a cycle of nodes in terms of transactions.
-    fn steps(&self, scope: Scope<'_, '_>, path: &[End]) -> Vec<Step> {
+    fn steps(&self, scope: Scope<'_, '_>, path: &[PathEdge]) -> Vec<Step> {
         let facts = scope.facts;
         let next = |version| scope.sequence.next(facts, version);
         let writer = |version: u32| facts.versions[version as usize].writer;
@@ -355,10 +368,10 @@ impl Graph {
 }
 
 /// The number of a node that belongs to a finished component.
-const OVER: u32 = NONE - 1;
+const CLOSED: u32 = NONE - 1;
 
 /// Calls `edge` with both ends of each edge.
-fn each_edge(scope: Scope<'_, '_>, promise: Promise, mut edge: impl FnMut(u32, u32, Kind)) {
+fn each_edge(scope: Scope<'_, '_>, promise: Promise, mut edge: impl FnMut(Node, Node, Kind)) {
     use Isolation::{ReadUncommitted, Serializable, Snapshot};
     let Scope {
         facts,
@@ -426,15 +439,19 @@ fn each_edge(scope: Scope<'_, '_>, promise: Promise, mut edge: impl FnMut(u32, u
     }
 }
 
-/// An edge with both ends.
-type End = (u32, u32, Kind);
+/// The start of transaction `t` is node `2 * t`, and its commit `2 * t + 1`. The returns follow. At
+/// serializable, the start also stands for the commit.
+type Node = u32;
+
+/// An edge from the first node to the second.
+type PathEdge = (Node, Node, Kind);
 
 /// Searches for short cycles, breadth first.
 struct Search<'a> {
     graph: &'a Graph,
     components: &'a [u32],
     /// For each node seen in this round, the node before it, the distance, and the edge.
-    reached: Vec<(u32, u32, Kind)>,
+    reached: Vec<(Node, u32, Kind)>,
     seen: Vec<u32>,
     round: u32,
     steps: u64,
@@ -443,7 +460,7 @@ struct Search<'a> {
 impl Search<'_> {
     /// Returns the shortest cycle through a node, if it is shorter than `most`, with its length in
     /// transactions.
-    fn shortest(&mut self, first: u32, most: u32) -> Option<(u32, Vec<End>)> {
+    fn shortest(&mut self, first: Node, most: u32) -> Option<(u32, Vec<PathEdge>)> {
         self.round += 1;
         let mut queue = VecDeque::from([(first, 0)]);
         while let Some((node, distance)) = queue.pop_front() {
@@ -455,6 +472,9 @@ impl Search<'_> {
                 if self.components[to as usize] != self.components[first as usize] {
                     continue;
                 }
+                // The length counts steps between transactions. A step of real time passes several
+                // edges, and only its first one counts. Free edges go to the front of the queue,
+                // which keeps it sorted by distance.
                 let is_free = matches!(kind, Kind::Same | Kind::Called);
                 let distance = distance + u32::from(!is_free);
                 if distance >= most {
@@ -479,7 +499,7 @@ impl Search<'_> {
         None
     }
 
-    fn path(&self, first: u32) -> Vec<End> {
+    fn path(&self, first: Node) -> Vec<PathEdge> {
         let mut path = Vec::new();
         let mut node = first;
         loop {

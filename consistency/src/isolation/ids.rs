@@ -1,5 +1,8 @@
 //! Numbers of different things have different types, and index vectors directly.
 
+/// No write, no transaction, no version.
+pub(super) const NONE: u32 = u32::MAX;
+
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*

@@ -1,17 +1,15 @@
 //! Numbers the keys and the writes of a history.
 
+use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::Unusable;
-use super::packed::{Deed, Packed};
-use super::reads::powers;
+use super::ids::NONE;
+use super::packed::{Access, Packed};
 use crate::linearizability::{Table, hash_of};
 use crate::{Outcome, Seen, Transactions};
-
-/// No write, no transaction, no version.
-pub(super) const NONE: u32 = u32::MAX;
 
 pub(super) struct Index<'a> {
     pub(super) history: &'a Transactions,
@@ -47,6 +45,12 @@ pub(super) enum Kind {
     Counter,
 }
 
+impl Kind {
+    pub(super) const fn is_set(self) -> bool {
+        matches!(self, Self::Set | Self::Counter)
+    }
+}
+
 pub(super) struct Write<'a> {
     pub(super) operation: u32,
     pub(super) action: u32,
@@ -66,9 +70,9 @@ impl<'a> Index<'a> {
     ) -> Result<Self, Unusable> {
         let (mut actions, mut writes) = (0, 0);
         for (number, transaction) in history.operations.iter().enumerate() {
-            for (_, deed) in packed.deeds(number, transaction) {
+            for (_, access) in packed.accesses(number, transaction) {
                 actions += 1;
-                writes += usize::from(matches!(deed, Deed::Write(_) | Deed::Append(_)));
+                writes += usize::from(matches!(access, Access::Write(_) | Access::Append(_)));
             }
         }
         if actions >= NONE as usize / 4 || history.len() >= NONE as usize / 4 {
@@ -94,7 +98,7 @@ impl<'a> Index<'a> {
                 Outcome::Ok(seen) => &seen[..],
                 Outcome::Failed | Outcome::Unknown => &[],
             };
-            for (action, (name, deed)) in packed.deeds(operation, transaction).enumerate() {
+            for (action, (name, access)) in packed.accesses(operation, transaction).enumerate() {
                 let hash = hash_of(name);
                 let found = names.find(hash, |key| index.keys[key as usize].name == name);
                 let key = found.unwrap_or_else(|| {
@@ -103,22 +107,22 @@ impl<'a> Index<'a> {
                 });
                 index.key_of.push(key);
                 let at = (operation as u32, action as u32);
-                match deed {
-                    Deed::Untold if seen.get(action) == Some(&Seen::Done) => {
+                match access {
+                    Access::Untold if seen.get(action) == Some(&Seen::Done) => {
                         return Err(Unusable::Answers { operation });
                     }
-                    Deed::List(list) => {
+                    Access::List(list) => {
                         let key = &mut index.keys[key as usize];
                         if list.len() > key.longest.len() {
                             (key.longest, key.longest_read) = (list, at);
                         }
                     }
-                    Deed::Value(Some(_)) => {
+                    Access::Value(Some(_)) => {
                         index.keys[key as usize].has_value = true;
                     }
-                    Deed::Untold | Deed::Value(None) => {}
-                    Deed::Write(value) => index.write(at, key, value, Kind::Register)?,
-                    Deed::Append(value) => {
+                    Access::Untold | Access::Value(None) => {}
+                    Access::Write(value) => index.write(at, key, value, Kind::Register)?,
+                    Access::Append(value) => {
                         let kind = if has_sets { Kind::Set } else { Kind::List };
                         index.write(at, key, value, kind)?;
                     }
@@ -129,7 +133,7 @@ impl<'a> Index<'a> {
         Ok(index)
     }
 
-    /// What is appended to, and read as a single value, is a counter.
+    /// Marks the keys that are appended to and read as a single value: they are counters.
     fn find_counters(&mut self) -> Result<(), Unusable> {
         for key in &mut self.keys {
             if key.has_value && matches!(key.kind, Kind::List | Kind::Set) {
@@ -141,7 +145,7 @@ impl<'a> Index<'a> {
             if key.kind != Kind::Counter {
                 continue;
             }
-            let is_power = powers(write.value).is_some_and(|all| all == [write.value]);
+            let is_power = powers_of_two(write.value).is_some_and(|all| all == [write.value]);
             if !is_power || write.twin != NONE {
                 return Err(Unusable::Increment {
                     key: key.name.clone(),
@@ -244,4 +248,12 @@ impl<'a> Key<'a> {
             last: NONE,
         }
     }
+}
+
+/// Returns the powers of two that add up to this sum, as text; `None` if it is no such sum.
+pub(super) fn powers_of_two(sum: &Bytes) -> Option<Vec<Bytes>> {
+    let sum: i64 = core::str::from_utf8(sum).ok()?.parse().ok()?;
+    let bits = (0..63).filter(|bit| sum >> bit & 1 == 1);
+    let powers = bits.map(|bit| Bytes::from((1_i64 << bit).to_string()));
+    (sum >= 0).then(|| powers.collect())
 }

@@ -31,7 +31,7 @@ pub(super) struct Meter<'a> {
     pub(super) effort: Effort,
     /// The steps that the current search may still take.
     pub(super) left: u64,
-    /// The result when they are used up.
+    /// The error for a search that has used up its steps.
     pub(super) out_of_steps: GaveUp,
     until_question: u64,
     go_on: &'a mut dyn FnMut(Effort) -> bool,

@@ -58,9 +58,9 @@
 
 mod anomaly;
 mod census;
+mod checker;
 mod cycles;
 mod diagnosis;
-mod examination;
 mod explain;
 mod facts;
 mod graph;
@@ -80,7 +80,8 @@ mod visible;
 
 pub use anomaly::{Anomaly, AnomalyKind, Because, Edge, Misread, Proof};
 pub use census::Tally;
-pub use diagnosis::{Diagnosis, Options, Unusable, diagnose, diagnose_while};
+pub use checker::{diagnose, diagnose_while};
+pub use diagnosis::{Diagnosis, Options, Unusable};
 pub use meter::Effort;
 pub use monitor::Monitor;
 #[doc(hidden)]

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 
-use super::index::NONE;
+use super::ids::NONE;
 use super::{Anomaly, AnomalyKind};
 use crate::linearizability::{Table, hash_of};
 use crate::{Action, Operation, Outcome, Seen, Transactions};
@@ -31,7 +31,7 @@ pub struct Packed {
     /// itself.
     spans: Vec<(u32, u32)>,
     /// The key of each action, and what was done with it.
-    actions: Vec<(Text, Kept)>,
+    actions: Vec<(Text, PackedAccess)>,
     texts: Vec<Bytes>,
     numbers: Table,
     chunk: BytesMut,
@@ -44,9 +44,9 @@ pub struct Packed {
 #[derive(Clone, Copy)]
 struct Text(u32);
 
-/// A [`Deed`] with numbers in place of references.
+/// An [`Access`] with numbers in place of references.
 #[derive(Clone, Copy)]
-enum Kept {
+enum PackedAccess {
     Write(Text),
     Append(Text),
     Untold,
@@ -60,7 +60,7 @@ enum Kept {
 
 /// What an action did with its key.
 #[derive(Clone, Copy)]
-pub(super) enum Deed<'a> {
+pub(super) enum Access<'a> {
     Write(&'a Bytes),
     Append(&'a Bytes),
     /// A read whose answer is not known.
@@ -81,14 +81,14 @@ impl Packed {
         }
         let from = self.actions.len() as u32;
         for action in 0..transaction.input.len() {
-            let (key, deed) = deed_of(transaction, action);
+            let (key, access) = access_of(transaction, action);
             let key = self.text(key);
-            let kept = match deed {
-                Deed::Write(value) => Kept::Write(self.text(value)),
-                Deed::Append(value) => Kept::Append(self.text(value)),
-                Deed::Untold => Kept::Untold,
-                Deed::Value(value) => Kept::Value(value.map(|value| self.text(value))),
-                Deed::List(read) => self.list(key, read),
+            let kept = match access {
+                Access::Write(value) => PackedAccess::Write(self.text(value)),
+                Access::Append(value) => PackedAccess::Append(self.text(value)),
+                Access::Untold => PackedAccess::Untold,
+                Access::Value(value) => PackedAccess::Value(value.map(|value| self.text(value))),
+                Access::List(read) => self.list(key, read),
             };
             self.actions.push((key, kept));
         }
@@ -127,7 +127,7 @@ impl Packed {
             }
         }
         for number in named {
-            for (key, _) in self.deeds(number, &history.operations[number]) {
+            for (key, _) in self.accesses(number, &history.operations[number]) {
                 if let Some(key) = self.find(hash_of(key), key) {
                     is_needed[key as usize] = true;
                 }
@@ -143,20 +143,20 @@ impl Packed {
 
     fn unpack(&self, number: usize, transaction: &mut Transaction) {
         let unpacked = |&action| {
-            let (key, deed) = self.deed(action);
+            let (key, access) = self.access(action);
             let key = key.clone();
-            match deed {
-                Deed::Write(value) => {
+            match access {
+                Access::Write(value) => {
                     let value = value.clone();
                     (Action::Write { key, value }, Seen::Done)
                 }
-                Deed::Append(value) => {
+                Access::Append(value) => {
                     let value = value.clone();
                     (Action::Append { key, value }, Seen::Done)
                 }
-                Deed::Untold => (Action::Read { key }, Seen::Untold),
-                Deed::Value(value) => (Action::Read { key }, Seen::Value(value.cloned())),
-                Deed::List(list) => (Action::Read { key }, Seen::List(list.to_vec())),
+                Access::Untold => (Action::Read { key }, Seen::Untold),
+                Access::Value(value) => (Action::Read { key }, Seen::Value(value.cloned())),
+                Access::List(list) => (Action::Read { key }, Seen::List(list.to_vec())),
             }
         };
         let answers;
@@ -166,35 +166,37 @@ impl Packed {
         }
     }
 
-    /// Returns the key and the deed of each action of the transaction with this number, whether it
-    /// is packed or not.
-    pub(super) fn deeds<'a>(
+    /// Returns the key and the access of each action of the transaction with this number, whether
+    /// it is packed or not.
+    pub(super) fn accesses<'a>(
         &'a self,
         number: usize,
         transaction: &'a Transaction,
-    ) -> impl ExactSizeIterator<Item = (&'a Bytes, Deed<'a>)> {
+    ) -> impl ExactSizeIterator<Item = (&'a Bytes, Access<'a>)> {
         let packed = self.actions(number);
         (0..packed.len().max(transaction.input.len())).map(move |action| match packed.get(action) {
-            Some(&action) => self.deed(action),
-            None => deed_of(transaction, action),
+            Some(&action) => self.access(action),
+            None => access_of(transaction, action),
         })
     }
 
-    fn actions(&self, number: usize) -> &[(Text, Kept)] {
+    fn actions(&self, number: usize) -> &[(Text, PackedAccess)] {
         let (from, to) = self.spans.get(number).copied().unwrap_or_default();
         &self.actions[from as usize..to as usize]
     }
 
-    fn deed(&self, (key, kept): (Text, Kept)) -> (&Bytes, Deed<'_>) {
+    fn access(&self, (key, kept): (Text, PackedAccess)) -> (&Bytes, Access<'_>) {
         let text = |text: Text| &self.texts[text.0 as usize];
-        let deed = match kept {
-            Kept::Write(value) => Deed::Write(text(value)),
-            Kept::Append(value) => Deed::Append(text(value)),
-            Kept::Untold => Deed::Untold,
-            Kept::Value(value) => Deed::Value(value.map(text)),
-            Kept::List { list, len } => Deed::List(&self.lists[list as usize][..len as usize]),
+        let access = match kept {
+            PackedAccess::Write(value) => Access::Write(text(value)),
+            PackedAccess::Append(value) => Access::Append(text(value)),
+            PackedAccess::Untold => Access::Untold,
+            PackedAccess::Value(value) => Access::Value(value.map(text)),
+            PackedAccess::List { list, len } => {
+                Access::List(&self.lists[list as usize][..len as usize])
+            }
         };
-        (text(key), deed)
+        (text(key), access)
     }
 
     fn find(&self, hash: u64, text: &Bytes) -> Option<u32> {
@@ -219,7 +221,7 @@ impl Packed {
 
     /// Keeps a read of a list. It shares the elements of the last read of its key, unless the two
     /// contradict each other.
-    fn list(&mut self, key: Text, read: &[Bytes]) -> Kept {
+    fn list(&mut self, key: Text, read: &[Bytes]) -> PackedAccess {
         let mut list = self.list_of[key.0 as usize];
         let agrees = |known: &Vec<Bytes>| known.iter().zip(read).all(|(one, other)| one == other);
         if !self.lists.get(list as usize).is_some_and(agrees) {
@@ -232,7 +234,7 @@ impl Packed {
             self.lists[list as usize].push(self.texts[text.0 as usize].clone());
         }
         let len = read.len() as u32;
-        Kept::List { list, len }
+        PackedAccess::List { list, len }
     }
 }
 
@@ -246,16 +248,16 @@ fn has_fitting_answers(transaction: &Transaction) -> bool {
     reads.eq(seen.iter().map(|seen| *seen != Seen::Done))
 }
 
-fn deed_of(transaction: &Transaction, action: usize) -> (&Bytes, Deed<'_>) {
+fn access_of(transaction: &Transaction, action: usize) -> (&Bytes, Access<'_>) {
     let seen = match &transaction.output {
         Outcome::Ok(seen) => seen.get(action),
         Outcome::Failed | Outcome::Unknown => None,
     };
     match (&transaction.input[action], seen) {
-        (Action::Write { key, value }, _) => (key, Deed::Write(value)),
-        (Action::Append { key, value }, _) => (key, Deed::Append(value)),
-        (Action::Read { key }, Some(Seen::Value(value))) => (key, Deed::Value(value.as_ref())),
-        (Action::Read { key }, Some(Seen::List(list))) => (key, Deed::List(list)),
-        (Action::Read { key }, _) => (key, Deed::Untold),
+        (Action::Write { key, value }, _) => (key, Access::Write(value)),
+        (Action::Append { key, value }, _) => (key, Access::Append(value)),
+        (Action::Read { key }, Some(Seen::Value(value))) => (key, Access::Value(value.as_ref())),
+        (Action::Read { key }, Some(Seen::List(list))) => (key, Access::List(list)),
+        (Action::Read { key }, _) => (key, Access::Untold),
     }
 }

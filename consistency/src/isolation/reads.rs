@@ -1,19 +1,19 @@
 //! Finds out which write each read saw, and which answers are impossible.
 
-use alloc::string::ToString;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::index::{Index, Key, Kind, NONE};
-use super::packed::Deed;
+use super::ids::NONE;
+use super::index::{Index, Key, Kind, powers_of_two};
+use super::packed::Access;
 use super::{Misread, Unusable};
 use crate::Outcome;
 
-/// What a read says about one write.
+/// A read that saw or missed one write.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sight {
+pub(super) struct Observation {
     pub(super) operation: u32,
     pub(super) action: u32,
     pub(super) key: u32,
@@ -25,7 +25,7 @@ pub(super) struct Sight {
 
 /// An impossible answer.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wrong {
+pub(super) struct BadRead {
     pub(super) operation: u32,
     pub(super) action: u32,
     pub(super) misread: Misread,
@@ -43,9 +43,9 @@ pub(super) enum Unanswered {
 
 pub(super) struct Reads {
     /// Sorted by transaction.
-    pub(super) sights: Vec<Sight>,
+    pub(super) observations: Vec<Observation>,
     /// Whether a transaction took effect: it was answered, or [`Unanswered`] says so.
-    pub(super) counts: Vec<bool>,
+    pub(super) committed: Vec<bool>,
     /// The elements of all lists, in the order in which they were read. Those of key `k` start at
     /// `chain_of[k]`.
     pub(super) chain: Vec<u32>,
@@ -53,11 +53,11 @@ pub(super) struct Reads {
     /// For each write, its place in its list from 1; 0 if nobody read it.
     pub(super) place: Vec<u32>,
     /// An answer that contradicts every promise.
-    pub(super) impossible: Option<Wrong>,
+    pub(super) impossible: Option<BadRead>,
     /// An answer that contradicts read committed.
-    pub(super) uncommitted: Option<Wrong>,
+    pub(super) uncommitted: Option<BadRead>,
     /// All answers of both kinds that were noticed.
-    pub(super) wrong: Vec<Wrong>,
+    pub(super) wrong: Vec<BadRead>,
 }
 
 /// What the current transaction did with a key.
@@ -79,7 +79,7 @@ struct Reader<'a, 'b> {
     own: Vec<Own>,
     /// For each write, the last read that returned it, counted from 1.
     returned: Vec<u32>,
-    /// The reads of sets: their keys, and where their sights begin and end.
+    /// The reads of sets: their keys, and where their observations begin and end.
     sets: Vec<(u32, usize, usize)>,
     initial: Option<&'b Bytes>,
     unanswered: Unanswered,
@@ -96,8 +96,8 @@ impl Reads {
         let mut reader = Reader {
             index,
             reads: Self {
-                sights: Vec::new(),
-                counts: operations.iter().map(|one| answered(&one.output)).collect(),
+                observations: Vec::new(),
+                committed: operations.iter().map(|one| answered(&one.output)).collect(),
                 chain: Vec::new(),
                 chain_of: Vec::with_capacity(index.keys.len() + 1),
                 place: vec![0; index.writes.len()],
@@ -157,10 +157,10 @@ impl Reader<'_, '_> {
         let mut keys = index.key_of.iter();
         let mut write = 0;
         for (operation, transaction) in index.history.operations.iter().enumerate() {
-            let deeds = index.packed.deeds(operation, transaction);
+            let accesses = index.packed.accesses(operation, transaction);
             let operation = operation as u32;
             let is_answered = matches!(transaction.output, Outcome::Ok(_));
-            for (action, (_, deed)) in deeds.enumerate() {
+            for (action, (_, access)) in accesses.enumerate() {
                 let key = keys.next().copied().unwrap_or(NONE);
                 let at = (operation, action as u32);
                 let own = &mut self.own[key as usize];
@@ -170,7 +170,7 @@ impl Reader<'_, '_> {
                         ..Own::default()
                     };
                 }
-                if let Deed::Write(_) | Deed::Append(_) = deed {
+                if let Access::Write(_) | Access::Append(_) = access {
                     own.writes += 1;
                     own.last = write;
                     let place = self.reads.place[write as usize];
@@ -180,35 +180,35 @@ impl Reader<'_, '_> {
                     }
                     write += 1;
                 } else {
-                    self.read(at, key, deed)?;
+                    self.read(at, key, access)?;
                 }
             }
         }
         Ok(())
     }
 
-    fn read(&mut self, at: (u32, u32), key: u32, deed: Deed<'_>) -> Result<(), Unusable> {
+    fn read(&mut self, at: (u32, u32), key: u32, access: Access<'_>) -> Result<(), Unusable> {
         let named = &self.index.keys[key as usize];
-        match (named.kind, deed) {
-            (_, Deed::Untold | Deed::Write(_) | Deed::Append(_)) => Ok(()),
-            (Kind::Register, Deed::Value(value)) => self.register(at, key, value),
-            (Kind::Register, Deed::List(_)) => self.register(at, key, None),
-            (Kind::Unwritten, Deed::Value(Some(value))) if self.initial != Some(value) => {
+        match (named.kind, access) {
+            (_, Access::Untold | Access::Write(_) | Access::Append(_)) => Ok(()),
+            (Kind::Register, Access::Value(value)) => self.register(at, key, value),
+            (Kind::Register, Access::List(_)) => self.register(at, key, None),
+            (Kind::Unwritten, Access::Value(Some(value))) if self.initial != Some(value) => {
                 self.impossible(at, Misread::Unwritten);
                 Ok(())
             }
-            (Kind::List | Kind::Unwritten, Deed::Value(_)) => self.list(at, key, &[]),
-            (Kind::List | Kind::Unwritten, Deed::List(list)) => self.list(at, key, list),
-            (Kind::Set | Kind::Counter, Deed::Value(None)) => self.set(at, key, &[]),
-            (Kind::Set, Deed::List(list)) => self.set(at, key, list),
-            (Kind::Counter, Deed::Value(Some(sum))) => match powers(sum) {
+            (Kind::List | Kind::Unwritten, Access::Value(_)) => self.list(at, key, &[]),
+            (Kind::List | Kind::Unwritten, Access::List(list)) => self.list(at, key, list),
+            (Kind::Set | Kind::Counter, Access::Value(None)) => self.set(at, key, &[]),
+            (Kind::Set, Access::List(list)) => self.set(at, key, list),
+            (Kind::Counter, Access::Value(Some(sum))) => match powers_of_two(sum) {
                 Some(added) => self.set(at, key, &added),
                 None => {
                     self.impossible(at, Misread::Unwritten);
                     Ok(())
                 }
             },
-            (Kind::Set, Deed::Value(Some(_))) | (Kind::Counter, Deed::List(_)) => {
+            (Kind::Set, Access::Value(Some(_))) | (Kind::Counter, Access::List(_)) => {
                 Err(Unusable::MixedKey {
                     key: named.name.clone(),
                     operation: at.0 as usize,
@@ -262,7 +262,7 @@ impl Reader<'_, '_> {
         if list.len() as u32 > own.read {
             (own.read, own.reader) = (list.len() as u32, at.1);
         }
-        // Its own appends come last, in order.
+        // The transaction's own appends must come last, in order.
         let (before, last) = match chain.len().checked_sub(own.writes as usize) {
             Some(others) => chain.split_at(others),
             None => {
@@ -284,7 +284,7 @@ impl Reader<'_, '_> {
         Ok(())
     }
 
-    /// Finds out why a list is no beginning of the longest one.
+    /// Finds out why a list is not a prefix of the longest one.
     fn disordered(&mut self, at: (u32, u32), key: u32, list: &[Bytes]) -> Result<(), Unusable> {
         let mut writes = Vec::with_capacity(list.len());
         for value in list {
@@ -311,7 +311,7 @@ impl Reader<'_, '_> {
     }
 
     fn set(&mut self, at: (u32, u32), key: u32, set: &[Bytes]) -> Result<(), Unusable> {
-        let from = self.reads.sights.len();
+        let from = self.reads.observations.len();
         let read = self.sets.len() as u32 + 1;
         let mut own = 0;
         for value in set {
@@ -337,19 +337,19 @@ impl Reader<'_, '_> {
             self.impossible(at, Misread::MissesOwn);
             return Ok(());
         }
-        // An empty set has no sights, and its sight of nothing names the read.
-        self.reads.sights.push(Sight {
+        // A final entry without a write identifies the read, even if the set is empty.
+        self.reads.observations.push(Observation {
             operation: at.0,
             action: at.1,
             key,
             write: NONE,
             misses: true,
         });
-        self.sets.push((key, from, self.reads.sights.len()));
+        self.sets.push((key, from, self.reads.observations.len()));
         Ok(())
     }
 
-    /// Notes what another transaction wrote, as a read saw it.
+    /// Records that a read returned `write`, or the initial state if that is `NONE`.
     fn see(&mut self, at: (u32, u32), key: u32, write: u32) {
         if let Some(found) = self.index.writes.get(write as usize) {
             self.saw(at, write);
@@ -357,15 +357,12 @@ impl Reader<'_, '_> {
             if writer == at.0 as usize {
                 return self.impossible(at, Misread::SeesOwnLater);
             }
-            let is_set = matches!(
-                self.index.keys[found.key as usize].kind,
-                Kind::Set | Kind::Counter
-            );
+            let is_set = self.index.keys[found.key as usize].kind.is_set();
             if !found.is_last && !is_set {
                 self.uncommitted(at, Misread::Intermediate { writer });
             }
         }
-        self.reads.sights.push(Sight {
+        self.reads.observations.push(Observation {
             operation: at.0,
             action: at.1,
             key,
@@ -380,7 +377,7 @@ impl Reader<'_, '_> {
         if self.index.has_failed(write) {
             self.uncommitted(at, Misread::Aborted { writer });
         } else if self.unanswered == Unanswered::CommittedIfRead {
-            self.reads.counts[writer] = true;
+            self.reads.committed[writer] = true;
         }
     }
 
@@ -391,36 +388,38 @@ impl Reader<'_, '_> {
         }
         let mut of_key = vec![Vec::new(); self.index.keys.len()];
         for (number, write) in self.index.writes.iter().enumerate() {
-            if self.reads.counts[write.operation as usize] {
+            if self.reads.committed[write.operation as usize] {
                 of_key[write.key as usize].push(number as u32);
             }
         }
         self.returned.fill(0);
         for (read, &(key, from, to)) in self.sets.iter().enumerate() {
             let read = read as u32 + 1;
-            let Some((&reader, seen)) = self.reads.sights[from..to].split_last() else {
+            let Some((&reader, seen)) = self.reads.observations[from..to].split_last() else {
                 continue;
             };
-            for sight in seen {
-                self.returned[sight.write as usize] = read;
+            for observation in seen {
+                self.returned[observation.write as usize] = read;
             }
             for &write in &of_key[key as usize] {
                 let is_own = self.index.writes[write as usize].operation == reader.operation;
                 if !is_own && self.returned[write as usize] != read {
-                    self.reads.sights.push(Sight { write, ..reader });
+                    self.reads
+                        .observations
+                        .push(Observation { write, ..reader });
                 }
             }
         }
         self.reads
-            .sights
-            .retain(|sight| !sight.misses || sight.write != NONE);
+            .observations
+            .retain(|observation| !observation.misses || observation.write != NONE);
         self.reads
-            .sights
-            .sort_by_key(|sight| (sight.operation, sight.action));
+            .observations
+            .sort_by_key(|observation| (observation.operation, observation.action));
     }
 
     fn impossible(&mut self, (operation, action): (u32, u32), misread: Misread) {
-        let wrong = Wrong {
+        let wrong = BadRead {
             operation,
             action,
             misread,
@@ -430,7 +429,7 @@ impl Reader<'_, '_> {
     }
 
     fn uncommitted(&mut self, (operation, action): (u32, u32), misread: Misread) {
-        let wrong = Wrong {
+        let wrong = BadRead {
             operation,
             action,
             misread,
@@ -438,12 +437,4 @@ impl Reader<'_, '_> {
         self.reads.uncommitted.get_or_insert(wrong);
         self.reads.wrong.push(wrong);
     }
-}
-
-/// Returns the powers of two that add up to this sum, as text; `None` if it is no such sum.
-pub(super) fn powers(sum: &Bytes) -> Option<Vec<Bytes>> {
-    let sum: i64 = core::str::from_utf8(sum).ok()?.parse().ok()?;
-    let bits = (0..63).filter(|bit| sum >> bit & 1 == 1);
-    let powers = bits.map(|bit| Bytes::from((1_i64 << bit).to_string()));
-    (sum >= 0).then(|| powers.collect())
 }

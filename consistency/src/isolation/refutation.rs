@@ -14,7 +14,7 @@ pub(super) const MOST_NESTED: usize = 1_000;
 
 pub(super) enum Refutation {
     Cycle(Vec<Step>),
-    /// Why the versions do not have this order, and why not the other one.
+    /// A refutation for each of the two orders of the pair.
     Either(Pair, Box<[Self; 2]>),
 }
 

@@ -57,20 +57,18 @@ use alloc::vec::Vec;
 use super::cycles::Cycles;
 use super::facts::Facts;
 use super::graph::{Returns, Step, Why};
-use super::ids::{Pair, TransactionId, VersionId};
-use super::index::NONE;
+use super::ids::{NONE, Pair, TransactionId, VersionId};
 use super::meter::{GaveUp, Meter};
 use super::refutation::{Refutation, shorten};
-use super::serial::sequence;
 use super::{Isolation, Order, Promise};
 use crate::Inconclusive;
 use cases::Cases;
 use choices::{Choices, ConflictId};
 use schedule::{Basis, Schedule};
 
-/// The end of a search.
+/// The result of a search that did not give up.
 pub(super) enum Searched {
-    /// The isolation is kept, with this order. It is at least the one that was asked for.
+    /// The isolation is kept with this order, which is at least the order of the promise.
     Kept(Order),
     Broken(Refutation),
 }
@@ -83,11 +81,11 @@ pub(super) struct Search<'a> {
     choices: Choices,
     /// How many of the current assumptions, from the oldest on, have their edges in the schedule.
     linked: usize,
-    /// Forbidden cycles of an earlier schedule that nothing was learned from yet, the shortest one
+    /// Forbidden cycles of an earlier schedule that still wait to be learned from, the shortest one
     /// last.
     cycles: Vec<Vec<Step>>,
-    /// The order that a result must respect. It goes down when edges of time or of sessions are
-    /// dropped.
+    /// The order that the schedule respects. [`relax`](Self::relax) weakens it, but never below the
+    /// order of the promise.
     respected: Order,
     /// Whether the search may allow transactions to miss writes, and whether it has done so.
     may_allow_misses: bool,
@@ -96,7 +94,7 @@ pub(super) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// `first_guess` has each transaction that took effect.
+    /// `first_guess` lists each committed transaction once, and becomes the first schedule.
     pub(super) fn new(
         facts: &'a Facts<'a>,
         returns: &'a Returns,
@@ -145,25 +143,28 @@ impl<'a> Search<'a> {
         (self.schedule.commits(), kept)
     }
 
-    /// Broken means that no order of the versions keeps the promise: the refutation has no edge
-    /// that the promise does not ask for.
+    /// Decides the promise. `Broken` means that no order of the versions keeps it: the refutation
+    /// uses only edges that the promise requires.
     pub(super) fn run(&mut self, meter: &mut Meter<'_>) -> Result<Searched, GaveUp> {
+        // Edges that hold in every order of the versions come first. A cycle among them is a proof
+        // by itself, and later conflicts can treat them as given.
         if let Some(cycle) = self.add_facts(meter)? {
             let cycle = shorten(self.facts, cycle, self.promise.isolation);
             return Ok(Searched::Broken(Refutation::of_cycle(cycle)));
         }
         while let Some(conflict) = self.choose(meter)? {
+            // No order of the versions fits the current constraints. That refutes the promise only
+            // if the cycles use no edge that was added to speed up the search. Otherwise `relax`
+            // removes such edges and the search restarts. Edges are never added back, so the loop
+            // ends.
             let cycles = self.choices.cycles_behind(conflict).into_iter();
             let steps: Vec<_> = cycles.flat_map(|one| &one.cycle).copied().collect();
             if !self.relax(&steps) {
-                let (facts, isolation, choices) =
-                    (self.facts, self.promise.isolation, &self.choices);
-                let cycles = choices.cycles_behind(conflict);
                 let cases = Cases {
-                    facts,
-                    isolation,
-                    choices,
-                    cycles,
+                    facts: self.facts,
+                    isolation: self.promise.isolation,
+                    choices: &self.choices,
+                    cycles: self.choices.cycles_behind(conflict),
                     meter,
                 };
                 return cases.refutation().map(Searched::Broken);
@@ -193,6 +194,7 @@ impl<'a> Search<'a> {
         Ok(cycles.into_iter().min_by_key(Vec::len))
     }
 
+    /// Calls `add` until it succeeds, or returns a cycle that [`relax`](Self::relax) cannot break.
     fn add_fact(
         &mut self,
         add: impl Fn(&mut Schedule<'_>) -> Result<(), Vec<Step>>,
@@ -208,10 +210,16 @@ impl<'a> Search<'a> {
     }
 
     /// Orders versions until the schedule keeps the promise. Returns a conflict that depends on no
-    /// guess if there is one.
+    /// guess, if there is one.
+    ///
+    /// This is the main loop of a SAT solver with conflict-driven clause learning. The variables
+    /// are the orders of two versions, and the schedule finds the conflicts.
     fn choose(&mut self, meter: &mut Meter<'_>) -> Result<Option<ConflictId>, GaveUp> {
         loop {
             self.pay(meter)?;
+            // Invariant: the edges of `trail[..linked]` all point forwards in the schedule. All
+            // assumptions are linked before the next clash is looked for, so a clash never concerns
+            // two versions that already have an order.
             let progress = if self.linked < self.choices.trail.len() {
                 self.link_next()
             } else if let Some(clash) = self.schedule.next_clash() {
@@ -222,6 +230,9 @@ impl<'a> Search<'a> {
                 return Ok(None);
             };
             if let Err(conflict) = progress {
+                // Jump back to the earliest point at which only one assumption of the learned
+                // conflict is open, and assume its opposite. So the same guesses are never tried
+                // again.
                 let Some((learned, length)) = self.choices.learn(conflict) else {
                     return Ok(Some(conflict));
                 };
@@ -231,8 +242,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Guesses the order of two versions that moves their writers least. An initial state needs no
-    /// guess.
+    /// Orders the two versions of a clash. Guesses the order that moves their writers least. An
+    /// initial state always comes first, so it needs no guess.
     fn resolve(&mut self, pair: Pair) -> Result<(), ConflictId> {
         if self.facts.versions[pair.first].writer == NONE {
             return self
@@ -256,8 +267,8 @@ impl<'a> Search<'a> {
             } else {
                 meter.spend(self.facts.edges())?;
             }
-            let sequence = sequence(self.facts, &self.schedule.commits());
-            let mut cycles = Cycles::new(self.facts, self.returns, sequence, self.facts.edges());
+            let order = self.schedule.commits();
+            let mut cycles = Cycles::new(self.facts, self.returns, &order, self.facts.edges());
             self.cycles =
                 cycles.find(Promise::new(self.promise.isolation, self.respected), meter)?;
             self.cycles.reverse();
@@ -265,8 +276,8 @@ impl<'a> Search<'a> {
         Ok(self.cycles.pop())
     }
 
-    /// Guesses the orders that a cycle relies on, one in each call, and then returns it as a
-    /// conflict.
+    /// Turns a cycle into a conflict. A conflict may only name assumptions that hold, so each call
+    /// first guesses one open order that the cycle relies on, and queues the cycle again.
     fn guess_towards(&mut self, cycle: Vec<Step>) -> Result<(), ConflictId> {
         let with_reads = self.schedule.has_reads();
         let is_open = |pair: &Pair| {
@@ -284,7 +295,8 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Adds the next assumption to the schedule, and draws the conclusions from it.
+    /// Adds the edges of the next assumption to the schedule, and makes the assumptions that it
+    /// forces.
     fn link_next(&mut self) -> Result<(), ConflictId> {
         let assumption = self.choices.trail[self.linked];
         let linked = self
@@ -297,20 +309,16 @@ impl<'a> Search<'a> {
 
     /// Takes back the assumptions after the first `length`. The transactions stay where they are.
     fn take_back(&mut self, length: usize) {
-        for &assumption in self
-            .choices
-            .trail
-            .get(length..self.linked)
-            .unwrap_or_default()
-        {
+        let linked = self.choices.trail.get(length..self.linked);
+        for &assumption in linked.unwrap_or_default() {
             self.schedule.unlink(self.choices.pair(assumption));
         }
         self.linked = self.linked.min(length);
         self.choices.shorten(length);
     }
 
-    /// Removes the edges of these steps that the promise does not ask for. Returns whether there
-    /// were any.
+    /// Removes the constraints behind those `steps` that the promise does not require. Returns
+    /// whether it removed any.
     fn relax(&mut self, steps: &[Step]) -> bool {
         let constraints = &mut self.schedule.constraints;
         let mut misses = steps
@@ -330,7 +338,8 @@ impl<'a> Search<'a> {
                 Why::Read { .. } | Why::Overwritten { .. } | Why::Missed { .. } => continue,
             };
             if weaker >= self.promise.order {
-                // Real time repeats the order of a session, so the call goes in both cases.
+                // Real time implies the order of a session, so the constraint of time is dropped in
+                // both cases.
                 let later = &mut constraints[TransactionId(step.to)];
                 later.call = 0;
                 later.previous = later.previous.filter(|_| weaker == Order::Session);
@@ -341,6 +350,7 @@ impl<'a> Search<'a> {
         has_relaxed
     }
 
+    /// Charges the work since the last call to the budget. Fails if steps or memory are used up.
     fn pay(&mut self, meter: &mut Meter<'_>) -> Result<(), GaveUp> {
         if self.choices.bytes > self.memory_bytes {
             return Err(GaveUp(Inconclusive::Memory {
@@ -356,8 +366,8 @@ impl<'a> Search<'a> {
     }
 }
 
-/// The versions that are known to come before those of a transaction: the one before in a list, and
-/// those that it read.
+/// Pairs each version that `transaction` wrote with the versions that are certainly before it: its
+/// predecessor in a list, and a version that the transaction read before it wrote.
 fn known_pairs(facts: &Facts<'_>, transaction: TransactionId, with_reads: bool) -> Vec<Pair> {
     let mut pairs = Vec::new();
     let object_of = |version: VersionId| facts.versions[version].object;

@@ -8,10 +8,8 @@ use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::diagnosis::has_times;
-use super::facts::Facts;
-use super::ids::TransactionId;
-use super::index::NONE;
+use super::facts::{Facts, has_times};
+use super::ids::{NONE, TransactionId};
 use super::promise::Order;
 
 /// The versions of each object in an assumed order.
@@ -34,11 +32,11 @@ impl Sequence {
 
 #[derive(Clone, Copy, PartialEq)]
 enum State {
-    /// The transaction does not count, or waits.
+    /// The transaction was not visited yet.
     Waiting,
-    /// It waits for others that must run first.
+    /// The transaction is on the stack, below those that must run first.
     Entered,
-    Over,
+    Done,
 }
 
 struct Simulation<'a, 'b> {
@@ -58,9 +56,9 @@ struct Simulation<'a, 'b> {
     writer: Vec<u32>,
 }
 
-/// Returns all transactions that count, in an order in which they may have run. If it `is_serial`,
-/// those that read a version run before it is replaced. Otherwise a transaction only comes after
-/// those that it read from.
+/// Returns all committed transactions, in an order in which they may have run. With `is_serial`,
+/// the readers of a version run before it is replaced. Otherwise a transaction only follows those
+/// that it read from.
 pub(super) fn simulate(facts: &Facts<'_>, is_serial: bool) -> Vec<TransactionId> {
     let spans = spans(facts);
     let mut at: Vec<u32> = (0..facts.versions.len() as u32).collect();
@@ -76,14 +74,14 @@ pub(super) fn simulate(facts: &Facts<'_>, is_serial: bool) -> Vec<TransactionId>
     let mut simulation = Simulation {
         facts,
         is_serial,
-        state: vec![State::Waiting; facts.counts.len()],
+        state: vec![State::Waiting; facts.committed.len()],
         current: facts.objects.iter().map(|object| object.first).collect(),
         reader: facts.readers_of.clone(),
         spans,
         at,
         writer: facts.objects.iter().map(|object| object.open).collect(),
     };
-    let counted = (0..facts.counts.len() as u32).filter(|one| facts.counts[*one as usize]);
+    let counted = (0..facts.committed.len() as u32).filter(|one| facts.committed[*one as usize]);
     let mut by_return: Vec<_> = counted.map(|one| (facts.ret(one), one)).collect();
     by_return.sort_unstable();
     let mut order = Vec::with_capacity(by_return.len());
@@ -99,7 +97,7 @@ pub(super) fn simulate(facts: &Facts<'_>, is_serial: bool) -> Vec<TransactionId>
                 continue;
             }
             stack.pop();
-            simulation.state[top as usize] = State::Over;
+            simulation.state[top as usize] = State::Done;
             for &version in facts.writes(top) {
                 let object = facts.versions[version as usize].object;
                 simulation.current[object as usize] = version;
@@ -160,7 +158,8 @@ impl Simulation<'_, '_> {
             first += 1;
         }
         self.writer[object as usize] = first;
-        // Whoever returned before this version was last read had written before.
+        // A version is older than this one if a transaction that used it returned before the last
+        // user of this one was called.
         let (_, last_call) = self.spans[version as usize];
         for place in first..end {
             let (other, other_writer) = writer_at(&self.at, place);
@@ -212,7 +211,7 @@ fn spans(facts: &Facts<'_>) -> Vec<(u64, u64)> {
 
 /// Returns the versions in the order in which these transactions write them.
 pub(super) fn sequence(facts: &Facts<'_>, order: &[TransactionId]) -> Sequence {
-    let mut rank = vec![NONE; facts.counts.len()];
+    let mut rank = vec![NONE; facts.committed.len()];
     for (place, transaction) in order.iter().enumerate() {
         rank[*transaction] = place as u32;
     }
@@ -239,11 +238,11 @@ pub(super) fn run(
     order: &[TransactionId],
 ) -> Option<Order> {
     let mut current: Vec<u32> = facts.objects.iter().map(|object| object.first).collect();
-    let mut is_over = vec![false; facts.counts.len()];
+    let mut is_done = vec![false; facts.committed.len()];
     let (mut respects, mut last_call) = (Order::RealTime, 0);
     for &TransactionId(transaction) in order {
         let previous = facts.previous[transaction as usize];
-        if previous != NONE && !is_over[previous as usize] {
+        if previous != NONE && !is_done[previous as usize] {
             respects = Order::Any;
         }
         if facts.ret(transaction) < last_call {
@@ -265,7 +264,7 @@ pub(super) fn run(
             }
             *current = version;
         }
-        is_over[transaction as usize] = true;
+        is_done[transaction as usize] = true;
     }
     Some(respects)
 }
@@ -274,9 +273,9 @@ pub(super) fn run(
 /// of the history, unless that lists one session after the other. Then each session is spread
 /// evenly over the whole run.
 pub(super) fn by_call(facts: &Facts<'_>) -> Vec<TransactionId> {
-    let mut order: Vec<_> = (0..facts.counts.len() as u32)
+    let mut order: Vec<_> = (0..facts.committed.len() as u32)
         .map(TransactionId)
-        .filter(|one| facts.counts[*one])
+        .filter(|one| facts.committed[*one])
         .collect();
     if has_times(facts.history) {
         order.sort_by_key(|one| facts.call(one.0));

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use thiserror::Error;
 
-use super::reads::powers;
+use super::index::powers_of_two;
 use super::{Anomaly, Because, Edge, Isolation, Misread, Options, Order, Promise, Proof};
 use crate::{Action, Outcome, Seen, Transactions};
 
@@ -71,11 +71,21 @@ pub fn verify_anomaly(
             }
         }
     }
+    let mut unordered = BTreeSet::new();
+    for operation in &history.operations {
+        if let Outcome::Ok(seen) = &operation.output {
+            let actions = operation.input.iter().zip(seen);
+            let sets =
+                actions.filter(|(_, seen)| options.sets || matches!(seen, Seen::Value(Some(_))));
+            unordered.extend(sets.filter_map(|(action, _)| appended.get(action.key())));
+        }
+    }
     let verifier = Verifier {
         history,
         options,
         promise,
         appended,
+        unordered,
         writers,
     };
     verifier.proof(&anomaly.proof, &mut Vec::new())
@@ -96,8 +106,11 @@ pub(super) fn forbids(isolation: Isolation, cycle: &[Edge]) -> bool {
     // Each edge with the one before it.
     let pairs =
         || (0..cycle.len()).map(|at| (cycle[(at + cycle.len() - 1) % cycle.len()], cycle[at]));
+    // The cycles that each isolation forbids. The last line adds those of the weaker isolations.
     let has_pattern = |isolation| match isolation {
+        // Adya's G0: writes alone contradict each other.
         ReadUncommitted => missed + read == 0,
+        // Adya's G1c: information flows in a circle.
         ReadCommitted => missed == 0,
         // The transaction first read from the other one, and then missed something of it.
         MonotonicView => {
@@ -107,15 +120,22 @@ pub(super) fn forbids(isolation: Isolation, cycle: &[Edge]) -> bool {
             };
             cycle.len() == 2 && missed == 1 && pairs().any(is_later)
         }
+        // A transaction missed a write of one that it read from, or that came directly before it.
         ReadAtomic => cycle.len() == 2 && missed == 1 && overwritten == 0,
+        // In these three, a transaction missed a write on a path that leads to it. They differ in
+        // the edges that the path may have.
         Pram => missed == 1 && overwritten == 0 && read <= 1,
         Causal => missed == 1 && overwritten == 0,
         ParallelSnapshot => missed == 1,
+        // Each transaction that missed a write is reached by an edge that ends at its start: see
+        // the table in `graph`.
         Prefix => pairs().all(|(before, edge)| {
             let is_seen =
                 !is_missed(before.because) && !matches!(before.because, Because::Overwritten(..));
             !is_missed(edge.because) || is_seen
         }),
+        // Snapshot isolation allows only cycles with two missed writes in a row (Fekete et al.,
+        // 2005).
         Snapshot => {
             pairs().all(|(before, edge)| !is_missed(edge.because) || !is_missed(before.because))
         }
@@ -126,7 +146,7 @@ pub(super) fn forbids(isolation: Isolation, cycle: &[Edge]) -> bool {
         .any(|weaker| isolation.implies(weaker) && has_pattern(weaker))
 }
 
-/// Returns the weakest order with which a proof is one.
+/// Returns the weakest order that has all edges of a proof.
 pub(super) fn order_of(proof: &Proof) -> Order {
     match proof {
         Proof::Misread { .. } => Order::Any,
@@ -160,7 +180,9 @@ struct Verifier<'a> {
     promise: Promise,
     /// The keys of lists, sets and counters.
     appended: BTreeSet<&'a Bytes>,
-    /// Who wrote each value of a register.
+    /// The keys of sets and counters. Their writes commute, so no order of them proves anything.
+    unordered: BTreeSet<&'a Bytes>,
+    /// The writer of each value of a register.
     writers: BTreeMap<(&'a Bytes, &'a Bytes), usize>,
 }
 
@@ -173,6 +195,8 @@ impl<'a> Verifier<'a> {
                 misread,
             } => self.misread(*operation, *action, *misread),
             Proof::Cycle(cycle) => {
+                // A cycle is a proof if it is closed, the history or an assumption shows each edge,
+                // and the isolation forbids its shape.
                 let next = cycle.iter().cycle().skip(1);
                 if cycle.is_empty()
                     || cycle
@@ -197,6 +221,8 @@ impl<'a> Verifier<'a> {
                 second,
                 proofs,
             } => {
+                // Two committed writes of a key have one of two orders. So a proof for each order
+                // covers all cases.
                 let writes =
                     |at: &usize| self.took_effect(*at) && self.written(*at, key).next().is_some();
                 expect(
@@ -259,6 +285,8 @@ impl<'a> Verifier<'a> {
                 let value = self.write(to, write, key)?;
                 let others = self.without_own(from, read, key, seen);
                 let is_register = !self.appended.contains(key);
+                // Another value of a register shows a missed write only if that value is older. It
+                // could also have replaced the write.
                 let is_first = |old: &Bytes| {
                     let may_commit =
                         |at: &usize| self.history.operations[*at].output != Outcome::Failed;
@@ -279,7 +307,8 @@ impl<'a> Verifier<'a> {
                 let key = key.ok_or(AnomalyError::Unfounded("this write"))?;
                 let (old, new) = (self.write(from, first, key)?, self.write(to, later, key)?);
                 let is_earlier = self.implied(assumed, key, from, to) || self.shows(key, old, new);
-                expect(from != to && is_earlier, "this order of two writes")
+                let has_order = from != to && !self.unordered.contains(key);
+                expect(has_order && is_earlier, "this order of two writes")
             }
         }
     }
@@ -322,6 +351,11 @@ impl<'a> Verifier<'a> {
         };
         let fails = |at: usize| matches!(self.history.operations[at].output, Outcome::Failed);
         let (is_shown, breaks) = match misread {
+            Misread::Intermediate { .. } | Misread::Disordered { .. }
+                if self.unordered.contains(key) =>
+            {
+                (false, Isolation::ReadCommitted)
+            }
             Misread::Unwritten => {
                 let is_written = |value: &Bytes| {
                     self.options.initial.as_ref() == Some(value)
@@ -390,15 +424,15 @@ impl<'a> Verifier<'a> {
         match seen {
             Seen::List(list) => list.clone(),
             Seen::Value(Some(sum)) if self.appended.contains(key) => {
-                powers(sum).unwrap_or_default()
+                powers_of_two(sum).unwrap_or_default()
             }
             Seen::Value(Some(value)) => alloc::vec![value.clone()],
             Seen::Untold | Seen::Done | Seen::Value(None) => Vec::new(),
         }
     }
 
-    /// Whether one transaction wrote a key before another: it is assumed, or the other one had read
-    /// the value that it replaced.
+    /// Whether `first` wrote a key before `second`, by a chain of assumptions and of transactions
+    /// that read the value that they replaced.
     fn implied(&self, assumed: &[Assumed<'_>], key: &Bytes, first: usize, second: usize) -> bool {
         let mut reached = alloc::vec![second];
         let mut next = 0;
@@ -419,7 +453,8 @@ impl<'a> Verifier<'a> {
         first != second && reached.contains(&first)
     }
 
-    /// Returns the transactions whose values of a register another one read and replaced.
+    /// Returns the writers of the values that `transaction` read from a register before it wrote
+    /// it.
     fn replaced(&self, transaction: usize, key: &Bytes) -> Vec<usize> {
         let operation = &self.history.operations[transaction];
         let write = self.written(transaction, key).next();

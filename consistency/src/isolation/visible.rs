@@ -10,7 +10,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::graph::{MOST_CYCLES, Scope, Step, Why};
-use super::index::NONE;
+use super::ids::NONE;
 use super::meter::{GaveUp, Meter};
 use super::promise::{Isolation, Order, Promise};
 use crate::Outcome;
@@ -21,11 +21,11 @@ struct Search<'a, 'b> {
     /// For each place of a version, the first call of the transactions that wrote this or a later
     /// version.
     calls: Vec<u64>,
-    /// For each object, the transaction that is examined, counted from 1, and its read of the
-    /// oldest version.
+    /// For each object, the round in which it was last read, and the reader's read of its oldest
+    /// version.
     oldest: Vec<(u32, u32)>,
-    /// For each [`Node`], the round in which it was reached, the way on, and whether a read follows
-    /// on it.
+    /// For each [`Node`], the round in which it was reached, its step towards the reader, and
+    /// whether the rest of the path has a read.
     reached: Vec<(u32, Step, bool)>,
     round: u32,
 }

@@ -3,7 +3,6 @@ mod field;
 mod format;
 mod irregular;
 mod read;
-mod spread;
 mod transactions;
 mod write;
 

@@ -98,7 +98,8 @@ fn replay<M: Model>(
         see(at, &operation.input)?;
         let output = match &operation.output {
             Outcome::Ok(output) => {
-                // It returned before the call of an operation that stands before it.
+                // The order contradicts real time: this operation returned before an earlier one
+                // was called.
                 if operation.ret < latest_call || operation.ret < operation.call {
                     return Err(CertificateError::OutOfTime { operation: at });
                 }

@@ -1,3 +1,5 @@
+//! Builds the evidence of a violation: a small core of operations, and its longest valid order.
+
 use alloc::vec::Vec;
 
 use super::fuel::Fuel;
@@ -15,7 +17,6 @@ const AT_LEAST: u64 = 20_000;
 /// In orders up to this length, each operation that is not needed is removed.
 const PLAIN: usize = 200;
 
-/// Builds the evidence of a violation.
 pub(super) struct Evidence<'a, M: Model> {
     model: &'a M,
     history: &'a History<M::Input, M::Output>,

@@ -1,3 +1,5 @@
+//! The limits of a check, and the counter of its steps.
+
 use crate::Inconclusive;
 
 /// The limits of a check.

@@ -1,3 +1,5 @@
+//! The operations of one object as a list of calls and returns, for the search.
+
 use alloc::vec::Vec;
 
 use super::sorted;

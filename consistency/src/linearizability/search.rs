@@ -1,4 +1,5 @@
-//! Searches for a valid order of one object's operations.
+//! Searches for a valid order of one object's operations. The [parent module](super) describes the
+//! algorithm and its sources.
 
 use alloc::vec::Vec;
 
@@ -143,14 +144,24 @@ impl<'a, M: Model> Search<'a, M> {
         self.seen.bytes() + self.states.bytes() + self.states_own + self.transitions.bytes()
     }
 
+    /// Searches until there is a result, or fuel or memory run out. The whole position is in
+    /// `self.next` and `self.stack`, so a later call continues where this one stopped.
     pub(super) fn run(&mut self, fuel: &mut Fuel, memory_bytes: u64) -> Result<Found, Stopped> {
         loop {
+            // Invariant: `stack` is a valid order of the placed operations, and leads to `state`.
+            // `remaining` has the calls and returns of the other answered operations, by time. An
+            // operation may come next if its call is before the first remaining return: then no
+            // remaining operation precedes it in real time (Wing and Gong, 1993).
+            //
+            // Each configuration passes `Settle`, `Enter`, `Try`, `TryUnknown` and `Back`, in this
+            // order. Placing a choice starts the sequence for the next configuration.
             self.next = match self.next {
                 Next::Settle { event } => match self.partition.call_at(event) {
                     Some(number) => self.settle(number, event, fuel)?,
                     None => Next::Enter,
                 },
                 Next::Enter => {
+                    // The unknown operations that are left may never have taken effect.
                     if self.answered_on_stack == self.partition.answered.len() {
                         let order = self.stack.iter().map(|frame| frame.operation);
                         return Ok(Found::Order(self.positions(order)));
@@ -162,7 +173,9 @@ impl<'a, M: Model> Search<'a, M> {
                 }
                 Next::Try { event } => match self.partition.call_at(event) {
                     Some(number) => self.choose(Operation::Answered(number), 0, fuel)?,
-                    // This is the first remaining return. It precedes all later calls.
+                    // This is the first remaining return, so all answered candidates were tried.
+                    // Unknown operations come last. That way configurations with few of them tend
+                    // to be visited first, and prune those with more.
                     None => Next::TryUnknown {
                         number: 0,
                         first_return: self.partition.time_of(event),
@@ -177,6 +190,7 @@ impl<'a, M: Model> Search<'a, M> {
                     }
                     _ => Next::Back,
                 },
+                // An empty stack means that every choice has failed.
                 Next::Back => match self.take_back() {
                     Some(next) => next,
                     None => {
@@ -213,8 +227,9 @@ impl<'a, M: Model> Search<'a, M> {
         })
     }
 
-    /// Continues from the current configuration, unless it, or one with fewer unknown operations,
-    /// was visited.
+    /// Continues from the current configuration, unless it was visited with the same unknown
+    /// operations or a subset of them. The future depends only on the placed set and the state, not
+    /// on the order that led there (Lowe, 2017). So a second visit would fail like the first.
     fn enter(&mut self, fuel: &mut Fuel) -> Result<Next, Stopped> {
         self.write_key();
         let hash = mixed(self.placed_hash ^ mixed(u64::from(self.state)));
@@ -243,6 +258,8 @@ impl<'a, M: Model> Search<'a, M> {
         first_return: u64,
         fuel: &mut Fuel,
     ) -> Result<Next, Stopped> {
+        // Unknown operations with equal inputs are interchangeable, and the one called first fits
+        // wherever a later one does. So they are placed only in the order of their calls.
         if let Operation::Unknown(number) = operation {
             let twin = self.twins.get(number as usize).copied().unwrap_or(0);
             let waits_for_twin = twin
@@ -319,12 +336,14 @@ impl<'a, M: Model> Search<'a, M> {
             self.state = frame.state_before;
             self.frontier = frame.frontier_before;
             self.end = frame.end_before;
+            // A settled observation was no choice, so it has no alternative to try.
             if !frame.is_settled {
                 return Some(self.after(frame.operation, frame.first_return));
             }
         }
     }
 
+    /// The candidate to try after `operation`.
     fn after(&self, operation: Operation, first_return: u64) -> Next {
         match operation {
             Operation::Answered(number) => Next::Try {
@@ -337,6 +356,7 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
+    /// Applies an operation to the current state. Asks the model only if the result is not cached.
     fn step(&mut self, operation: Operation, fuel: &mut Fuel) -> Step {
         if !fuel.spend(1) {
             return Step::OutOfFuel;
@@ -349,6 +369,7 @@ impl<'a, M: Model> Search<'a, M> {
             Some(known) => known,
             None => {
                 let stepped = self.ask(operation, fuel);
+                // The model may have stopped early, so its answer must not be cached.
                 if fuel.has_run_out() {
                     return Step::OutOfFuel;
                 }

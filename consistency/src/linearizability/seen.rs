@@ -1,9 +1,11 @@
+//! The memo that keeps the search from visiting a configuration twice.
+
 use alloc::vec::Vec;
 
 use super::interner::Table;
 
 /// The configurations that the search has visited. For each set of answered operations and state,
-/// it holds sets of unknown operations. None of these contains another.
+/// it holds the sets of unknown operations that were placed with them.
 pub(super) struct Seen {
     table: Table,
     /// All keys, concatenated.
@@ -65,7 +67,7 @@ impl Seen {
             set = self.next.get(at as usize).copied().unwrap_or(0);
         }
         match larger {
-            // The smaller set excludes everything that the larger one does.
+            // The smaller set prunes everything that the larger one does, so it takes its place.
             Some(at) => {
                 let start = at as usize * self.stride;
                 for (to, from) in self.sets.iter_mut().skip(start).zip(unknown) {

@@ -1,3 +1,5 @@
+//! Caches the answers of the model.
+
 use alloc::vec::Vec;
 
 /// A cache of the steps of the model: the next state for a state and an operation, by their

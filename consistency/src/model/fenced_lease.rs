@@ -1,3 +1,5 @@
+//! A lease with fencing tokens, and the resource that checks them.
+
 use core::hash::Hash;
 use core::marker::PhantomData;
 

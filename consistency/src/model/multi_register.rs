@@ -1,3 +1,5 @@
+//! Several registers that are read and written in transactions.
+
 use alloc::vec::Vec;
 use core::hash::Hash;
 

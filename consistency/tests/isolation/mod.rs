@@ -14,10 +14,10 @@ mod watched;
 mod words;
 
 use notation::{isolation, transactions};
-use quorate_consistency::Verdict;
 use quorate_consistency::isolation::{
     Isolation, Options, Order, Promise, diagnose, verify_anomaly,
 };
+use quorate_consistency::{Outcome, Seen, Verdict};
 use small::SMALL;
 
 #[test]
@@ -51,4 +51,42 @@ fn every_small_history_keeps_what_is_known_of_it() {
                 .all(|promise| promise.order <= Order::RealTime)
         );
     }
+}
+
+#[test]
+fn the_order_of_a_list_proves_nothing_about_a_set() {
+    let sets = Options {
+        sets: true,
+        ..Options::default()
+    };
+    for text in [
+        "A: ax1 ay1 / B: ax2 ay2 > C: rx12 ry21",
+        "A: ax1 / B: ax2 > C: rx12 rx21",
+        "A: ax1 ax2 > B: rx21",
+        "A: ax1 ax2 / B: rx1",
+    ] {
+        let (history, promise) = (transactions(text), Promise::READ_COMMITTED);
+        assert!(diagnose(&history, &sets).unwrap().verdict(promise).holds());
+        let as_lists = diagnose(&history, &Options::default()).unwrap();
+        let anomaly = *as_lists.verdict(promise).violation().expect(text);
+        let verified = verify_anomaly(&history, &sets, promise, anomaly);
+        assert!(verified.is_err(), "{text}");
+    }
+}
+
+#[test]
+fn the_order_of_a_list_proves_nothing_about_a_counter() {
+    let (options, promise) = (Options::default(), Promise::READ_COMMITTED);
+    let mut history = transactions("A: ax1 / B: ax2 / C: rx1 rx2");
+    let as_lists = diagnose(&history, &options).unwrap();
+    let anomaly = *as_lists.verdict(promise).violation().unwrap();
+    let sums = ["1", "2"].map(|sum| Seen::Value(Some(sum.into())));
+    history.operations[2].output = Outcome::Ok(sums.to_vec());
+    assert!(
+        diagnose(&history, &options)
+            .unwrap()
+            .verdict(promise)
+            .holds()
+    );
+    assert!(verify_anomaly(&history, &options, promise, anomaly).is_err());
 }

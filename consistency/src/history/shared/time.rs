@@ -1,6 +1,6 @@
 //! Measures the time since a recorder was created.
 #![allow(clippy::disallowed_methods)]
-// The recorded threads are not a state machine, so nobody passes them the time.
+// The recorded threads are ordinary code, so the recorder has to read the clock itself.
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stopwatch {

@@ -12,22 +12,20 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::uses::{Uses, overlaps};
+use super::uses::{Transaction, Uses, overlaps, writes};
 use super::{Isolation, Options};
-use crate::isolation::reads::powers;
-use crate::{Action, Operation, Outcome, Seen, Transactions};
-
-pub(super) type Transaction = Operation<Vec<Action>, Vec<Seen>>;
+use crate::isolation::index::powers_of_two;
+use crate::{Action, Outcome, Seen, Transactions};
 
 #[derive(Debug)]
 pub(super) struct Memory {
     isolation: Isolation,
     /// Whole transactions, by number.
     recent: BTreeMap<usize, Transaction>,
-    /// What is left of older ones, and the writes of those without an answer.
+    /// The remaining actions of older transactions, and the writes of unanswered ones.
     old: BTreeMap<usize, Transaction>,
     keys: BTreeMap<Bytes, Key>,
-    /// Keys that no transaction uses that begins after this time.
+    /// Keys to drop, each with the time after which no new transaction uses it.
     unused: Vec<(Bytes, u64)>,
     /// Counts how often another order of the transactions had to be assumed.
     order: usize,
@@ -41,7 +39,7 @@ struct Key {
     old: BTreeSet<usize>,
     /// Whether writes were dropped.
     has_forgotten: bool,
-    /// What a transaction reads that runs after all others, if that is known.
+    /// The answer to a read that comes after all other transactions, if it is known.
     latest: Option<Seen>,
     /// Whether every order of the transactions leads to this state, and not only the one that was
     /// assumed then.
@@ -186,8 +184,8 @@ impl Memory {
         all.into_iter().unzip()
     }
 
-    /// Forgets what no transaction can contradict that runs now or begins later. Those that run now
-    /// began at this time or later.
+    /// Forgets the actions that no running or future transaction can contradict. All running ones
+    /// began at `running_since` or later.
     pub(super) fn settle(&mut self, running_since: u64, options: &Options) {
         if self.recent.len() < self.settle_at {
             return;
@@ -318,7 +316,8 @@ impl Memory {
         for (number, ret) in ended {
             if let Some(one) = self.take_old(number) {
                 let answered = Transaction {
-                    // What its process did next may have taken effect before.
+                    // Give the transaction a process of its own, because later transactions of its
+                    // real process may have taken effect first.
                     process: u64::MAX - number as u64,
                     output: Outcome::Ok(vec![Seen::Done; one.input.len()]),
                     ret,
@@ -399,16 +398,12 @@ fn only(mut one: Transaction, is_needed: impl Fn(usize, &Action) -> bool) -> Tra
     one
 }
 
-pub(super) fn writes(action: &Action, key: &Bytes) -> bool {
-    !matches!(action, Action::Read { .. }) && action.key() == key
-}
-
 /// Whether a read returned this write.
 fn returned(seen: &Seen, write: &Action) -> bool {
     match (seen, write) {
         (Seen::List(list), Action::Append { value, .. }) => list.contains(value),
         (Seen::Value(Some(sum)), Action::Append { value, .. }) => {
-            powers(sum).is_some_and(|added| added.contains(value))
+            powers_of_two(sum).is_some_and(|added| added.contains(value))
         }
         (Seen::Value(Some(read)), Action::Write { value, .. }) => read == value,
         _ => false,

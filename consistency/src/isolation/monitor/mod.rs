@@ -8,15 +8,16 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use memory::{Memory, Transaction};
+use memory::Memory;
+use uses::Transaction;
 
-use super::diagnosis::{Wanted, examine};
+use super::checker::{Wanted, examine};
+use super::index::powers_of_two;
 use super::packed::Packed;
-use super::reads::powers;
 use super::{Anomaly, Isolation, Misread, Options, Order, Promise, Proof, Unusable};
 use crate::{Action, Inconclusive, Operation, OperationId, Outcome, Seen, Transactions, Verdict};
 
-/// Each time this part of the remembered transactions is new, they are checked.
+/// A check runs when one in this many of the remembered transactions is new.
 const CHECKED_PART: usize = 64;
 
 /// Checks transactions while clients run them, for as long as you like.
@@ -249,7 +250,7 @@ impl Monitor {
                 let (values, is_register) = match seen {
                     Seen::List(list) => (list.clone(), false),
                     Seen::Value(Some(sum)) if appended.contains(key) => {
-                        (powers(sum).unwrap_or_default(), false)
+                        (powers_of_two(sum).unwrap_or_default(), false)
                     }
                     Seen::Value(Some(value)) if self.options.initial.as_ref() != Some(value) => {
                         (alloc::vec![value.clone()], true)

@@ -1,4 +1,4 @@
-//! What a later transaction can still learn of a key.
+//! Finds the actions on a key that later transactions can still contradict.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -6,8 +6,9 @@ use core::cmp::Reverse;
 
 use bytes::Bytes;
 
-use super::memory::{Transaction, writes};
-use crate::{Action, Outcome, Seen};
+use crate::{Action, Operation, Outcome, Seen};
+
+pub(super) type Transaction = Operation<Vec<Action>, Vec<Seen>>;
 
 /// An action of a transaction, by their numbers.
 pub(super) type At = (usize, usize);
@@ -19,8 +20,8 @@ pub(super) struct Uses<'a> {
 }
 
 impl<'a> Uses<'a> {
-    /// Finds out which actions later transactions can still contradict. Returns when the writes ran
-    /// whose order is not known.
+    /// Adds the actions that later transactions can still contradict to `needed`. Returns the call
+    /// and return times of the writes whose order is unknown.
     pub(super) fn examine(&self, has_sets: bool, needed: &mut BTreeSet<At>) -> Vec<(u64, u64)> {
         let appends = |action: &Action| matches!(action, Action::Append { .. });
         let mut actions = self.by.iter().flat_map(|(_, one)| &one.input);
@@ -67,7 +68,8 @@ impl<'a> Uses<'a> {
         })
     }
 
-    /// Returns the transactions that appended what no list has shown. Needs the longest list.
+    /// Returns the transactions with an append that no read has shown. Adds the longest read to
+    /// `needed`.
     fn unread(&self, needed: &mut BTreeSet<At>) -> BTreeSet<usize> {
         let mut longest: (&[Bytes], Option<At>) = (&[], None);
         for (number, _, actions) in self.answered() {
@@ -157,4 +159,8 @@ pub(super) fn overlaps(
         .into_iter()
         .filter(|(_, _, count, has_open)| *count > 1 && *has_open);
     shared.map(|(call, ret, ..)| (call, ret)).collect()
+}
+
+pub(super) fn writes(action: &Action, key: &Bytes) -> bool {
+    !matches!(action, Action::Read { .. }) && action.key() == key
 }

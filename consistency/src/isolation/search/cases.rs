@@ -36,7 +36,8 @@ impl Cases<'_, '_> {
         Ok(self.refute(&mut BTreeSet::new(), 0)?.refutation)
     }
 
-    /// Leaves `assumed` as it was.
+    /// Refutes every order that has the `assumed` pairs. Splits into two cases at an open
+    /// assumption of the cycle that is nearest to complete. Restores `assumed` before it returns.
     fn refute(&mut self, assumed: &mut BTreeSet<Assumption>, depth: usize) -> Result<Case, GaveUp> {
         if depth > MOST_NESTED {
             return Err(self.meter.out_of_steps);
@@ -80,6 +81,7 @@ impl Cases<'_, '_> {
             assumed.insert(next);
             let case = self.refute(assumed, depth + 1)?;
             assumed.remove(&next);
+            // A refutation that does not use `next` also covers its opposite.
             if !case.needs.contains(&next) {
                 break case;
             }

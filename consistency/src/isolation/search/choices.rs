@@ -1,4 +1,4 @@
-//! The assumed orders of versions, and what their failures have taught.
+//! The assumed orders of versions, and the conflicts that were learned from them.
 //!
 //! This is the bookkeeping of a SAT solver: clauses with two watched literals (Moskewicz et al.,
 //! 2001), and learning at the first unique implication point (Marques-Silva and Sakallah, 1999). A
@@ -68,7 +68,7 @@ pub(super) struct Choices {
     guesses: Vec<usize>,
     /// About how much memory all this takes.
     pub(super) bytes: u64,
-    /// The work since the caller has taken this number.
+    /// The work since the caller last reset this counter.
     pub(super) steps: u64,
 }
 
@@ -121,6 +121,9 @@ impl Choices {
                 assumptions.swap(0, 1);
             }
             let other = assumptions[0];
+            // In this order: the conflict is already avoided; another assumption that does not hold
+            // can be watched; all assumptions hold; or only `other` is open, so its opposite is
+            // forced.
             if holds(other.opposite()) {
                 at += 1;
             } else if let Some(free) = (2..assumptions.len()).find(|at| !holds(assumptions[*at])) {
@@ -233,7 +236,7 @@ impl Choices {
         self.by_pair.get(&pair).copied().or_else(reversed)
     }
 
-    /// Watches the two assumptions that are taken back first.
+    /// Stores a conflict. It watches its two latest assumptions, because they are taken back first.
     fn add(
         &mut self,
         mut assumptions: Vec<Assumption>,

@@ -11,8 +11,7 @@ use alloc::vec::Vec;
 
 use crate::isolation::facts::Facts;
 use crate::isolation::graph::{Step, Why};
-use crate::isolation::ids::{Pair, TransactionId, VersionId, id};
-use crate::isolation::index::NONE;
+use crate::isolation::ids::{NONE, Pair, TransactionId, VersionId, id};
 use crate::isolation::{Isolation, Order, Promise};
 
 id! {
@@ -43,7 +42,7 @@ pub(super) enum Basis {
     Assumed,
 }
 
-/// What a transaction must come after. The search can take these constraints away.
+/// The constraints on the start of a transaction. The search can relax them.
 #[derive(Clone, Copy)]
 pub(super) struct Constraints {
     /// It starts after all transactions that returned before this time.
@@ -69,11 +68,12 @@ pub(super) struct Schedule<'a> {
     facts: &'a Facts<'a>,
     isolation: Isolation,
     pub(super) constraints: Vec<Constraints>,
+    /// The events in their order, and the index of each event in it.
     at: Vec<Event>,
     place: Vec<u32>,
     /// For each version, the versions that come later, with the cost of that edge.
     later: Vec<Vec<(VersionId, u32)>>,
-    /// The events before this place have run, and none of them made a read wrong.
+    /// Invariant: the events before this place run without a [clash](Self::next_clash).
     cursor: usize,
     /// For each object, its version at the cursor. For each version before the cursor, the one that
     /// it replaced.
@@ -83,7 +83,7 @@ pub(super) struct Schedule<'a> {
     /// For each event, the last scan in which it was a source of the new edge.
     source_in: Vec<u32>,
     scan: u32,
-    /// The work since the caller has taken this number.
+    /// The work since the caller last reset this counter.
     pub(super) steps: u64,
 }
 
@@ -91,7 +91,7 @@ impl<'a> Schedule<'a> {
     /// Begins with the transactions one after the other. Edges of time that point backwards in
     /// `order` are never added.
     pub(super) fn new(facts: &'a Facts<'a>, promise: Promise, order: &[TransactionId]) -> Self {
-        let transactions = facts.counts.len() as u32;
+        let transactions = facts.committed.len() as u32;
         let constraints = (0..transactions).map(|one| Constraints {
             call: if promise.order == Order::RealTime {
                 facts.call(one)
@@ -149,12 +149,8 @@ impl<'a> Schedule<'a> {
 
     /// About how many transactions are before the cursor.
     pub(super) fn placed(&self) -> usize {
-        self.cursor
-            / if self.isolation == Isolation::Serializable {
-                1
-            } else {
-                2
-            }
+        let is_split = self.isolation != Isolation::Serializable;
+        self.cursor / if is_split { 2 } else { 1 }
     }
 
     /// Runs the events in their order, up to the next commit that comes too early: the version that
@@ -179,7 +175,8 @@ impl<'a> Schedule<'a> {
         None
     }
 
-    /// By how many places the writer of the later version is too early for this order.
+    /// By how many places the writer of the later version is too early for this order. Zero if the
+    /// schedule already has this order.
     pub(super) fn distance(&self, pair: Pair) -> u32 {
         let target = self
             .writer(pair.later)
@@ -206,7 +203,10 @@ impl<'a> Schedule<'a> {
             .expect("only an initial state has no writer");
         let writer = self.writer(pair.first);
         let writer = writer.map(|writer| (self.commit(writer), Why::Overwritten { first, later }));
+        // The write dependency: the later writer follows the earlier one.
         self.put_behind(self.overwrite(target), writer.as_slice())?;
+        // The anti-dependencies: each reader of the first version starts before the later writer
+        // commits.
         let readers = self
             .readers(pair.first)
             .filter(|(reader, _)| *reader != target);
@@ -222,6 +222,7 @@ impl<'a> Schedule<'a> {
         };
         let readers: Vec<_> = readers.map(missed).collect();
         self.put_behind(self.commit(target), &readers)?;
+        // Recorded last, so a pair that closes a cycle leaves no edge behind.
         let cost = match basis {
             Basis::Known => COST_OF_FACT,
             Basis::Assumed => COST_OF_ASSUMPTION,
@@ -247,12 +248,8 @@ impl<'a> Schedule<'a> {
             .filter(|_| self.has_reads())
             .filter_map(|read| {
                 let writer = self.writer(VersionId(read.version))?;
-                Some((
-                    self.commit(writer),
-                    Why::Read {
-                        action: read.action,
-                    },
-                ))
+                let action = read.action;
+                Some((self.commit(writer), Why::Read { action }))
             });
         let previous = self.constraints[transaction].previous;
         let previous = previous.map(|previous| (self.commit(previous), Why::Session));
@@ -271,6 +268,8 @@ impl<'a> Schedule<'a> {
         let Some(last) = last.filter(|last| *last > from) else {
             return Ok(());
         };
+        // Only the places from `target` to the last source can change. A path from `target` to a
+        // source lies within them, because it only follows edges that point forwards.
         self.scan += 1;
         for (source, _) in sources {
             self.source_in[*source] = self.scan;
@@ -282,6 +281,8 @@ impl<'a> Schedule<'a> {
                 return Err(self.cycle(target, *closing.expect("the scan ends at a source")));
             }
         };
+        // The events from `from` on change their order, so they must run again. The events that do
+        // not depend on `target` close up, and the others follow. Both groups keep their order.
         self.rewind(from);
         let mut next = from;
         for place in from..=last {
@@ -309,7 +310,9 @@ impl<'a> Schedule<'a> {
             why: None,
         };
         let mut found = Vec::new();
-        // Commits that were reached. No other one has both an earlier return and a cheaper path.
+        // Edges of real time are too many to store. They start at these reached commits, as (return
+        // time, cost, commit). A commit is left out if another one returned no later and costs no
+        // more.
         let mut returned: Vec<(u64, u32, Event)> = Vec::new();
         for place in first..=last {
             let event = self.at[place];
@@ -328,12 +331,8 @@ impl<'a> Schedule<'a> {
                 if let Some(commit) = previous.map(|previous| self.commit(previous))
                     && self.reached[commit].scan == self.scan
                 {
-                    self.reach(
-                        commit,
-                        event,
-                        self.reached[commit].cost + COST_OF_ORDER,
-                        Some(Why::Session),
-                    );
+                    let cost = self.reached[commit].cost + COST_OF_ORDER;
+                    self.reach(commit, event, cost, Some(Why::Session));
                 }
             }
             let Reached { scan, cost, .. } = self.reached[event];
@@ -354,7 +353,7 @@ impl<'a> Schedule<'a> {
         Ok(found)
     }
 
-    /// Reaches the ends of all edges from an event, except those of sessions and time.
+    /// Follows all edges from an event. `descendants` handles those of sessions and time.
     fn follow_edges(&mut self, event: Event, cost: u32) {
         let (facts, transaction) = (self.facts, event.transaction());
         if event == Event::start(transaction) {
@@ -379,12 +378,8 @@ impl<'a> Schedule<'a> {
         let has_reads = self.has_reads();
         for first in self.written_at(event) {
             for read in facts.readers(first.0).filter(|_| has_reads) {
-                let (reader, why) = (
-                    TransactionId(read.operation),
-                    Why::Read {
-                        action: read.action,
-                    },
-                );
+                let (reader, action) = (TransactionId(read.operation), read.action);
+                let why = Why::Read { action };
                 self.reach(event, Event::start(reader), cost + COST_OF_FACT, Some(why));
             }
             for at in 0..self.later[first].len() {
@@ -432,7 +427,7 @@ impl<'a> Schedule<'a> {
         cycle
     }
 
-    /// Takes back the commits from this place on.
+    /// Moves the cursor back to `place`, and restores the versions that were current there.
     fn rewind(&mut self, place: usize) {
         while self.cursor > place {
             self.cursor -= 1;

@@ -7,18 +7,18 @@ use core::hash::{Hash, Hasher};
 use super::Tree;
 use crate::model::hash_of;
 
-/// The maximum number of entries in a row. A larger map is a tree.
-const FEW: usize = 16;
+/// The maximum number of entries in the flat array. A larger map is a tree.
+const MAX_FLAT: usize = 16;
 
-/// A persistent map. A change of a small map copies a row of pointers, which takes two allocations.
-/// A tree takes one for each level.
+/// A persistent map. A change of a small map copies an array of pointers, which takes two
+/// allocations. A tree takes one for each level.
 pub(in crate::model) enum Map<K, V> {
-    Few(Row<K, V>),
-    Many(Tree<K, V>),
+    Flat(SortedArray<K, V>),
+    Tree(Tree<K, V>),
 }
 
 /// Entries in the order of their keys.
-pub(in crate::model) struct Row<K, V> {
+pub(in crate::model) struct SortedArray<K, V> {
     entries: Arc<[Arc<Entry<K, V>>]>,
     /// The sum of the hashes of the entries.
     hash: u64,
@@ -32,7 +32,7 @@ struct Entry<K, V> {
 
 impl<K: Clone + Ord + Hash, V: Clone + Hash> Map<K, V> {
     pub(in crate::model) fn new() -> Self {
-        Self::Few(Row {
+        Self::Flat(SortedArray {
             entries: Arc::new([]),
             hash: 0,
         })
@@ -40,26 +40,26 @@ impl<K: Clone + Ord + Hash, V: Clone + Hash> Map<K, V> {
 
     pub(in crate::model) fn get(&self, key: &K) -> Option<&V> {
         match self {
-            Self::Few(row) => row
+            Self::Flat(array) => array
                 .entries
-                .get(row.find(key).ok()?)
+                .get(array.find(key).ok()?)
                 .map(|entry| &entry.value),
-            Self::Many(tree) => tree.get(key),
+            Self::Tree(tree) => tree.get(key),
         }
     }
 
     pub(in crate::model) fn with(&self, key: K, value: V) -> Self {
-        let row = match self {
-            Self::Many(tree) => return Self::Many(tree.with(key, value)),
-            Self::Few(row) => row,
+        let array = match self {
+            Self::Tree(tree) => return Self::Tree(tree.with(key, value)),
+            Self::Flat(array) => array,
         };
-        let found = row.find(&key);
-        if found.is_err() && row.entries.len() == FEW {
+        let found = array.find(&key);
+        if found.is_err() && array.entries.len() == MAX_FLAT {
             let mut tree = Tree::new().with(key, value);
-            for entry in &*row.entries {
+            for entry in &*array.entries {
                 tree = tree.with(entry.key.clone(), entry.value.clone());
             }
-            return Self::Many(tree);
+            return Self::Tree(tree);
         }
         let hash = hash_of(&(&key, &value));
         let entry = Arc::new(Entry { key, value, hash });
@@ -67,24 +67,24 @@ impl<K: Clone + Ord + Hash, V: Clone + Hash> Map<K, V> {
             Ok(at) => (at, 1),
             Err(at) => (at, 0),
         };
-        Self::Few(row.splice(at, replaced, Some(entry)))
+        Self::Flat(array.splice(at, replaced, Some(entry)))
     }
 
     pub(in crate::model) fn without(&self, key: &K) -> Self {
         match self {
-            Self::Few(row) => match row.find(key) {
-                Ok(at) => Self::Few(row.splice(at, 1, None)),
+            Self::Flat(array) => match array.find(key) {
+                Ok(at) => Self::Flat(array.splice(at, 1, None)),
                 Err(_) => self.clone(),
             },
-            Self::Many(tree) => {
+            Self::Tree(tree) => {
                 let tree = tree.without(key);
-                if tree.len() > FEW {
-                    return Self::Many(tree);
+                if tree.len() > MAX_FLAT {
+                    return Self::Tree(tree);
                 }
                 // Equal maps must have one representation.
                 let entries = tree.iter();
-                entries.fold(Self::new(), |few, (key, value)| {
-                    few.with(key.clone(), value.clone())
+                entries.fold(Self::new(), |flat, (key, value)| {
+                    flat.with(key.clone(), value.clone())
                 })
             }
         }
@@ -94,16 +94,16 @@ impl<K: Clone + Ord + Hash, V: Clone + Hash> Map<K, V> {
     pub(in crate::model) fn change_bytes(&self) -> usize {
         let counts = 2 * size_of::<usize>();
         match self {
-            Self::Few(row) => {
-                let pointers = size_of_val(&*row.entries);
+            Self::Flat(array) => {
+                let pointers = size_of_val(&*array.entries);
                 pointers + size_of::<Entry<K, V>>() + 2 * counts
             }
-            Self::Many(tree) => tree.change_bytes(),
+            Self::Tree(tree) => tree.change_bytes(),
         }
     }
 }
 
-impl<K: Ord, V> Row<K, V> {
+impl<K: Ord, V> SortedArray<K, V> {
     fn find(&self, key: &K) -> Result<usize, usize> {
         self.entries.binary_search_by(|entry| entry.key.cmp(key))
     }
@@ -131,11 +131,11 @@ impl<K: Ord, V> Row<K, V> {
 impl<K, V> Clone for Map<K, V> {
     fn clone(&self) -> Self {
         match self {
-            Self::Few(row) => Self::Few(Row {
-                entries: Arc::clone(&row.entries),
-                hash: row.hash,
+            Self::Flat(array) => Self::Flat(SortedArray {
+                entries: Arc::clone(&array.entries),
+                hash: array.hash,
             }),
-            Self::Many(tree) => Self::Many(tree.clone()),
+            Self::Tree(tree) => Self::Tree(tree.clone()),
         }
     }
 }
@@ -143,7 +143,7 @@ impl<K, V> Clone for Map<K, V> {
 impl<K: PartialEq, V: PartialEq> PartialEq for Map<K, V> {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Few(one), Self::Few(other)) => {
+            (Self::Flat(one), Self::Flat(other)) => {
                 let mut pairs = one.entries.iter().zip(&*other.entries);
                 one.hash == other.hash
                     && one.entries.len() == other.entries.len()
@@ -155,7 +155,7 @@ impl<K: PartialEq, V: PartialEq> PartialEq for Map<K, V> {
                         Arc::ptr_eq(one, other) || is_alike()
                     })
             }
-            (Self::Many(one), Self::Many(other)) => one == other,
+            (Self::Tree(one), Self::Tree(other)) => one == other,
             _ => false,
         }
     }
@@ -166,11 +166,11 @@ impl<K: Eq, V: Eq> Eq for Map<K, V> {}
 impl<K, V> Hash for Map<K, V> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         match self {
-            Self::Few(row) => {
-                hasher.write_usize(row.entries.len());
-                hasher.write_u64(row.hash);
+            Self::Flat(array) => {
+                hasher.write_usize(array.entries.len());
+                hasher.write_u64(array.hash);
             }
-            Self::Many(tree) => tree.hash(hasher),
+            Self::Tree(tree) => tree.hash(hasher),
         }
     }
 }
@@ -178,13 +178,13 @@ impl<K, V> Hash for Map<K, V> {
 impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for Map<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Few(row) => {
-                let entries = row.entries.iter();
+            Self::Flat(array) => {
+                let entries = array.entries.iter();
                 f.debug_map()
                     .entries(entries.map(|entry| (&entry.key, &entry.value)))
                     .finish()
             }
-            Self::Many(tree) => tree.fmt(f),
+            Self::Tree(tree) => tree.fmt(f),
         }
     }
 }
@@ -201,7 +201,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn is_what_a_map_is(
+        fn behaves_like_a_btree_map(
             steps in prop::collection::vec(
                 (0..4_u8, 0..24_u8, 0..2_u8, any::<prop::sample::Index>()),
                 0..80,

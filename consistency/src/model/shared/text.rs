@@ -1,3 +1,5 @@
+//! A persistent byte string.
+
 use alloc::vec::Vec;
 use core::fmt;
 use core::hash::{Hash, Hasher};

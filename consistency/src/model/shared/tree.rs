@@ -1,3 +1,5 @@
+//! A persistent sorted map.
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Ordering;

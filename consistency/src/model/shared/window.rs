@@ -1,3 +1,5 @@
+//! A persistent sequence for the states of queues and stacks.
+
 use core::fmt;
 use core::hash::{Hash, Hasher};
 

@@ -27,7 +27,7 @@ use core::hash::Hash;
 
 use super::{Quick, Timed};
 use gather::Gathered;
-use spare::{Law, deadlines};
+use spare::{Discipline, deadlines};
 
 /// An operation on a container and its answer, for [`queue`], [`stack`] and [`priority_queue`].
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
@@ -106,7 +106,7 @@ const MOST_SPARE: usize = 8;
 fn decide<V: Eq + Hash>(
     operations: impl IntoIterator<Item = Timed<ContainerAction<V>>>,
     sort: impl FnOnce(&[V]) -> Option<Vec<u32>>,
-    law: Law,
+    discipline: Discipline,
     algorithm: impl Fn(&Elements<'_>) -> Found,
 ) -> Quick {
     let Some(mut gathered) = Gathered::read(operations, sort) else {
@@ -117,6 +117,9 @@ fn decide<V: Eq + Hash>(
     }
     let unknown = core::mem::take(&mut gathered.unknown_takes);
     let mut spare = unknown.iter().copied();
+    // Round 0 leaves out the takes of unknown outcome. Later rounds guess which values they took.
+    // An order that is found with guesses is still valid. A contradiction counts only if no other
+    // guess could remove it.
     for tried in 0..=TRIES {
         let (elements, empty) = match algorithm(&gathered.elements()) {
             Found::Order(_) if gathered.ambiguous => return Quick::Unsuited,
@@ -140,7 +143,7 @@ fn decide<V: Eq + Hash>(
             return gathered.violated(kept);
         }
         if tried == 0 {
-            for (_, put) in deadlines(law, &gathered.elements()) {
+            for (_, put) in deadlines(discipline, &gathered.elements()) {
                 if let Some((call, take)) = spare.next() {
                     gathered.give(put, take, call);
                 }

@@ -19,7 +19,7 @@ use core::hash::Hash;
 use super::super::steps::step;
 use super::super::{Quick, Timed};
 use super::inside::cover;
-use super::spare::Law;
+use super::spare::Discipline;
 use super::{ContainerAction, Element, Elements, Found, NONE, decide};
 
 /// Decides whether the operations on a priority queue that starts empty are linearizable, in
@@ -45,7 +45,7 @@ use super::{ContainerAction, Element, Elements, Found, NONE, decide};
 pub fn priority_queue<V: Hash + Ord>(
     operations: impl IntoIterator<Item = Timed<ContainerAction<V>>>,
 ) -> Quick {
-    decide(operations, by_size, Law::Least, order)
+    decide(operations, by_size, Discipline::Least, order)
 }
 
 /// Numbers the values by size.

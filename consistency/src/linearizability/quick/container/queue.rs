@@ -19,7 +19,7 @@ use core::hash::Hash;
 use super::super::steps::step;
 use super::super::{Quick, Timed};
 use super::inside::{begins, count_until};
-use super::spare::Law;
+use super::spare::Discipline;
 use super::{ContainerAction, Element, Elements, Empty, Found, NONE, decide};
 
 /// Decides whether the operations on a first-in, first-out queue that starts empty are
@@ -42,7 +42,7 @@ use super::{ContainerAction, Element, Elements, Empty, Found, NONE, decide};
 pub fn queue<V: Eq + Hash>(
     operations: impl IntoIterator<Item = Timed<ContainerAction<V>>>,
 ) -> Quick {
-    decide(operations, |_| None, Law::Oldest, order)
+    decide(operations, |_| None, Discipline::Oldest, order)
 }
 
 fn order(all: &Elements<'_>) -> Found {
@@ -187,8 +187,13 @@ impl<'a> Sweep<'a> {
         while let (Some(put), Some(take)) =
             (self.puts.first(&self.free), self.takes.first(&self.free))
         {
+            // Invariant: `ready` has the remaining elements whose put and take can both come next.
+            // Choosing one only removes constraints from the others, so no choice is ever taken
+            // back.
             self.free_up(put, take);
             let Some(next) = self.ready.pop() else {
+                // The element with the first returning put is not ready, so the take of the other
+                // one precedes its take. Likewise, its put precedes the other one's put.
                 return Err((put, take));
             };
             if let Some(free) = self.free.get_mut(next as usize) {

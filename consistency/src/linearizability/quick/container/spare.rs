@@ -13,7 +13,7 @@ use super::{Element, Elements, NONE};
 
 /// Decides which of two elements leaves first.
 #[derive(Clone, Copy)]
-pub(super) enum Law {
+pub(super) enum Discipline {
     /// The element that was put in first.
     Oldest,
     /// The element that was put in last, if this was before the other is taken.
@@ -22,7 +22,7 @@ pub(super) enum Law {
     Least,
 }
 
-impl Law {
+impl Discipline {
     /// Returns two numbers. The element must leave before another if its first number is less than
     /// the second one of the other.
     const fn numbers(self, element: &Element) -> (u32, u32) {
@@ -36,11 +36,11 @@ impl Law {
 
 /// Returns the elements without an answered take that must have left by some time, each as that
 /// time and its put, sorted.
-pub(super) fn deadlines(law: Law, all: &Elements<'_>) -> Vec<(u32, u32)> {
+pub(super) fn deadlines(discipline: Discipline, all: &Elements<'_>) -> Vec<(u32, u32)> {
     let mut taken = Vec::new();
     let mut open = Vec::new();
     for element in all.elements {
-        let (own, other) = law.numbers(element);
+        let (own, other) = discipline.numbers(element);
         if element.take == NONE {
             open.push((own, element));
         } else {

@@ -24,7 +24,7 @@ use core::hash::Hash;
 use super::super::steps::step;
 use super::super::{Quick, Timed};
 use super::inside::{begins, count_inside, count_until, cover};
-use super::spare::Law;
+use super::spare::Discipline;
 use super::trees::{Counts, GONE, Least};
 use super::{ContainerAction, Element, Elements, Found, NONE, decide};
 
@@ -48,7 +48,7 @@ use super::{ContainerAction, Element, Elements, Found, NONE, decide};
 pub fn stack<V: Eq + Hash>(
     operations: impl IntoIterator<Item = Timed<ContainerAction<V>>>,
 ) -> Quick {
-    decide(operations, |_| None, Law::Newest, order)
+    decide(operations, |_| None, Discipline::Newest, order)
 }
 
 fn order(all: &Elements<'_>) -> Found {

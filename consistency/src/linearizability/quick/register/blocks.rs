@@ -5,16 +5,18 @@ use alloc::vec::Vec;
 
 use super::super::Quick;
 use super::super::steps::step;
-use super::{Cell, INITIAL, Kind, NONE, Step};
+use super::{Analysis, INITIAL, Kind, NONE, Step};
 
 /// Operations with nothing in between: a write and its reads, then a compare-and-set and its reads,
 /// and so on.
 pub(super) struct Block {
-    /// The operations in order, as a range of `Cell::placed`.
+    /// The operations in order, as a range of `Analysis::placed`.
     range: (usize, usize),
     /// The first return; `None` for the block of the initial state.
     first: Option<u64>,
     first_at: usize,
+    /// The last call. `first_at` and `last_at` are the places of these operations in
+    /// `Analysis::placed`.
     last: Option<u64>,
     last_at: usize,
     swaps: usize,
@@ -30,7 +32,7 @@ impl Block {
     }
 }
 
-impl Cell {
+impl Analysis {
     pub(super) fn blocks(&mut self) -> Result<Vec<Block>, Quick> {
         let mut blocks = vec![self.block(None)?];
         for at in 0..self.steps.len() as u32 {
@@ -50,7 +52,7 @@ impl Cell {
         // before.
         let swaps = self.values.iter().filter(|value| value.swap != NONE);
         if swaps.count() > blocks.iter().map(|block| block.swaps).sum() {
-            return Err(self.circle());
+            return Err(self.cycle());
         }
         Ok(blocks)
     }
@@ -153,7 +155,7 @@ impl Cell {
     }
 
     /// Returns the compare-and-sets of a cycle.
-    fn circle(&self) -> Quick {
+    fn cycle(&self) -> Quick {
         let mut placed = vec![false; self.steps.len()];
         for &at in &self.placed {
             if let Some(placed) = placed.get_mut(at as usize) {
@@ -190,6 +192,9 @@ impl Cell {
             });
             self.violated(kept)
         };
+        // Long and short blocks are the forward and backward zones of Gibbons and Korach. A long
+        // block occupies the register from its first return to its last call, so no two may
+        // overlap. After sorting, any overlap shows between neighbours.
         let mut long: Vec<&Block> = blocks.iter().filter(|block| block.is_long()).collect();
         long.sort_by_key(|block| (block.first, block.last));
         for (a, b) in long.iter().zip(long.iter().skip(1)) {
@@ -212,8 +217,8 @@ impl Cell {
         Ok(())
     }
 
-    /// Sorts the blocks. If one must stand before another, neither its first return nor its last
-    /// call is later, and one of them is earlier. So sorting by their sum is correct.
+    /// Sorts blocks that do not conflict. If `u` must stand before `v`, then `u.first < v.last`,
+    /// and, without a conflict, `u.last <= v.first`. So `first + last` is smaller for `u`.
     pub(super) fn in_order(&self, mut blocks: Vec<Block>) -> Vec<u32> {
         blocks.sort_by_key(|block| {
             let last = u128::from(block.last.unwrap_or(0));

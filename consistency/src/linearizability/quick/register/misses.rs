@@ -3,9 +3,9 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::{Cell, INITIAL, Kind, Step};
+use super::{Analysis, INITIAL, Kind, Step};
 
-impl Cell {
+impl Analysis {
     /// Inserts the failed compare-and-sets into the order, each at the first possible place.
     pub(super) fn place_misses(&self, order: Vec<u32>) -> Option<Vec<u32>> {
         let mut misses: Vec<(&Step, u32)> = Vec::new();
@@ -76,7 +76,7 @@ struct Gaps {
 }
 
 impl Gaps {
-    fn new(cell: &Cell, order: &[u32]) -> Self {
+    fn new(cell: &Analysis, order: &[u32]) -> Self {
         let mut calls = vec![0];
         let mut values = vec![INITIAL];
         let (mut call, mut value) = (0, INITIAL);

@@ -47,7 +47,7 @@ pub enum RegisterAction<V> {
 pub fn register<V: Eq + Hash>(
     operations: impl IntoIterator<Item = Timed<RegisterAction<V>>>,
 ) -> Quick {
-    match Cell::read(operations) {
+    match Analysis::read(operations) {
         Some(cell) => cell.decide().unwrap_or_else(|answer| answer),
         None => Quick::Unsuited,
     }
@@ -100,11 +100,11 @@ struct Value {
     seen: bool,
     /// The compare-and-set that replaced the value.
     swap: u32,
-    /// The reads of this value, as a range of `Cell::reads`.
+    /// The reads of this value, as a range of `Analysis::reads`.
     reads: (u32, u32),
 }
 
-struct Cell {
+struct Analysis {
     steps: Vec<Step>,
     values: Vec<Value>,
     /// The plain reads, by value and by call.
@@ -117,7 +117,7 @@ struct Cell {
     incomplete: bool,
 }
 
-impl Cell {
+impl Analysis {
     fn read<V: Eq + Hash>(
         operations: impl IntoIterator<Item = Timed<RegisterAction<V>>>,
     ) -> Option<Self> {
@@ -201,6 +201,10 @@ impl Cell {
     }
 
     fn decide(mut self) -> Result<Quick, Quick> {
+        // Each step returns early with `Err` if it has the answer. The steps check, in this order,
+        // that each read has one writer, that each block respects real time, and that no two blocks
+        // conflict. Then the sorted blocks are a valid order, except for the failed
+        // compare-and-sets.
         self.match_reads()?;
         let blocks = self.blocks()?;
         self.conflicts(&blocks)?;
@@ -273,6 +277,7 @@ impl Cell {
             };
             match found.kind {
                 Kind::Swap(from, _) => {
+                    // A value is written once, so only one compare-and-set can replace it.
                     let other = self.value(from).map_or(NONE, |value| value.swap);
                     if other != NONE {
                         let both = [at, other].into_iter();
