@@ -8,5 +8,6 @@
 mod allocations;
 mod architecture;
 mod arrows;
+mod comments;
 mod packages;
 mod readme;

@@ -25,9 +25,9 @@ pub(super) fn runtime() -> Runtime {
 
 /// Runs all calls at once, and returns the greatest result.
 ///
-/// Each call has its own waker, like a task. The calls share one task, so they are exempt from
-/// tokio's budget of 128 steps for each task. With that budget, a thousand calls would be polled
-/// many times in vain.
+/// Each call has its own waker, like a task. tokio lets a task take only 128 steps before it must
+/// yield. All calls share one task, so this turns that limit off: otherwise most of a thousand
+/// calls would be polled without making progress.
 pub(super) async fn greatest<T: Ord>(
     calls: impl Iterator<Item = impl Future<Output = T>>,
 ) -> Option<T> {
