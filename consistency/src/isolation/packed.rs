@@ -16,7 +16,7 @@ type Transaction = Operation<Vec<Action>, Vec<Seen>>;
 /// The texts of keys and values share allocations of this size.
 const CHUNK: usize = 1 << 16;
 /// With more actions or texts, their numbers might not fit into 32 bits.
-const MOST: usize = 1 << 30;
+const MAX_ITEMS: usize = 1 << 30;
 
 /// The actions and answers that were moved out of the transactions of a history. Only the `quorate`
 /// command needs this.
@@ -33,6 +33,7 @@ pub struct Packed {
     /// The key of each action, and what was done with it.
     actions: Vec<(Text, PackedAccess)>,
     texts: Vec<Bytes>,
+    /// Finds the index of a text in `texts` by its hash.
     numbers: Table,
     chunk: BytesMut,
     lists: Vec<Vec<Bytes>>,
@@ -75,7 +76,7 @@ impl Packed {
     /// Moves the actions out of the finished transaction with this number. One whose answers do not
     /// fit its actions stays as it is, so that the check can refuse it.
     pub fn pack(&mut self, number: usize, transaction: &mut Transaction) {
-        let is_full = self.actions.len().max(self.texts.len()) > MOST;
+        let is_full = self.actions.len().max(self.texts.len()) > MAX_ITEMS;
         if is_full || transaction.input.is_empty() || !has_fitting_answers(transaction) {
             return;
         }
@@ -102,7 +103,7 @@ impl Packed {
         }
     }
 
-    /// Follows a swap of two transactions in the history.
+    /// Call this after swapping two transactions in the history, so that each keeps its actions.
     #[cfg(feature = "json")]
     pub(crate) fn swap(&mut self, one: usize, other: usize) {
         let len = self.spans.len().max(one.max(other) + 1);
@@ -111,8 +112,8 @@ impl Packed {
     }
 
     /// Unpacks the actions that are needed to explain these anomalies: those of each transaction
-    /// that shares a key with one of their transactions. A value that nobody wrote needs all
-    /// actions, because it may be the initial value of every key.
+    /// that shares a key with one of their transactions. A read of a value that nobody wrote
+    /// unpacks all transactions, because that value may be the initial value of every key.
     pub fn unpack_for<'a>(
         self,
         anomalies: impl IntoIterator<Item = &'a Anomaly>,

@@ -24,7 +24,8 @@ pub(crate) enum Admission<'a> {
     /// The store is down, and the route is set to `fail_open`.
     Unprotected,
     Answer(Response<Body>),
-    /// The store did not answer in time, so the key may be claimed. The future keeps trying.
+    /// The store timed out, but the claim may still succeed. The caller awaits this future, to
+    /// release the key then.
     Late(BoxFuture<'a, Result<Result<Run, Claim>, OnceError>>),
 }
 
@@ -79,6 +80,7 @@ pub(crate) fn answer(claim: Claim, is_grpc: bool) -> Response<Body> {
         Claim::AlreadyApplied | Claim::TooOld { .. } => return applied(is_grpc),
         Claim::InProgress { .. } => Problem::InProgress,
         Claim::Mismatch { .. } => Problem::Mismatch,
+        // An earlier attempt has ended without an answer, and this request may not repeat its work.
         Claim::Run(_) | Claim::TakeOver(_) => Problem::InDoubt,
     };
     problem.answer(is_grpc)

@@ -1,4 +1,4 @@
-//! What handlers of axum take and return.
+//! Extractors and responses for axum handlers.
 
 use axum::extract::{FromRequestParts, OptionalFromRequestParts};
 use axum::response::{IntoResponse, Response};
@@ -13,6 +13,8 @@ impl<S: Sync> FromRequestParts<S> for Attempt {
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
         let attempt = parts.extensions.get::<Self>().cloned();
         attempt.ok_or_else(|| {
+            // The layer leaves a `Problem` here if the key is missing or the store is down. Without
+            // one, the route has no layer.
             let problem = parts.extensions.get::<Problem>();
             problem.copied().unwrap_or(Problem::NoLayer)
         })

@@ -81,7 +81,8 @@ const STEPS_PER_LOCK: u64 = 256;
 /// # Limits
 ///
 /// The store consists of [`shards`](Self::shards). Each has its own lock and an equal share of the
-/// [`Limits`], rounded up. Only [`Limits::scopes`] counts for each shard alone.
+/// [`Limits`], rounded up. [`Limits::scopes`], and the limits for one answer and one lease, are not
+/// divided.
 ///
 /// The hash of a key decides its shard, so one shard is full a little before the others, and makes
 /// room or refuses new keys by itself. With 16 shards this happens when about 80 % of a limit are
@@ -126,7 +127,7 @@ impl SharedStore {
     ///
     /// # Errors
     ///
-    /// Fails if the policy would run a request twice.
+    /// Fails if the policy is [invalid](crate::PolicyError).
     pub fn new(limits: Limits, policy: Policy, shards: usize) -> Result<Self, SharedStoreError> {
         let options = SharedOptions {
             shards,
@@ -139,7 +140,7 @@ impl SharedStore {
     ///
     /// # Errors
     ///
-    /// Fails if the policy would run a request twice, or if the first token is too large.
+    /// Fails if the policy is [invalid](crate::PolicyError), or if the first token is too large.
     pub fn with_options(
         limits: Limits,
         policy: Policy,
@@ -295,8 +296,9 @@ impl SharedStore {
         }
     }
 
-    /// When to call [`expire`](Self::expire) next. Before this time it has nothing to do. The time
-    /// may be years too early, so it never says that something can be deleted.
+    /// When to call [`expire`](Self::expire) next. Before this time it has nothing to do. Distant
+    /// timers are approximate, so the result may be years early. It does not prove that anything
+    /// has expired.
     pub fn next_expiry(&self) -> Option<Instant> {
         let shards = self.whole.shards.iter();
         shards
@@ -335,7 +337,7 @@ impl SharedStore {
         self.sum(|inner| inner.store.response_bytes())
     }
 
-    /// The number of [`Waiting`]s that wait.
+    /// The number of tasks that wait for the answer of another attempt.
     pub fn waiting(&self) -> u64 {
         self.whole.waiting.len.load(Ordering::Acquire)
     }

@@ -13,9 +13,9 @@ use crate::Raft;
 pub(super) struct Awake {
     /// Boxed, so that lending it to a driver moves only a pointer.
     pub(super) raft: Box<Raft>,
-    /// May fire too early.
+    /// Not moved when the deadline becomes later. The timer then fires early, and is set again.
     pub(super) timer: Option<(TimerId, Instant)>,
-    /// Its position in `MultiRaft::led`.
+    /// The position in `MultiRaft::led`, or `NOWHERE` if this member does not lead.
     pub(super) led_at: Place,
     pub(super) used_at: Instant,
     pub(super) sleep_request: SleepRequest,
@@ -56,8 +56,8 @@ impl Awake {
     }
 }
 
-/// Maximum number of naps of a member in a heartbeat interval. Further ones would cost more than
-/// the heartbeat of an awake member.
+/// Maximum number of [naps](super::nap) of a member in a heartbeat interval. Further ones would
+/// cost more than the heartbeat of an awake member.
 pub(super) const MAX_NAPS: u8 = 12;
 
 /// Counts the naps of a member in the current heartbeat interval.
@@ -69,7 +69,8 @@ pub(super) struct Naps {
 }
 
 impl Naps {
-    pub(super) fn has_more(&mut self, now: Instant, heartbeat_interval: Duration) -> bool {
+    /// Also resets the count if a new interval has begun.
+    pub(super) fn may_nap(&mut self, now: Instant, heartbeat_interval: Duration) -> bool {
         let interval = (now.as_nanos() / (heartbeat_interval.as_nanos() as u64).max(1)) as u8;
         if self.interval != interval {
             *self = Self { interval, count: 0 };

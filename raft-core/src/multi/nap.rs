@@ -26,7 +26,7 @@ impl MultiRaft {
         let raft = &awake.raft;
         if raft.commit != raft.log.last().index
             || awake.sleep_request != SleepRequest::None
-            || !slot.naps.has_more(now, config.heartbeat_interval)
+            || !slot.naps.may_nap(now, config.heartbeat_interval)
             || raft.has_questions()
         {
             return;

@@ -74,8 +74,9 @@ pub(crate) async fn page(
         );
         return Err(CellError::NotDone(message.into()));
     }
-    // A value that was cut is one byte too long for a page, which leaves it out. Content without a
-    // write id is no cell.
+    // `GETRANGE` includes its end offset, so an oversized value arrives one byte over the limit.
+    // `Page::new` then keeps the key and drops the value. Skip content that is shorter than a write
+    // id: it is not a cell.
     let cells = found.into_iter().filter_map(|(key, content)| {
         let key = Bytes::copy_from_slice(key.strip_prefix(own_prefix)?);
         let value = Bytes::copy_from_slice(content.get(WRITE_ID_BYTES..)?);

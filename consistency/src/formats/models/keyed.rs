@@ -81,7 +81,8 @@ impl EventModel for KeyValue {
                 event.value
             ));
         }
-        // Porcupine's tests answer so for a key without a value.
+        // Porcupine's tests return an empty text for a missing key, which cannot be told from an
+        // empty value.
         if event.function == "get" && value.keyword() == Some("") {
             return Err(String::from(
                 "the answer \"\" to a :get may be a value or no value; write nil for no value, or :read for :get",
@@ -93,6 +94,7 @@ impl EventModel for KeyValue {
                 revision: None,
             },
             KeyValueInput::CompareAndSet { .. } => KeyValueOutput::Swapped {
+                // An `:ok` of a `:cas` counts as swapped unless its value is `false`.
                 swapped: *value != Edn::Bool(false),
                 revision: None,
             },
@@ -238,13 +240,13 @@ impl EventModel for MultiRegister {
     ) -> Result<Outcome<Vec<MicroOutput>>, String> {
         let told = micros(event)?;
         let is_same = |(asked, told): (&MicroInput, &Micro<'_>)| {
-            let has_value = match asked {
+            let is_same_action = match asked {
                 MicroInput::Read(_) => !told.is_write,
                 MicroInput::Write(_, value) => {
                     told.is_write && (told.value.is_nil() || *value == bytes_of(told.value))
                 }
             };
-            has_value && *asked.key() == bytes_of(told.key)
+            is_same_action && *asked.key() == bytes_of(told.key)
         };
         if told.len() != input.len() || !input.iter().zip(&told).all(is_same) {
             return Err(format!(

@@ -13,6 +13,7 @@ pub(super) struct Chain<T>(Option<Arc<Link<T>>>);
 
 pub(super) struct Link<T> {
     value: T,
+    /// The hash of `value` alone.
     hash: u64,
     len: usize,
     before: Chain<T>,
@@ -66,6 +67,7 @@ impl<T> Chain<T> {
 }
 
 impl<T: Hash> Chain<T> {
+    /// Returns a longer chain, which shares this one.
     pub(super) fn push(&self, value: T) -> Self {
         let jump = match self.last() {
             // Combine two consecutive jumps of the same length.
@@ -112,7 +114,7 @@ impl<T> Clone for Chain<T> {
 /// Drops the links in a loop. The default recursion would overflow the stack for a long chain.
 impl<T> Drop for Link<T> {
     fn drop(&mut self) {
-        // This is never the last pointer to a link, because `before` leads there too.
+        // Dropping `jump` cannot recurse, because `before` keeps its target alive.
         self.jump.0 = None;
         let mut next = self.before.0.take();
         while let Some(mut link) = next.and_then(Arc::into_inner) {

@@ -1,4 +1,4 @@
-//! Threads that run the workers that have jobs.
+//! A thread pool. A worker is queued here while it has jobs.
 #![allow(clippy::disallowed_types, reason = "starts threads")]
 
 use std::collections::VecDeque;
@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError};
 use super::{Run, Schedule};
 use crate::sync::{Builder, Condvar, Mutex, MutexGuard, lock};
 
-/// The threads end when this is dropped, after the workers that are ready.
+/// Dropping this closes the pool. The threads first run the queued workers.
 pub(super) struct Threads(Arc<Queue>);
 
 #[derive(Default)]
@@ -20,7 +20,7 @@ struct Queue {
 #[derive(Default)]
 struct State {
     ready: VecDeque<Arc<dyn Run>>,
-    /// Workers that become ready when the hold ends. `None` without one.
+    /// The workers that were scheduled between `hold` and `release`. `None` outside of a hold.
     held: Option<Vec<Arc<dyn Run>>>,
     idle_threads: usize,
     /// An idle thread was notified, and does not run yet. It will wake the next one if necessary.

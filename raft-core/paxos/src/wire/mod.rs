@@ -9,7 +9,8 @@
 //! | change | the accepted ballot 32, the first ballot 32, a flag, and with flag 1 the value, up to the end of the message |
 //!
 //! A message is its ballot, its key, and then the fields of its kind. The frame names the kind and
-//! the version. The bytes of a released version never change. Version 2 only adds the introduction.
+//! the version. The bytes of a released version never change. Version 2 only adds the introduction,
+//! in which nodes tell each other about their disks.
 
 mod fields;
 mod introduction;
@@ -87,6 +88,7 @@ impl Wire for Message {
             Body::Refused(_) => BALLOT_BYTES,
             Body::List(after) => 4 + after.len(),
             Body::Members(members) => members.encode().len(),
+            // The floor takes 8 bytes, a flag 1, and the number of keys 4.
             Body::Listed(listed) => 13 + listed.keys.iter().map(|key| 4 + key.len()).sum::<usize>(),
             Body::Introduction(introduction) => introduction_len(introduction),
             _ => 0,

@@ -9,12 +9,12 @@ use crate::real::Computer;
 
 pub(super) trait Handle {
     /// Whether the process of the node is alive, and its published status passes a test.
-    fn runs_with(&self, is_meant: &dyn Fn(&NodeStatus) -> bool) -> bool;
+    fn runs_with(&self, predicate: &dyn Fn(&NodeStatus) -> bool) -> bool;
 
     fn status(&self) -> NodeStatus;
 
-    /// Sends a command, or without one a read. The answer arrives as [`News`]. `outside` runs
-    /// clients that are no members.
+    /// Sends `command`, or a read if it is `None`. The answer arrives as [`News`]. `outside` is the
+    /// computer for clients outside of the cluster.
     fn send(&self, request: usize, command: Option<Bytes>, outside: &Computer);
 }
 
@@ -24,8 +24,8 @@ pub(super) struct Started<S: Replicated> {
 }
 
 impl<S: Replicated<Response = Response>> Handle for Started<S> {
-    fn runs_with(&self, is_meant: &dyn Fn(&NodeStatus) -> bool) -> bool {
-        !self.computer.is_dead() && is_meant(&self.node.subscribe().borrow())
+    fn runs_with(&self, predicate: &dyn Fn(&NodeStatus) -> bool) -> bool {
+        !self.computer.is_dead() && predicate(&self.node.subscribe().borrow())
     }
 
     fn status(&self) -> NodeStatus {
@@ -41,7 +41,7 @@ impl<S: Replicated<Response = Response>> Handle for Started<S> {
                     Err(error @ ProposeFailed::TooLarge { .. }) => {
                         tell(News::Failed(format!("command: {error}")));
                     }
-                    // The client waits until it gives up.
+                    // The outcome is unknown. Report nothing, so that the client times out.
                     Err(error) if error.may_have_happened() => {}
                     Err(_) => tell(News::Refused(request)),
                 }

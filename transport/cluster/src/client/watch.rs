@@ -19,9 +19,10 @@ const MAX_SILENCE: Duration = Duration::from_secs(40);
 
 /// The changes of keys, from [`Client::watch`].
 ///
-/// The end of the connection is a [`Failure`]. Then watch again since [`revision`](Self::revision):
-/// no change is lost or repeated, also on another node. A node that has lost contact with the
-/// leader ends the connection, and fails the next watch. Then the client asks the next node.
+/// The end of the connection is a [`Failure`]. To resume, start a new watch with
+/// [`revision`](Self::revision) as `since`. No change is lost or repeated, even on another node. A
+/// node that has lost contact with the leader ends the connection, and fails the next watch. Then
+/// the client asks the next node.
 #[derive(Debug)]
 pub struct Watch {
     node: String,
@@ -71,8 +72,8 @@ impl Watch {
         self.revision
     }
 
-    /// Waits for the next change. Refused if the node does not know all changes any more: list the
-    /// keys again, and watch since the revision of the list.
+    /// Waits for the next change. Returns `Refused` if the node has discarded changes that this
+    /// watch needs. Then list the keys again, and watch since the revision of the list.
     pub async fn next(&mut self) -> Outcome<KeyChange> {
         loop {
             let end = self.received.windows(2).position(|end| end == b"\n\n");

@@ -1,4 +1,4 @@
-//! Finds the leader without the address that it advertises.
+//! Finds the leader when its advertised address is unreachable.
 //!
 //! The members record only one address for clients. It may be that of a proxy, which a new node
 //! cannot use. So a member tells where else the leader may listen, and the new node checks who
@@ -58,7 +58,7 @@ pub(super) async fn candidates(State(app): State<Arc<App>>) -> Answered {
     Ok(json(&Candidates { addresses }))
 }
 
-/// Returns a client for the leader. `member` asks the node that has answered with `members`.
+/// Returns a client for the leader. `member` is a client for the node that returned `members`.
 /// `anonymous` has no token.
 pub(super) async fn find_leader(
     mut member: Client,

@@ -14,12 +14,13 @@ const ONE_WAY: Knob = Knob::named("nemesis: one way");
 type Links = BTreeSet<(usize, usize)>;
 
 impl<P: Process> World<P> {
-    /// The links that partition number `count` cuts. Empty if all nodes are on one side.
+    /// Draws the links to cut. `count` is the serial number of the partition. Empty if all nodes
+    /// are on one side.
     pub(crate) fn shape(&mut self, count: u64) -> Links {
         let draws = self.fabric.draws;
         let one_way = draws.chance(ONE_WAY, 0, 0, count, self.fabric.faults.one_way_ppm);
-        // Sort by random numbers, the highest first. So adding or removing a node does not change
-        // the order of the others.
+        // Sort by random numbers, the highest first. A node's number depends only on the seed, its
+        // id and `count`. So adding or removing a node does not change the order of the others.
         let drawn = |at: usize| (!draws.bits(SHAPE, 1, self.nodes[at].id.0, count), at);
         let mut order: Vec<_> = self.places().map(drawn).collect();
         order.sort_unstable();
@@ -90,7 +91,7 @@ fn bridge(order: &[usize], one_way: bool) -> Links {
 }
 
 /// Each node only reaches its neighbours on a ring. With them it forms a majority, and no two nodes
-/// have the same majority.
+/// have the same majority. With three nodes or fewer, nothing is cut.
 fn ring(order: &[usize]) -> Links {
     let len = order.len();
     let reach = (len / 2).div_ceil(2).max(1);

@@ -91,6 +91,7 @@ fn play() -> Played {
                  and no protocol can remove this doubt, because its own last message may be lost too. If the client \
                  gives up, the withdrawal may never happen. If it retries, the withdrawal may happen twice. The scene \
                  `retries` shows the way out.",
+        // The questions are in `Answers::each`.
         answers: Answers {
             network: "Nothing: a message may be lost in either direction, or arrive late by any time.",
             consistency: "Nowhere yet. The client can only guess the balance.",
