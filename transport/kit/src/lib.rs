@@ -8,7 +8,7 @@
 //! | run a test on a disk that is nearly full | [`run_with_small_files`] |
 //! | cut a node off from the others | [`Cable`] |
 //! | cut a TCP connection at a certain request | [`Proxy`] |
-//! | let the caller choose the seeds of a simulation | [`seeds`] |
+//! | let the caller choose the seeds of a simulation | [`seeds()`] |
 //! | check every state of a small system | [`search`] |
 //!
 //! Random numbers come from `quorate_clocks::SplitMix64`, and database servers from
