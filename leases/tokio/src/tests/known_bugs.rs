@@ -482,7 +482,7 @@ async fn a_lost_lease_that_nobody_drops_is_not_acquired_again() {
 
 /// If the cell of a lease is lost, fences have seen its tokens.
 #[tokio::test(start_paused = true)]
-async fn c8_tokens_go_on_above_those_of_a_lost_cell() {
+async fn tokens_go_on_above_those_of_a_lost_cell() {
     for has_clock in [true, false] {
         let cells = || {
             if has_clock {
