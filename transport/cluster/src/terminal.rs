@@ -1,9 +1,10 @@
 //! Tables and users' text on a terminal.
 
 use std::borrow::Cow;
-use std::io::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 
 use console::{Term, measure_text_width, truncate_str};
+use indicatif::{ProgressBar, ProgressStyle};
 
 /// The last column is not cut to less.
 const MIN_WIDTH: usize = 8;
@@ -114,6 +115,13 @@ fn escaped(text: &str, needs_escape: fn(char) -> bool, escape: fn(char) -> Strin
         }
     }
     escaped.into()
+}
+
+/// A progress bar on standard error. `None` if that is not a terminal.
+pub(crate) fn progress_bar(len: u64, template: &str) -> Option<ProgressBar> {
+    let style = ProgressStyle::with_template(template).ok()?;
+    let bar = || ProgressBar::new(len).with_style(style);
+    io::stderr().is_terminal().then(bar)
 }
 
 /// Writes a line to standard error, with [`visible`] characters. Unlike `eprintln!`, it does not

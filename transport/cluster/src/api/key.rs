@@ -53,7 +53,7 @@ pub struct KeyChange {
     pub value: Option<Bytes>,
 }
 
-/// The JSON of both.
+/// The JSON form of [`KeyEntry`] and [`KeyChange`].
 #[derive(Deserialize, Serialize)]
 struct Text {
     key: String,

@@ -12,7 +12,7 @@ pub struct Members {
     pub cluster: String,
     /// The id of the leader, if known.
     pub leader: Option<u64>,
-    /// By id.
+    /// Sorted by id.
     pub members: Vec<Member>,
     /// The last entry in the log of the node that answered.
     pub last_entry: LogEntry,
@@ -108,7 +108,7 @@ pub struct PromoteMember {
     pub replaces: Option<u64>,
 }
 
-/// A request to go on with the members that answer, when a majority is lost for good.
+/// A request to continue with the members that answer, when a majority is lost for good.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Recover {

@@ -23,7 +23,7 @@ pub(super) struct Downloaded {
 }
 
 pub(super) enum DownloadError {
-    /// The node has sent no complete backup.
+    /// The backup is incomplete or damaged.
     Broken {
         what: String,
         has_written: bool,
@@ -31,7 +31,7 @@ pub(super) enum DownloadError {
     Write(io::Error),
 }
 
-/// `patience` is how long the node may send nothing. Returns the sink, too.
+/// Fails if nothing arrives for the time `patience`. Hands the sink back for another attempt.
 pub(super) async fn download(
     body: Incoming,
     patience: Duration,
@@ -84,7 +84,7 @@ struct Tee {
 impl Tee {
     fn check_and_write(&mut self) -> Result<Downloaded, DownloadError> {
         let (mut keys, mut counters) = (0, 0);
-        // It reads on after the last line, which writes the last piece.
+        // `format::read` looks for data after the last line. That call writes the last piece.
         let header = format::read(&mut *self, |entry| {
             match entry {
                 Entry::Key(_) => keys += 1,

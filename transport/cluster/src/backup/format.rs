@@ -25,7 +25,7 @@ use crate::service::{Contents, Limits};
 const VERSION: u32 = 1;
 /// The server sends pieces of about this size.
 const PIECE_BYTES: usize = 256 << 10;
-/// A line has a value of at most 1 MiB, and JSON may need six bytes for one.
+/// A line has a value of at most 1 MiB, and JSON may need six bytes to escape one byte.
 const MAX_LINE_BYTES: u64 = 8 << 20;
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -83,7 +83,6 @@ pub(crate) enum Entry {
 
 /// Why a file cannot be used as a backup.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)]
 pub(crate) enum FormatError {
     #[error("cannot read it: {0}")]
     Io(#[from] io::Error),
@@ -99,7 +98,7 @@ pub(crate) enum FormatError {
     Damaged { what: String },
 }
 
-/// The file in pieces.
+/// Encodes a backup in pieces of about [`PIECE_BYTES`].
 pub(crate) fn write(
     cluster: String,
     revision: u64,
@@ -150,7 +149,8 @@ pub(crate) fn read_header(file: impl BufRead) -> Result<Header, FormatError> {
     parse_header(&text)
 }
 
-/// Reads a backup. Only if this succeeds, the file is complete, and `add` has got every entry.
+/// Reads a backup. `add` gets the entries before the checksum is checked, so discard them if this
+/// fails.
 pub(crate) fn read(
     mut file: impl BufRead,
     mut add: impl FnMut(Entry) -> Result<(), String>,
@@ -234,7 +234,6 @@ mod tests {
             .collect()
     }
 
-    /// How many entries were read, and the result.
     fn check(bytes: &[u8]) -> Result<(Header, Vec<Entry>), FormatError> {
         let mut entries = Vec::new();
         let header = read(bytes, |entry| {

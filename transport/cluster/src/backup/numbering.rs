@@ -1,9 +1,9 @@
 //! Where the revisions and fencing tokens of a restored cluster continue.
 //!
-//! The old cluster went on after the backup, and so did every cluster that was restored before. The
-//! file cannot tell how far. But a cluster uses fewer than a million numbers per second, so the
-//! calendar time in microseconds is beyond all of them. Nothing is added to the time: a later
-//! restore would fall behind a cluster whose numbers are ahead of the clock.
+//! The old cluster kept running after the backup, and so did every cluster that was restored
+//! before. The file cannot tell which numbers they used. But a cluster uses fewer than a million
+//! numbers per second, so the calendar time in microseconds is beyond all of them. Nothing is added
+//! to the time: a later restore would fall behind a cluster whose numbers are ahead of the clock.
 
 use std::time::SystemTime;
 

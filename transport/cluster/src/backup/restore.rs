@@ -42,8 +42,8 @@ fn run(args: &RestoreArgs) -> Result<String, BackupError> {
     if let Some(name) = &args.cluster {
         options.cluster.clone_from(name);
     }
-    // Before the file is read: a pipe can be read only once, and no node must begin an empty
-    // cluster here meanwhile.
+    // Reserve the directory before the file is read: a pipe can be read only once, and no node must
+    // begin an empty cluster here meanwhile.
     let founder = Founder::reserve(&options).map_err(unwritable)?;
     let (header, service) = read(&args.file).map_err(|source| BackupError::File {
         path: file.to_owned(),
@@ -76,7 +76,7 @@ fn run(args: &RestoreArgs) -> Result<String, BackupError> {
 }
 
 /// A name that no other cluster has. Nodes refuse connections from clusters with another name, so
-/// what is left of the old cluster cannot take part in the new one.
+/// surviving nodes of the old cluster cannot take part in the new one.
 fn new_name(old: &str) -> String {
     let random = RandomState::new().build_hasher().finish();
     let suffix = format!("-{:08x}", random >> 32);

@@ -56,7 +56,7 @@ async fn run(args: &BackupArgs) -> Result<(), BackupError> {
             }
             Err(DownloadError::Write(error)) => return Err(unwritable(error)),
             Err(DownloadError::Broken { what, has_written }) => {
-                // A stream cannot take back what it has got.
+                // Bytes that were written to a stream cannot be removed for another attempt.
                 if attempts >= session.client.nodes() || (has_written && target.is_stream()) {
                     return Err(BackupError::Node { node, what });
                 }
@@ -67,7 +67,8 @@ async fn run(args: &BackupArgs) -> Result<(), BackupError> {
     }
 }
 
-/// Replaces the file, and says what it has.
+/// Replaces the file, and prints a summary. A stale backup never replaces a newer backup of the
+/// same cluster.
 fn finish(
     args: &BackupArgs,
     target: Target,

@@ -16,7 +16,8 @@ use super::is_dash;
 const MAX_LINKS: usize = 40;
 
 pub(super) enum Target {
-    /// A regular file, which need not exist. `path` is no link. A drop removes `unfinished`.
+    /// A regular file, which need not exist. `path` is not a symbolic link. A drop removes
+    /// `unfinished`.
     File {
         path: PathBuf,
         unfinished: NamedTempFile,
@@ -53,7 +54,7 @@ impl Target {
                 return Ok(Self::Stream(path));
             }
             if !path.is_symlink() {
-                // Only its owner can read it.
+                // Only the owner can read a temporary file, and the rename keeps that mode.
                 let unfinished = NamedTempFile::new_in(directory)?;
                 return Ok(Self::File { path, unfinished });
             }
@@ -66,7 +67,7 @@ impl Target {
         !matches!(self, Self::File { .. })
     }
 
-    /// A named pipe opens when it has a reader.
+    /// For a named pipe, this waits until the pipe has a reader.
     pub(super) async fn open(&self) -> io::Result<Sink> {
         match self {
             Self::File { unfinished, .. } => unfinished.as_file().try_clone().map(Sink::File),
@@ -79,7 +80,8 @@ impl Target {
         }
     }
 
-    /// Empties the unfinished file for another download. Its sink has the same position.
+    /// Empties the unfinished file for another download. This also rewinds the sink, which shares
+    /// the file position.
     pub(super) fn begin_again(&mut self) -> io::Result<()> {
         let Self::File { unfinished, .. } = self else {
             return Ok(());
@@ -151,8 +153,8 @@ fn is_stdout(_: &Path) -> bool {
     false
 }
 
-/// Runs blocking work so that the caller can stop waiting for it. The end of a runtime would wait
-/// for `spawn_blocking`.
+/// Runs blocking work so that the caller can stop waiting for it. With `spawn_blocking`, the
+/// runtime would wait for the work when it shuts down.
 pub(super) async fn detached<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<T> {

@@ -1,9 +1,9 @@
 //! Reads a history from a file, in one of several formats.
 
-use std::io::{self, BufRead, BufReader, IsTerminal, Read};
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
-use indicatif::{ProgressBar, ProgressBarIter, ProgressDrawTarget, ProgressFinish, ProgressStyle};
+use indicatif::{ProgressBar, ProgressBarIter, ProgressFinish};
 use quorate_consistency::formats::{
     ElleFile, EventModel, Format, FormatError, Ignored, Notation, read_awdit, read_awdit_file,
     read_elle_packing, read_events_noting, read_plume_file,
@@ -16,6 +16,7 @@ use quorate_consistency::{
 
 use super::length;
 use crate::cli::AnyFormat;
+use crate::terminal::progress_bar;
 
 pub(super) struct Loaded<I, O> {
     pub(super) history: History<I, O>,
@@ -85,14 +86,9 @@ const BAR_FROM_BYTES: u64 = 64 << 20;
 
 /// A progress bar for large files, if stderr is a terminal. It disappears at the end of the file.
 fn reading_bar(len: u64) -> ProgressBar {
-    if len < BAR_FROM_BYTES || !io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let bar = ProgressBar::with_draw_target(Some(len), ProgressDrawTarget::stderr());
-    let bar = bar.with_finish(ProgressFinish::AndClear);
-    match ProgressStyle::with_template("{bar:30} {bytes}/{total_bytes} read, {elapsed}") {
-        Ok(style) => bar.with_style(style),
-        Err(_) => bar,
+    match progress_bar(len, "{bar:30} {bytes}/{total_bytes} read, {elapsed}") {
+        Some(bar) if len >= BAR_FROM_BYTES => bar.with_finish(ProgressFinish::AndClear),
+        _ => ProgressBar::hidden(),
     }
 }
 

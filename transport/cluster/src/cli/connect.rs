@@ -54,7 +54,7 @@ fn path() -> impl TypedValueParser<Value = PathBuf> {
     OsStringValueParser::new().map(PathBuf::from)
 }
 
-/// Tells the default of `--timeout` from the same number on the command line.
+/// Distinguishes the default of `--timeout` from the same number on the command line.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TimeoutSource {
     pub(crate) is_default: bool,

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use super::pages::print_pages;
 use super::session::once;
-use super::{CommandError, PAUSE, Session, line, say};
+use super::{CommandError, PAUSE, Session, line, print_answer, say};
 use crate::api::{KeyEntry, MAX_VALUE_BYTES, ProblemKind};
 use crate::cli::{KvArgs, KvCommand, WriteArgs};
 use crate::client::{Client, Outcome, Page, Route, WriteOptions};
@@ -76,11 +76,7 @@ pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
                 name_revision(written, &key)
             });
             let written = written.await?;
-            print(if json {
-                line(&written)
-            } else {
-                format!("revision {}\n", written.revision)
-            })?;
+            print_answer(json, &written, &format!("revision {}\n", written.revision))?;
         }
         KvCommand::Delete { key, write } => {
             let options = options(write);
@@ -89,13 +85,12 @@ pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
                 name_revision(deleted, &key)
             });
             let deleted = deleted.await?;
-            print(if json {
-                line(&deleted)
-            } else if deleted.existed {
-                "deleted\n".to_owned()
+            let text = if deleted.existed {
+                "deleted\n"
             } else {
-                "there was no such key\n".to_owned()
-            })?;
+                "there was no such key\n"
+            };
+            print_answer(json, &deleted, text)?;
         }
         KvCommand::List {
             prefix,

@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::acquire::{NotAcquired, acquire, seconds};
 use super::pages::print_pages;
 use super::session::once;
-use super::{CommandError, Session, line, run};
+use super::{CommandError, Session, print_answer, run};
 use crate::api::{LeaseState, ReleaseLease, RenewLease};
 use crate::cli::{LeaseArgs, LeaseCommand};
 use crate::client::{Client, Page, Route, WriteOptions};
 use crate::interrupts::Interrupts;
-use crate::terminal::{Table, print, visible_name};
+use crate::terminal::{Table, visible_name};
 
 const HEAD: [&str; 4] = ["LEASE", "TOKEN", "EXPIRES IN", "OWNER"];
 
@@ -37,11 +37,8 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
                     "nobody holds the lease {name:?}"
                 )));
             };
-            print(if json {
-                line(&lease)
-            } else {
-                Table::new().lines(&[HEAD.map(str::to_owned), row(&lease)])
-            })?;
+            let text = Table::new().lines(&[HEAD.map(str::to_owned), row(&lease)]);
+            print_answer(json, &lease, &text)?;
         }
         LeaseCommand::Acquire(args) => {
             let mut interrupts = Interrupts::new()
@@ -52,11 +49,8 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
                 Err(NotAcquired::Interrupted(code)) => return Ok(ExitCode::from(code)),
                 Err(NotAcquired::Failed(error)) => return Err(error),
             };
-            print(if json {
-                line(&granted)
-            } else {
-                format!("{}:{}\n", visible_name(&granted.name), granted.token)
-            })?;
+            let text = format!("{}:{}\n", visible_name(&granted.name), granted.token);
+            print_answer(json, &granted, &text)?;
         }
         LeaseCommand::Renew { lease, ttl } => {
             let asked = RenewLease {
@@ -68,22 +62,15 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
             let renewed = session
                 .write(async |client| client.renew(&lease.lease, &asked, &options).await)
                 .await?;
-            print(if json {
-                line(&renewed)
-            } else {
-                format!("expires in {}\n", seconds(renewed.ttl_ms))
-            })?;
+            let text = format!("expires in {}\n", seconds(renewed.ttl_ms));
+            print_answer(json, &renewed, &text)?;
         }
         LeaseCommand::Release { lease } => {
             let (asked, options) = (ReleaseLease { token: lease.token }, once());
             let released = session
                 .write(async |client| client.release(&lease.lease, &asked, &options).await)
                 .await?;
-            print(if json {
-                line(&released)
-            } else {
-                "released\n".to_owned()
-            })?;
+            print_answer(json, &released, "released\n")?;
         }
         LeaseCommand::Run { lease, command } => {
             return Ok(run::run(session, patience, &lease, &command).await);

@@ -121,6 +121,15 @@ fn line(value: &impl Serialize) -> String {
     visible_json(&serde_json::to_string(value).unwrap_or_default()).into_owned() + "\n"
 }
 
+/// Prints an answer as JSON, or else its text for people.
+fn print_answer(json: bool, answer: &impl Serialize, text: &str) -> io::Result<()> {
+    if json {
+        print(line(answer))
+    } else {
+        print(text)
+    }
+}
+
 /// JSON in indented lines.
 pub(crate) fn indented(value: &impl Serialize) -> String {
     visible_json(&serde_json::to_string_pretty(value).unwrap_or_default()).into_owned() + "\n"

@@ -141,17 +141,14 @@ async fn start(nodes: u64) -> Result<(Cluster, Observer), DemoError> {
         starts += 1;
         let mut cluster = Cluster::start(nodes, &mut random)?;
         let mut observer = Observer::new(cluster.http_addresses());
-        match observer.wait_agreed(&mut cluster).await {
-            Ok(_) => return Ok((cluster, observer)),
-            Err(ObserveError::Process(ProcessError::Ended { status, .. }))
-                if status.code() == Some(ADDRESS_IN_USE) && starts < MAX_STARTS =>
-            {
-                cluster.stop().await;
-            }
-            Err(error) => {
-                cluster.stop().await;
-                return Err(error.into());
-            }
+        let Err(error) = observer.wait_agreed(&mut cluster).await else {
+            return Ok((cluster, observer));
+        };
+        cluster.stop().await;
+        let is_port_taken = matches!(&error, ObserveError::Process(ProcessError::Ended { status, .. })
+            if status.code() == Some(ADDRESS_IN_USE));
+        if !is_port_taken || starts == MAX_STARTS {
+            return Err(error.into());
         }
     }
 }
@@ -175,14 +172,13 @@ async fn attack(
     let context = Context {
         addresses: cluster.http_addresses(),
         recorder: Recorder::new(clock),
-        clock,
         seed,
         pause: workload::pause(args.seconds, args.nodes),
         end: End::default(),
     };
     let recorder = context.recorder.clone();
     let clients = workload::start(&context);
-    let ticker = tick(progress.clone(), clock, recorder.clone());
+    let ticker = tokio::spawn(show_progress(progress.clone(), recorder.clone()));
 
     let mut attacks = Vec::new();
     let mut nemesis = Nemesis {
@@ -215,6 +211,7 @@ async fn attack(
         _ = interrupts.next() => return Err(DemoError::Interrupted),
     };
     ticker.abort();
+    let requests = recorder.attempts();
     let recorded = recorder.take();
     Ok(Attacked {
         report: Report {
@@ -223,15 +220,11 @@ async fn attack(
             seconds,
             seed,
             interrupted,
-            requests: recorder.attempts(),
+            requests,
             dropped: recorded.dropped,
             attacks,
             outage,
-            table: Vec::new(),
-            verdicts: Vec::new(),
-            history: None,
-            pictures: Vec::new(),
-            nodes_directory: None,
+            ..Report::default()
         },
         recorded,
         settled,
@@ -264,15 +257,12 @@ async fn join(mut clients: JoinSet<()>) {
     }
 }
 
-fn tick(progress: Progress, clock: SystemClock, recorder: Recorder) -> tokio::task::JoinHandle<()> {
-    tokio::spawn(async move {
-        let mut interval = tokio::time::interval(TICK);
-        loop {
-            interval.tick().await;
-            let elapsed = Duration::from_nanos(clock.now().as_nanos());
-            progress.tick(elapsed, recorder.attempts());
-        }
-    })
+async fn show_progress(progress: Progress, recorder: Recorder) {
+    let mut interval = tokio::time::interval(TICK);
+    loop {
+        interval.tick().await;
+        progress.tick(Duration::from_nanos(recorder.now()), recorder.attempts());
+    }
 }
 
 /// A number that differs between runs.

@@ -70,7 +70,6 @@ pub(super) struct Nemesis<'a> {
 }
 
 impl Nemesis<'_> {
-    /// Runs all phases.
     pub(super) async fn run(&mut self) -> Result<(), ObserveError> {
         let phases: Vec<_> = self.plan.phases().collect();
         for (phase, harm) in phases {
@@ -107,7 +106,8 @@ impl Nemesis<'_> {
         self.pass(length.saturating_sub(began.elapsed())).await
     }
 
-    /// Returns when the attack began.
+    /// Keeps the leader under attack for `attacked`, in a phase of `length`. Returns the time at
+    /// which the attack began.
     async fn attack_leader(
         &mut self,
         harm: Harm,
@@ -136,7 +136,7 @@ impl Nemesis<'_> {
             self.wait_for_trials().await?;
         }
 
-        let span = self.since(call);
+        let span = self.recorder.since(call);
         let recovery = self.undo(harm, leader).await?;
         self.attacks.push(Attack {
             phase: harm.phase().name(),
@@ -164,7 +164,7 @@ impl Nemesis<'_> {
         self.inflict(harm, node).await?;
         let call = self.recorder.now();
         self.pass(length).await?;
-        let span = self.since(call);
+        let span = self.recorder.since(call);
         let recovery = self.undo(harm, node).await?;
         self.attacks.push(Attack {
             phase: phase.name(),
@@ -197,7 +197,7 @@ impl Nemesis<'_> {
         let new = self.cluster.replace(node, leader)?;
         self.observer.replace_member(self.cluster, old, new).await?;
         self.observer.wait_agreed(self.cluster).await?;
-        let span = self.since(call);
+        let span = self.recorder.since(call);
         self.recorder.set_victim(None);
         self.attacks.push(Attack {
             phase: phase.name(),
@@ -225,8 +225,9 @@ impl Nemesis<'_> {
                     cut: others.map(|other| self.cluster.id(other)).collect(),
                     ..Faults::default()
                 };
-                let cluster = &*self.cluster;
-                self.observer.set_faults(cluster, node, &faults).await?;
+                self.observer
+                    .set_faults(self.cluster, node, &faults)
+                    .await?;
                 self.recorder.set_cut_off(Some(node));
             }
         }
@@ -241,9 +242,10 @@ impl Nemesis<'_> {
             Harm::Freeze => self.cluster.thaw(node)?,
             Harm::CutOff => {
                 self.recorder.set_cut_off(None);
-                let cluster = &*self.cluster;
                 let healed = Faults::default();
-                self.observer.set_faults(cluster, node, &healed).await?;
+                self.observer
+                    .set_faults(self.cluster, node, &healed)
+                    .await?;
             }
         }
         self.observer.wait_agreed(self.cluster).await?;
@@ -265,22 +267,12 @@ impl Nemesis<'_> {
         }
     }
 
-    /// The time from `call` until now.
-    fn since(&self, call: u64) -> Span {
-        Span {
-            call,
-            ret: self.recorder.now(),
-        }
-    }
-
     fn begin(&self, phase: Phase, node: Option<u64>) {
         self.recorder.begin(phase);
-        match node {
-            Some(node) => self
-                .progress
-                .phase(&format!("{} (node {node})", phase.name())),
-            None => self.progress.phase(phase.name()),
-        }
+        let node = node
+            .map(|node| format!(" (node {node})"))
+            .unwrap_or_default();
+        self.progress.phase(&format!("{}{node}", phase.name()));
     }
 
     /// Lets the clients work for this time.

@@ -18,24 +18,45 @@ pub(super) struct OutputError {
     source: io::Error,
 }
 
+struct Output {
+    path: PathBuf,
+    file: File,
+}
+
+impl Output {
+    fn create(path: &Path) -> Result<Self, OutputError> {
+        let path = path.to_owned();
+        match File::create(&path) {
+            Ok(file) => Ok(Self { path, file }),
+            Err(source) => Err(OutputError { path, source }),
+        }
+    }
+
+    /// Writes the whole file, and returns its path.
+    fn write(
+        self,
+        content: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
+    ) -> Result<PathBuf, OutputError> {
+        let (path, mut out) = (self.path, BufWriter::new(self.file));
+        match content(&mut out).and_then(|()| out.flush()) {
+            Ok(()) => Ok(path),
+            Err(source) => Err(OutputError { path, source }),
+        }
+    }
+}
+
 /// The files that the options name. They are created before the run, so that a wrong path fails at
 /// once.
 pub(super) struct Outputs {
-    json: Option<(PathBuf, File)>,
-    history: Option<(PathBuf, File)>,
-    html: Option<(PathBuf, File)>,
-    svg: Option<(PathBuf, File)>,
+    json: Option<Output>,
+    history: Option<Output>,
+    html: Option<Output>,
+    svg: Option<Output>,
 }
 
 impl Outputs {
     pub(super) fn create(args: &DemoArgs, pictures: &PictureArgs) -> Result<Self, OutputError> {
-        let create = |path: &Option<PathBuf>| {
-            let create = |path: &PathBuf| match File::create(path) {
-                Ok(file) => Ok((path.clone(), file)),
-                Err(source) => Err(unwritable(path, source)),
-            };
-            path.as_ref().map(create).transpose()
-        };
+        let create = |path: &Option<PathBuf>| path.as_deref().map(Output::create).transpose();
         Ok(Self {
             json: create(&args.json)?,
             history: create(&args.history)?,
@@ -57,42 +78,24 @@ impl Outputs {
         if report.is_bad() {
             let kept = cluster.keep();
             if let (None, Some(kept)) = (&history, &kept) {
-                let path = kept.join("history.jsonl");
-                let file = File::create(&path).map_err(|source| unwritable(&path, source))?;
-                history = Some((path, file));
+                history = Some(Output::create(&kept.join("history.jsonl"))?);
             }
             report.nodes_directory = kept;
         }
-        if let Some((path, file)) = history {
-            let mut out = BufWriter::new(file);
-            history::write(records, &mut out)
-                .and_then(|()| out.flush())
-                .map_err(|source| unwritable(&path, source))?;
-            report.history = Some(path);
+        if let Some(file) = history {
+            report.history = Some(file.write(|out| history::write(records, out))?);
         }
         let picture = Picture::new(report, timeline);
         let html = self.html.map(|file| (file, picture.to_html()));
         let svg = self.svg.map(|file| (file, picture.to_svg()));
-        for ((path, mut file), text) in [html, svg].into_iter().flatten() {
-            file.write_all(text.as_bytes())
-                .map_err(|source| unwritable(&path, source))?;
+        for (file, text) in [html, svg].into_iter().flatten() {
+            let path = file.write(|out| out.write_all(text.as_bytes()))?;
             report.pictures.push(path);
         }
-        if let Some((path, file)) = self.json {
-            let mut out = BufWriter::new(file);
-            serde_json::to_writer_pretty(&mut out, report)
-                .map_err(io::Error::from)
-                .and_then(|()| writeln!(out))
-                .and_then(|()| out.flush())
-                .map_err(|source| unwritable(&path, source))?;
+        // Last, because the report names the other files.
+        if let Some(file) = self.json {
+            file.write(|out| writeln!(out, "{}", serde_json::to_string_pretty(report)?))?;
         }
         Ok(())
-    }
-}
-
-fn unwritable(path: &Path, source: io::Error) -> OutputError {
-    OutputError {
-        path: path.to_owned(),
-        source,
     }
 }

@@ -1,7 +1,5 @@
 //! The phases of a run, and the attacks that a seed chooses.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::random;
@@ -47,10 +45,9 @@ impl Phase {
     /// The share of the whole run, in percent.
     fn share(self) -> u32 {
         match self {
-            Self::Healthy | Self::Healed => 10,
+            Self::Healthy | Self::DiskLost | Self::Healed => 10,
             Self::LeaderKilled | Self::LeaderCutOff => 25,
             Self::LeaderFrozen => 20,
-            Self::DiskLost => 10,
         }
     }
 
@@ -115,9 +112,8 @@ impl Plan {
         for last in (1..attacks.len()).rev() {
             attacks.swap(last, random.index(last + 1));
         }
-        let mut any = || Harm::ALL.get(random.index(3)).copied();
-        let follower_in = any().unwrap_or(Harm::Kill).phase();
-        let follower_harm = any().unwrap_or(Harm::Kill);
+        let follower_in = Harm::ALL[random.index(Harm::ALL.len())].phase();
+        let follower_harm = Harm::ALL[random.index(Harm::ALL.len())];
         Self {
             attacks,
             follower_in,
@@ -133,21 +129,6 @@ impl Plan {
             .into_iter()
             .chain(attacks)
             .chain([(Phase::DiskLost, None), (Phase::Healed, None)])
-    }
-}
-
-/// The current phase, shared by all clients.
-#[derive(Clone, Debug, Default)]
-pub(super) struct PhaseCell(Arc<AtomicUsize>);
-
-impl PhaseCell {
-    pub(super) fn set(&self, phase: Phase) {
-        self.0.store(phase as usize, Ordering::Release);
-    }
-
-    pub(super) fn get(&self) -> Phase {
-        let place = self.0.load(Ordering::Acquire);
-        Phase::ALL.get(place).copied().unwrap_or(Phase::Healed)
     }
 }
 
@@ -178,14 +159,5 @@ mod tests {
             assert!((1..4).contains(&plan.follower_distance));
         }
         assert_eq!(Plan::of(7, 3), Plan::of(7, 3));
-    }
-
-    #[test]
-    fn a_cell_tells_the_phase_that_was_set() {
-        let cell = PhaseCell::default();
-        for phase in Phase::ALL {
-            cell.set(phase);
-            assert_eq!(cell.get(), phase);
-        }
     }
 }

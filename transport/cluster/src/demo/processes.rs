@@ -2,7 +2,7 @@
 
 use quorate_clocks::SplitMix64;
 use std::env;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -54,9 +54,6 @@ pub(super) enum ProcessError {
     },
 }
 
-pub(super) const STOP: Signal = Signal::STOP;
-pub(super) const CONT: Signal = Signal::CONT;
-
 /// Sends a signal to a process. Does nothing if the process has ended.
 pub(super) fn send_signal(child: &Child, signal: Signal) -> io::Result<()> {
     let pid = child.id().and_then(|pid| i32::try_from(pid).ok());
@@ -90,6 +87,31 @@ struct Member {
     joins: Option<SocketAddr>,
 }
 
+impl Member {
+    fn ended(&self, status: ExitStatus) -> ProcessError {
+        ProcessError::Ended {
+            id: self.id,
+            status,
+            log: self.log.clone(),
+            tail: tail(&self.log),
+        }
+    }
+
+    /// Does nothing if the node was killed.
+    fn signal(&self, name: &'static str, signal: Signal) -> Result<(), ProcessError> {
+        let Some(child) = &self.child else {
+            return Ok(());
+        };
+        send_signal(child, signal).map_err(|source| ProcessError::Signal {
+            id: self.id,
+            signal: name,
+            source,
+        })
+    }
+}
+
+/// The parameter `node` is an index below [`len`](Self::len). A new node takes the index of the
+/// node that it replaces, but gets another id.
 impl Cluster {
     /// Starts the nodes, and does not wait until they are ready.
     pub(super) fn start(nodes: u64, random: &mut SplitMix64) -> Result<Self, ProcessError> {
@@ -98,31 +120,22 @@ impl Cluster {
             .prefix("quorate-demo-")
             .tempdir()
             .map_err(ProcessError::Directory)?;
-        let wanted = usize::try_from(nodes).unwrap_or(usize::MAX);
-        let wanted = wanted.saturating_mul(2);
+        let wanted = nodes as usize * 2;
         let addresses = free_addresses(wanted, random).ok_or(ProcessError::Ports { wanted })?;
         let members: Vec<Member> = (1..=nodes)
             .zip(addresses.chunks_exact(2))
-            .filter_map(|(id, pair)| {
-                let [listen, http] = *pair else { return None };
-                Some(Member {
-                    id,
-                    listen,
-                    http,
-                    data: directory.path().join(format!("node-{id}")),
-                    log: directory.path().join(format!("node-{id}.log")),
-                    child: None,
-                    frozen: false,
-                    joins: None,
-                })
+            .map(|(id, pair)| Member {
+                id,
+                listen: pair[0],
+                http: pair[1],
+                data: directory.path().join(format!("node-{id}")),
+                log: directory.path().join(format!("node-{id}.log")),
+                child: None,
+                frozen: false,
+                joins: None,
             })
             .collect();
-        let peer = |member: &Member| {
-            let Member {
-                id, listen, http, ..
-            } = member;
-            (*id, format!("{id}={listen},{http}"))
-        };
+        let peer = |it: &Member| (it.id, format!("{}={},{}", it.id, it.listen, it.http));
         let mut cluster = Self {
             program,
             founders: members.iter().map(peer).collect(),
@@ -139,12 +152,10 @@ impl Cluster {
         self.members.len()
     }
 
-    /// The id of the node with an index.
     pub(super) fn id(&self, node: usize) -> u64 {
-        self.members.get(node).map_or(0, |member| member.id)
+        self.members[node].id
     }
 
-    /// The index of the node with an id.
     pub(super) fn index(&self, id: u64) -> Option<usize> {
         self.members.iter().position(|member| member.id == id)
     }
@@ -161,9 +172,7 @@ impl Cluster {
     }
 
     pub(super) fn launch(&mut self, node: usize) -> Result<(), ProcessError> {
-        let Some(member) = self.members.get_mut(node) else {
-            return Ok(());
-        };
+        let member = &mut self.members[node];
         let failed = |source| ProcessError::Spawn {
             id: member.id,
             program: self.program.clone(),
@@ -185,17 +194,15 @@ impl Cluster {
             .arg("--allow-faults")
             .arg("--data")
             .arg(&member.data);
-        match &member.joins {
-            Some(contact) => {
-                command.args(["--join", &contact.to_string()]);
-            }
-            None => {
-                for (_, peer) in self.founders.iter().filter(|(id, _)| *id != member.id) {
-                    command.args(["--peer", peer]);
-                }
+        if let Some(contact) = &member.joins {
+            command.args(["--join", &contact.to_string()]);
+        } else {
+            for (_, peer) in self.founders.iter().filter(|(id, _)| *id != member.id) {
+                command.args(["--peer", peer]);
             }
         }
-        let log = append(&member.log).map_err(failed)?;
+        let log = File::options().create(true).append(true).open(&member.log);
+        let log = log.map_err(failed)?;
         let errors = log.try_clone().map_err(failed)?;
         command
             .env("NO_COLOR", "1")
@@ -215,24 +222,15 @@ impl Cluster {
     /// Kills a node, deletes its data, and starts it again. The other nodes must refuse it.
     pub(super) async fn lose_disk(&mut self, node: usize) -> Result<(), ProcessError> {
         self.kill(node).await?;
-        if let Some(member) = self.members.get(node) {
-            std::fs::remove_dir_all(&member.data).map_err(ProcessError::Directory)?;
-        }
+        std::fs::remove_dir_all(&self.members[node].data).map_err(ProcessError::Directory)?;
         self.launch(node)?;
-        let Some(member) = self.members.get_mut(node) else {
-            return Ok(());
-        };
+        let member = &mut self.members[node];
         let Some(mut child) = member.child.take() else {
             return Ok(());
         };
         match tokio::time::timeout(TIME_LIMIT, child.wait()).await {
             Ok(Ok(status)) if status.code() == Some(REFUSED) => Ok(()),
-            Ok(Ok(status)) => Err(ProcessError::Ended {
-                id: member.id,
-                status,
-                log: member.log.clone(),
-                tail: tail(&member.log),
-            }),
+            Ok(Ok(status)) => Err(member.ended(status)),
             _ => {
                 member.child = Some(child);
                 Err(ProcessError::NotRefused { id: member.id })
@@ -245,33 +243,28 @@ impl Cluster {
     pub(super) fn replace(&mut self, node: usize, contact: usize) -> Result<u64, ProcessError> {
         let newest = self.members.iter().map(|member| member.id).max();
         let id = newest.unwrap_or_default() + 1;
-        let contact = self.members.get(contact).map(|member| member.http);
-        if let Some(member) = self.members.get_mut(node) {
-            member.id = id;
-            member.joins = contact;
-            member.data.set_file_name(format!("node-{id}"));
-            member.log.set_file_name(format!("node-{id}.log"));
-        }
+        let contact = self.members[contact].http;
+        let member = &mut self.members[node];
+        member.id = id;
+        member.joins = Some(contact);
+        member.data.set_file_name(format!("node-{id}"));
+        member.log.set_file_name(format!("node-{id}.log"));
         self.launch(node)?;
         Ok(id)
     }
 
     /// Whether a node was started and not killed.
     pub(super) fn is_running(&self, node: usize) -> bool {
-        self.members
-            .get(node)
-            .is_some_and(|member| member.child.is_some())
+        self.members[node].child.is_some()
     }
 
     pub(super) fn is_frozen(&self, node: usize) -> bool {
-        self.members.get(node).is_some_and(|member| member.frozen)
+        self.members[node].frozen
     }
 
     /// Kills a node with SIGKILL, and waits until its process has ended.
     pub(super) async fn kill(&mut self, node: usize) -> Result<(), ProcessError> {
-        let Some(member) = self.members.get_mut(node) else {
-            return Ok(());
-        };
+        let member = &mut self.members[node];
         if let Some(mut child) = member.child.take() {
             child.kill().await.map_err(|source| ProcessError::Signal {
                 id: member.id,
@@ -284,50 +277,24 @@ impl Cluster {
 
     /// Stops a node with SIGSTOP. Its connections stay open.
     pub(super) fn freeze(&mut self, node: usize) -> Result<(), ProcessError> {
-        self.signal(node, "SIGSTOP", STOP)?;
-        if let Some(member) = self.members.get_mut(node) {
-            member.frozen = true;
-        }
+        self.members[node].signal("SIGSTOP", Signal::STOP)?;
+        self.members[node].frozen = true;
         Ok(())
     }
 
     /// Continues a frozen node with SIGCONT.
     pub(super) fn thaw(&mut self, node: usize) -> Result<(), ProcessError> {
-        self.signal(node, "SIGCONT", CONT)?;
-        if let Some(member) = self.members.get_mut(node) {
-            member.frozen = false;
-        }
+        self.members[node].signal("SIGCONT", Signal::CONT)?;
+        self.members[node].frozen = false;
         Ok(())
-    }
-
-    fn signal(&self, node: usize, name: &'static str, signal: Signal) -> Result<(), ProcessError> {
-        let Some(member) = self.members.get(node) else {
-            return Ok(());
-        };
-        let Some(child) = &member.child else {
-            return Ok(());
-        };
-        send_signal(child, signal).map_err(|source| ProcessError::Signal {
-            id: member.id,
-            signal: name,
-            source,
-        })
     }
 
     /// Returns an error if a node ended by itself.
     pub(super) fn check_alive(&mut self) -> Result<(), ProcessError> {
         for member in &mut self.members {
-            let Some(child) = &mut member.child else {
-                continue;
-            };
-            if let Ok(Some(status)) = child.try_wait() {
+            if let Some(Ok(Some(status))) = member.child.as_mut().map(Child::try_wait) {
                 member.child = None;
-                return Err(ProcessError::Ended {
-                    id: member.id,
-                    status,
-                    log: member.log.clone(),
-                    tail: tail(&member.log),
-                });
+                return Err(member.ended(status));
             }
         }
         Ok(())
@@ -340,10 +307,6 @@ impl Cluster {
             let _ = self.kill(node).await;
         }
     }
-}
-
-fn append(path: &Path) -> io::Result<File> {
-    OpenOptions::new().create(true).append(true).open(path)
 }
 
 /// The last lines of a file.

@@ -1,9 +1,10 @@
 //! Shows the progress of the demo.
 
-use std::io::IsTerminal;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::ProgressBar;
+
+use crate::terminal::progress_bar;
 
 /// A progress bar, or a line per phase if stderr is not a terminal.
 #[derive(Clone, Debug)]
@@ -13,16 +14,11 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn new(seconds: u64) -> Self {
-        if !std::io::stderr().is_terminal() {
-            return Self { bar: None };
-        }
-        let bar = ProgressBar::with_draw_target(Some(seconds), ProgressDrawTarget::stderr());
-        if let Ok(style) =
-            ProgressStyle::with_template("{bar:30} {pos:>3}/{len} s  {msg}  {prefix} requests")
-        {
-            bar.set_style(style);
-        }
-        Self { bar: Some(bar) }
+        let bar = progress_bar(
+            seconds,
+            "{bar:30} {pos:>3}/{len} s  {msg}  {prefix} requests",
+        );
+        Self { bar }
     }
 
     pub(super) fn phase(&self, name: &str) {
@@ -39,7 +35,6 @@ impl Progress {
         }
     }
 
-    /// Removes the bar.
     pub(super) fn clear(&self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();

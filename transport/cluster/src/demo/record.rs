@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_clocks::SystemClock;
 use quorate_consistency::Level;
 
-use super::plan::{Phase, PhaseCell};
+use super::plan::Phase;
 pub(crate) use super::span::Span;
 use super::tally::{Row, Tally};
 use super::timeline::{Request, Timeline};
@@ -170,24 +169,26 @@ pub(super) struct Recorded {
 #[derive(Clone, Debug)]
 pub(super) struct Recorder {
     clock: SystemClock,
-    phase: PhaseCell,
     recorded: Arc<Lock<Recorded>>,
-    attempts: Arc<AtomicU64>,
 }
 
 impl Recorder {
     pub(super) fn new(clock: SystemClock) -> Self {
         Self {
             clock,
-            phase: PhaseCell::default(),
             recorded: Arc::default(),
-            attempts: Arc::default(),
         }
     }
 
     /// Nanoseconds since the start of the run.
     pub(super) fn now(&self) -> u64 {
         self.clock.now().as_nanos()
+    }
+
+    /// The time from `call` until now.
+    pub(super) fn since(&self, call: u64) -> Span {
+        let ret = self.now();
+        Span { call, ret }
     }
 
     pub(super) fn clock(&self) -> SystemClock {
@@ -197,24 +198,19 @@ impl Recorder {
     pub(super) fn begin(&self, phase: Phase) {
         let now = self.now();
         lock(&self.recorded).phases.push((now, phase));
-        self.phase.set(phase);
     }
 
     pub(super) fn phase(&self) -> Phase {
-        self.phase.get()
+        self.phase_at(u64::MAX)
     }
 
     /// The phase at an earlier time.
     pub(super) fn phase_at(&self, nanos: u64) -> Phase {
         let recorded = lock(&self.recorded);
-        let begun = recorded.phases.partition_point(|(from, _)| *from <= nanos);
-        let last = begun
-            .checked_sub(1)
-            .and_then(|place| recorded.phases.get(place));
+        let last = recorded.phases.iter().rfind(|(from, _)| *from <= nanos);
         last.map_or(Phase::Healthy, |(_, phase)| *phase)
     }
 
-    /// Sets the node under attack.
     pub(super) fn set_victim(&self, node: Option<usize>) {
         lock(&self.recorded).victim = node;
     }
@@ -260,7 +256,7 @@ impl Recorder {
 
     /// Number of requests sent.
     pub(super) fn attempts(&self) -> u64 {
-        self.attempts.load(Ordering::Relaxed)
+        lock(&self.recorded).timeline.requests.len() as u64
     }
 
     /// Counts a request that was sent in `phase`. `answered` means that its answer was definite.
@@ -272,7 +268,6 @@ impl Recorder {
         answered: bool,
         at_victim: bool,
     ) {
-        self.attempts.fetch_add(1, Ordering::Relaxed);
         // The first attack may hit requests that were sent just before it.
         let phase = match phase {
             Phase::Healthy => self.phase(),
@@ -314,7 +309,6 @@ impl Recorder {
         lock(&self.recorded).pauses.push(pause);
     }
 
-    /// Takes all records.
     pub(super) fn take(&self) -> Recorded {
         std::mem::take(&mut *lock(&self.recorded))
     }

@@ -1,15 +1,15 @@
 //! Reads all data after the attacks, and waits until all nodes agree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_consistency::Level;
 use tokio::time::{Instant, sleep};
 
-use super::record::{Action, Op, Recorder, Span};
+use super::record::{Action, Op, Recorder};
 use super::workload::{all_counters, all_keys, seen};
-use crate::client::{Client, Outcome, Route};
+use crate::client::{Client, Route};
 
 /// The time limit for all reads, and for the replicas to agree.
 const TIME_LIMIT: Duration = Duration::from_secs(15);
@@ -47,31 +47,30 @@ pub(super) async fn settle(addresses: Vec<String>, recorder: &Recorder) -> Settl
     let mut client = Client::new(addresses, REQUEST_TIMEOUT);
     let deadline = Instant::now() + TIME_LIMIT;
     let mut settled = Settled::default();
-    let mut expected: Vec<(Thing, Content)> = Vec::new();
+    let mut expected: Vec<(Item, Content)> = Vec::new();
 
     for name in all_counters() {
-        let thing = Thing::Counter(name.clone());
-        match thing.read_until(&mut client, deadline).await {
+        let item = Item::Counter(name.clone());
+        match item.read_until(&mut client, deadline).await {
             Some(content) => {
                 settled.counters.insert(name, content.0 as i64);
-                expected.push((thing, content));
+                expected.push((item, content));
             }
             None => settled.unread += 1,
         }
     }
     for name in all_keys() {
-        let thing = Thing::Key(name.clone());
+        let item = Item::Key(name.clone());
         let call = recorder.now();
-        let Some((value, revision)) = thing.read_until(&mut client, deadline).await else {
+        let Some((value, revision)) = item.read_until(&mut client, deadline).await else {
             settled.unread += 1;
             continue;
         };
-        let ret = recorder.now();
-        expected.push((thing, (value, revision)));
+        expected.push((item, (value, revision)));
         recorder.op(Op {
             session: LAST_SESSION,
             phase: recorder.phase(),
-            span: Span { call, ret },
+            span: recorder.since(call),
             key: name,
             action: Action::Read {
                 level: Level::Linearizable,
@@ -84,9 +83,9 @@ pub(super) async fn settle(addresses: Vec<String>, recorder: &Recorder) -> Settl
     }
 
     for node in 0..nodes {
-        for (thing, content) in &expected {
+        for (item, content) in &expected {
             let disagreement = loop {
-                let said = thing
+                let said = item
                     .read(&mut client, Level::Eventual, Route::Only(node))
                     .await;
                 if said == Some(*content) {
@@ -94,7 +93,7 @@ pub(super) async fn settle(addresses: Vec<String>, recorder: &Recorder) -> Settl
                 }
                 if Instant::now() >= deadline {
                     break Some(Disagreement {
-                        name: thing.name().clone(),
+                        name: item.name().clone(),
                         leader: *content,
                         node,
                         said,
@@ -105,18 +104,17 @@ pub(super) async fn settle(addresses: Vec<String>, recorder: &Recorder) -> Settl
             settled.disagreements.extend(disagreement);
         }
     }
-    let differing: std::collections::BTreeSet<_> =
-        settled.disagreements.iter().map(|d| &d.name).collect();
+    let differing: BTreeSet<_> = settled.disagreements.iter().map(|d| &d.name).collect();
     settled.agreed = expected.len() - differing.len();
     settled
 }
 
-enum Thing {
+enum Item {
     Key(Arc<str>),
     Counter(Arc<str>),
 }
 
-impl Thing {
+impl Item {
     fn name(&self) -> &Arc<str> {
         match self {
             Self::Key(name) | Self::Counter(name) => name,
@@ -125,10 +123,9 @@ impl Thing {
 
     async fn read(&self, client: &mut Client, level: Level, route: Route) -> Option<Content> {
         match self {
-            Self::Key(key) => match client.get(key, level, route).await {
-                Outcome::Ok(read) => Some(seen(&read).unwrap_or_default()),
-                _ => None,
-            },
+            Self::Key(key) => {
+                Some(seen(&client.get(key, level, route).await.ok()?).unwrap_or_default())
+            }
             Self::Counter(name) => {
                 let read = client.counter(name, level, route).await.ok()?;
                 let counter = read.found?;

@@ -8,3 +8,9 @@ pub(crate) struct Span {
     /// After the client got the answer or gave up.
     pub(crate) ret: u64,
 }
+
+impl Span {
+    pub(super) fn nanos(self) -> u64 {
+        self.ret.saturating_sub(self.call)
+    }
+}

@@ -46,7 +46,7 @@ impl Row {
 }
 
 /// The counts of one row in one phase.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Cell {
     /// Requests to nodes that were not under attack.
     pub(super) sent: u64,
@@ -55,6 +55,7 @@ pub(super) struct Cell {
     /// Requests to the node under attack.
     pub(super) sent_to_victim: u64,
     pub(super) answered_by_victim: u64,
+    /// `None` until the first answer.
     latency_micros: Option<Histogram<u64>>,
     staleness: Staleness,
 }
@@ -69,18 +70,6 @@ struct Staleness {
 }
 
 impl Cell {
-    fn new() -> Self {
-        Self {
-            sent: 0,
-            answered: 0,
-            sent_to_victim: 0,
-            answered_by_victim: 0,
-            // Never `None`: three digits of precision are possible within these bounds.
-            latency_micros: Histogram::new_with_bounds(1, MAX_LATENCY_MICROS, 3).ok(),
-            staleness: Staleness::default(),
-        }
-    }
-
     pub(super) fn availability_percent(&self) -> f64 {
         percent(self.answered, self.sent).unwrap_or(100.0)
     }
@@ -92,22 +81,14 @@ impl Cell {
 
     pub(super) fn latency_ms(&self, percentile: f64) -> Option<f64> {
         let latency = self.latency_micros.as_ref()?;
-        (!latency.is_empty()).then(|| latency.value_at_percentile(percentile) as f64 / 1e3)
+        Some(latency.value_at_percentile(percentile) as f64 / 1e3)
     }
 
     /// Mean and maximum.
     pub(super) fn staleness_ms(&self) -> Option<(f64, f64)> {
-        let Staleness {
-            reads,
-            sum_nanos,
-            max_nanos,
-        } = self.staleness;
-        (reads > 0).then(|| {
-            (
-                sum_nanos as f64 / reads as f64 / 1e6,
-                max_nanos as f64 / 1e6,
-            )
-        })
+        let stale = self.staleness;
+        let mean_nanos = stale.sum_nanos as f64 / stale.reads as f64;
+        (stale.reads > 0).then(|| (mean_nanos / 1e6, stale.max_nanos as f64 / 1e6))
     }
 }
 
@@ -131,7 +112,7 @@ impl Tally {
         answered: bool,
         at_victim: bool,
     ) {
-        let cell = self.0.entry((phase, row)).or_insert_with(Cell::new);
+        let cell = self.0.entry((phase, row)).or_default();
         if at_victim {
             cell.sent_to_victim += 1;
             cell.answered_by_victim += u64::from(answered);
@@ -140,15 +121,16 @@ impl Tally {
         cell.sent += 1;
         if answered {
             cell.answered += 1;
-            if let Some(latency) = &mut cell.latency_micros {
-                latency.saturating_record((span.ret.saturating_sub(span.call) / 1_000).max(1));
-            }
+            let latency = cell.latency_micros.get_or_insert_with(|| {
+                Histogram::new_with_bounds(1, MAX_LATENCY_MICROS, 3).expect("the bounds are valid")
+            });
+            latency.saturating_record((span.nanos() / 1_000).max(1));
         }
     }
 
     /// Counts how stale a read was: zero if it missed no acknowledged write.
     pub(super) fn staleness(&mut self, phase: Phase, row: Row, nanos: u64) {
-        let cell = self.0.entry((phase, row)).or_insert_with(Cell::new);
+        let cell = self.0.entry((phase, row)).or_default();
         cell.staleness.reads += 1;
         cell.staleness.sum_nanos += u128::from(nanos);
         cell.staleness.max_nanos = cell.staleness.max_nanos.max(nanos);

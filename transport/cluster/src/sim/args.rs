@@ -104,7 +104,6 @@ pub struct SimOptions {
 }
 
 impl SimArgs {
-    /// The seeds to run.
     pub(super) fn seeds(&self) -> Range<u64> {
         match self.seed {
             Some(seed) => seed..seed.saturating_add(1),
@@ -141,7 +140,7 @@ impl SimOptions {
         }
     }
 
-    /// What runs with a seed.
+    /// The plan of a seed, changed by the options.
     pub(super) fn plan(&self, seed: u64) -> Plan {
         let drawn = self.drawn(seed, self.args.nodes.of(seed));
         let faults = match &self.args.faults.0 {
@@ -173,41 +172,27 @@ impl SimOptions {
 
     /// The command that repeats a run.
     pub(super) fn command(&self, seed: u64, plan: &Plan, branches: &[(u64, u64)]) -> String {
-        let mut command = format!("quorate sim --seed {seed}");
-        let mut option = |name: &str, value: &str| {
-            command.push_str(" --");
-            command.push_str(name);
-            if !value.is_empty() {
-                command.push(' ');
-                command.push_str(value);
-            }
-        };
         let drawn = self.drawn(seed, plan.nodes);
-        if self.is_real {
-            option("real", "");
-        }
-        option("nodes", &plan.nodes.to_string());
+        let real = if self.is_real { " --real" } else { "" };
+        let mut command = format!("quorate sim --seed {seed}{real} --nodes {}", plan.nodes);
         if plan.faults != drawn.faults {
-            option("faults", &names(&plan.faults));
+            command += &format!(" --faults {}", names(&plan.faults));
         }
         if plan.plant != Plant::Nothing {
-            option("plant", plan.plant.name());
+            command += &format!(" --plant {}", plan.plant.name());
         }
         if plan.safety != drawn.safety {
-            option("seconds", &plan.safety.as_secs_f64().to_string());
+            command += &format!(" --seconds {}", plan.safety.as_secs_f64());
         }
         if plan.operations != drawn.operations {
             let (first, last) = plan.operations;
-            option(
-                "operations",
-                &format!("{first}..{}", last.saturating_add(1)),
-            );
+            command += &format!(" --operations {first}..{}", last.saturating_add(1));
         }
         if !plan.operated {
-            option("no-operators", "");
+            command += " --no-operators";
         }
         if !branches.is_empty() {
-            option("branch", &Branches(branches.to_vec()).to_string());
+            command += &format!(" --branch {}", Branches(branches.to_vec()));
         }
         command
     }
@@ -412,7 +397,7 @@ mod tests {
         }
     }
 
-    /// What is printed to see a run again runs the very same.
+    /// The printed command repeats exactly the same run.
     #[test]
     fn the_command_of_a_plan_gives_the_plan() {
         for words in [
@@ -436,7 +421,7 @@ mod tests {
                 assert_eq!(again.args.branch, options.args.branch);
                 assert_eq!(again.is_real, options.is_real);
                 let mut same = again.plan(seed);
-                // What a kind of fault leaves behind that does not happen does not matter.
+                // The settings of disabled faults may differ: they have no effect.
                 let kinds = plan.faults.kinds();
                 assert_eq!(same.faults.kinds(), kinds, "{command}");
                 same.faults = plan.faults;

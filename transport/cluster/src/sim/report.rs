@@ -128,16 +128,11 @@ impl Display for Passed<'_> {
 }
 
 /// The line about events that many seeds must cause, but did not.
-pub(super) struct NeverHappened<'a>(pub(super) &'a [&'static str]);
-
-impl Display for NeverHappened<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = self.0.join(", ").replace('_', " ");
-        writeln!(
-            f,
-            "NEVER       {names}: no seed caused this, so it is not tested; run more seeds or nodes"
-        )
-    }
+pub(super) fn never_happened(events: &[&str]) -> String {
+    let names = events.join(", ").replace('_', " ");
+    format!(
+        "NEVER       {names}: no seed caused this, so it is not tested; run more seeds or nodes\n"
+    )
 }
 
 fn plural(count: u64, what: &str) -> String {
@@ -146,31 +141,21 @@ fn plural(count: u64, what: &str) -> String {
 }
 
 fn counts(f: &mut fmt::Formatter<'_>, sum: &Outcome) -> fmt::Result {
-    let world: Vec<(&str, u64)> = sum.stats.iter().collect();
-    let grouped_names: Vec<&str> = GROUPS
-        .iter()
-        .flat_map(|(_, names)| *names)
-        .copied()
-        .collect();
     for (title, names) in GROUPS {
-        line(
-            f,
-            title,
-            world.iter().filter(|(name, _)| names.contains(name)),
-        )?;
+        let of_group = sum.stats.iter().filter(|(name, _)| names.contains(name));
+        line(f, title, of_group)?;
     }
-    let others = world
-        .iter()
-        .filter(|(name, _)| !grouped_names.contains(name));
+    let has_group = |name: &str| GROUPS.iter().any(|(_, names)| names.contains(&name));
+    let others = sum.stats.iter().filter(|(name, _)| !has_group(name));
     line(f, "others", others)?;
-    let raft: Vec<(&str, u64)> = sum.iter().collect();
-    line(f, "raft", raft.iter())
+    line(f, "raft", sum.iter())
 }
 
+/// Writes the counts that are not zero.
 fn line<'a>(
     f: &mut fmt::Formatter<'_>,
     title: &str,
-    counts: impl Iterator<Item = &'a (&'a str, u64)>,
+    counts: impl Iterator<Item = (&'a str, u64)>,
 ) -> fmt::Result {
     let words: Vec<String> = counts
         .filter(|(_, count)| *count > 0)
@@ -196,37 +181,22 @@ pub(super) struct Broken<'a> {
 
 impl Display for Broken<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            options,
-            passed,
-            failure,
-            shrunk,
-            lost,
-            ladder,
-        } = self;
-        let Failure {
-            seed,
-            step,
-            at,
-            what,
-            faults,
-            branches,
-            ..
-        } = failure;
-        let (args, plan) = (&options.args, &shrunk.plan);
-        writeln!(f, "BROKEN      {what}")?;
-        let future = match branches.last() {
+        let (options, failure, shrunk) = (self.options, self.failure, self.shrunk);
+        let (args, plan, seed) = (&options.args, &shrunk.plan, failure.seed);
+        writeln!(f, "BROKEN      {}", failure.what)?;
+        let future = match failure.branches.last() {
             None => String::new(),
             Some((step, _)) => format!(" with another future after step {}", grouped(step)),
         };
         writeln!(
             f,
-            "            seed {seed}{future}, {}, step {}, {at}; {} passed before",
-            plural(args.nodes.of(*seed), "node"),
-            grouped(step),
-            plural(*passed, "seed")
+            "            seed {seed}{future}, {}, step {}, {}; {} passed before",
+            plural(args.nodes.of(seed), "node"),
+            grouped(failure.step),
+            failure.at,
+            plural(self.passed, "seed")
         )?;
-        writeln!(f, "faults      {}", names(faults))?;
+        writeln!(f, "faults      {}", names(&failure.faults))?;
         if args.shrink || !options.is_real {
             writeln!(
                 f,
@@ -241,20 +211,16 @@ impl Display for Broken<'_> {
                 u64::MAX => "the last".to_owned(),
                 last => last.to_string(),
             };
+            let no = if plan.operated { "" } else { "no " };
             writeln!(
                 f,
-                "            {}, {:?}, operations {first} to {last}, {}",
+                "            {}, {:?}, operations {first} to {last}, {no}operators",
                 plural(plan.nodes, "node"),
-                plan.safety,
-                if plan.operated {
-                    "operators"
-                } else {
-                    "no operators"
-                }
+                plan.safety
             )?;
             writeln!(f, "            {}", shrunk.failure.what)?;
         }
-        if let Some(lost) = lost {
+        if let Some(lost) = self.lost {
             writeln!(
                 f,
                 "too late    step {}, {}: if the faults had ended before it, the cluster would have recovered",
@@ -263,32 +229,13 @@ impl Display for Broken<'_> {
             )?;
         }
         let branches = &shrunk.failure.branches;
-        writeln!(f, "reproduce   {}", options.command(*seed, plan, branches))?;
-        write!(f, "\n{ladder}")
+        writeln!(f, "reproduce   {}", options.command(seed, plan, branches))?;
+        write!(f, "\n{}", self.ladder)
     }
 }
 
 /// The lines about one of several seeds that failed.
-pub(super) struct Brief<'a> {
-    pub(super) options: &'a SimOptions,
-    pub(super) failure: &'a Failure,
-}
-
-impl Display for Brief<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Failure {
-            seed,
-            what,
-            branches,
-            ..
-        } = self.failure;
-        let plan = self.options.plan(*seed);
-        let command = self.options.command(*seed, &plan, branches);
-        let end = what
-            .char_indices()
-            .nth(100)
-            .map_or(what.len(), |(at, _)| at);
-        writeln!(f, "BROKEN      {}", what.get(..end).unwrap_or_default())?;
-        writeln!(f, "            {command}")
-    }
+pub(super) fn brief(options: &SimOptions, failure: &Failure) -> String {
+    let command = options.command(failure.seed, &options.plan(failure.seed), &failure.branches);
+    format!("BROKEN      {:.100}\n            {command}\n", failure.what)
 }

@@ -17,7 +17,7 @@ use quorate_sim::{Failure, Ladder};
 
 use super::args::{Protocol, SimArgs, SimOptions};
 use super::real;
-use super::report::{Brief, Broken, NeverHappened, Passed};
+use super::report::{Broken, Passed, brief, never_happened};
 use super::scene::Scene;
 use super::sweep::{Swept, sweep};
 use crate::numbers::grouped;
@@ -123,7 +123,7 @@ fn report_success(options: &SimOptions, swept: &Swept, took: Duration) -> ExitCo
             swept.sum.outcome.never()
         };
         if !never.is_empty() {
-            say(NeverHappened(&never));
+            say(never_happened(&never));
             return ExitCode::from(1);
         }
     }
@@ -134,7 +134,7 @@ fn report_success(options: &SimOptions, swept: &Swept, took: Duration) -> ExitCo
 fn report_failures(options: &SimOptions, swept: &Swept, first: &Failure) {
     let args = &options.args;
     for failure in swept.failures.values().skip(1) {
-        say(Brief { options, failure });
+        say(brief(options, failure));
     }
     let (seed, plan) = (first.seed, options.plan(first.seed));
     // The sweep has already printed the message of a panic. The runs below would repeat it.

@@ -1,15 +1,16 @@
 //! Runs many seeds on several threads. The result depends only on the seeds, not on the threads.
 
 use std::collections::BTreeMap;
-use std::io::IsTerminal;
 use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::ProgressBar;
 use quorate_raft_sim::real::Report;
 use quorate_sim::Failure;
+
+use crate::terminal::progress_bar;
 
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Swept {
@@ -37,7 +38,9 @@ pub(super) fn sweep(
     keep_going: bool,
     run: impl Fn(u64) -> Result<Report, Failure> + Sync,
 ) -> Swept {
-    let bar = bar(seeds.end.saturating_sub(seeds.start));
+    let template = "{bar:30} {pos}/{len} seeds  {per_sec}  {eta} left";
+    let bar = progress_bar(seeds.end.saturating_sub(seeds.start), template);
+    let bar = bar.unwrap_or_else(ProgressBar::hidden);
     // Threads take seeds in order, so every seed below a failed one runs too.
     let next = AtomicU64::new(seeds.start);
     let end = AtomicU64::new(seeds.end);
@@ -81,18 +84,6 @@ pub(super) fn sweep(
         };
     }
     swept
-}
-
-fn bar(seeds: u64) -> ProgressBar {
-    if !std::io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let bar = ProgressBar::with_draw_target(Some(seeds), ProgressDrawTarget::stderr());
-    let template = "{bar:30} {pos}/{len} seeds  {per_sec}  {eta} left";
-    if let Ok(style) = ProgressStyle::with_template(template) {
-        bar.set_style(style);
-    }
-    bar
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::lines::{Line, RELEASE, machine_nanos};
-use crate::api::{AcquireLease, LeaseGranted, ProblemKind, ReleaseLease, RenewLease};
+use crate::api::{AcquireLease, LeaseGranted, ProblemKind, ReleaseLease, RenewLease, Written};
 use crate::cli::HolderArgs;
 use crate::client::{Client, Outcome, WriteOptions};
 use crate::demo::workload::{REQUEST_TIMEOUT, VALUES_PER_SESSION, is_settled};
@@ -98,7 +98,6 @@ impl Holding {
     }
 
     async fn acquire(&mut self) -> Result<u64, Disconnected> {
-        let lease = self.args.lease.clone();
         let asked = AcquireLease {
             owner: format!("holder-{}", self.args.number),
             ttl_ms: self.args.ttl_ms,
@@ -107,15 +106,9 @@ impl Holding {
             let options = self.once();
             // The lease counts from the first attempt, because a retry gets the first answer.
             let call_ns = machine_nanos();
-            let outcome = loop {
-                let attempt = machine_nanos();
-                let outcome = self.client.acquire(&lease, &asked, &options).await;
-                attempted(attempt, &outcome)?;
-                if is_settled(&outcome) {
-                    break outcome;
-                }
-                sleep(AFTER_FAILURE).await;
-            };
+            let lease = &self.args.lease;
+            let outcome =
+                until_settled(async || self.client.acquire(lease, &asked, &options).await).await?;
             match outcome {
                 Outcome::Ok(LeaseGranted { token, .. }) => {
                     say(&Line::Granted {
@@ -137,12 +130,11 @@ impl Holding {
     /// Asks once for more time. Continues without an answer or after a refusal, because the service
     /// must refuse late writes.
     async fn renew(&mut self, token: u64) -> Result<(), Disconnected> {
-        let lease = self.args.lease.clone();
         let ttl_ms = self.args.ttl_ms;
         let options = self.once();
         let call_ns = machine_nanos();
         let asked = RenewLease { token, ttl_ms };
-        let outcome = self.client.renew(&lease, &asked, &options).await;
+        let outcome = self.client.renew(&self.args.lease, &asked, &options).await;
         attempted(call_ns, &outcome)?;
         match outcome {
             Outcome::Ok(_) => say(&Line::Renewed { call_ns }),
@@ -151,54 +143,36 @@ impl Holding {
     }
 
     async fn release(&mut self, token: u64) -> Result<(), Disconnected> {
-        let lease = self.args.lease.clone();
         let options = self.once();
-        loop {
-            let call = machine_nanos();
-            let asked = ReleaseLease { token };
-            let outcome = self.client.release(&lease, &asked, &options).await;
-            attempted(call, &outcome)?;
-            if is_settled(&outcome) {
-                return say(&Line::Released);
-            }
-            sleep(AFTER_FAILURE).await;
-        }
+        let (lease, asked) = (&self.args.lease, ReleaseLease { token });
+        // A refusal means that the lease has ended already.
+        let _ = until_settled(async || self.client.release(lease, &asked, &options).await).await?;
+        say(&Line::Released)
     }
 
     /// Retries a write until its result is known. Returns whether it succeeded.
     async fn write(&mut self, token: u64) -> Result<bool, Disconnected> {
         let options = self.once().under_lease(self.args.lease.clone(), token);
-        let key = self.args.key.clone();
+        let key = &self.args.key;
         let value = self.args.number * VALUES_PER_SESSION + self.next;
         let call_ns = machine_nanos();
         say(&Line::Writing { call_ns, value })?;
-        loop {
-            let call = machine_nanos();
-            let outcome = self.client.put(&key, value.to_string(), &options).await;
-            attempted(call, &outcome)?;
-            if is_settled(&outcome) {
-                let return_ns = machine_nanos();
-                match outcome {
-                    Outcome::Ok(written) => {
-                        let revision = written.revision;
-                        say(&Line::Written {
-                            return_ns,
-                            revision,
-                        })?;
-                        return Ok(true);
-                    }
-                    refused => {
-                        let problem = refused.refusal().map_or("unknown", ProblemKind::name);
-                        say(&Line::Refused {
-                            return_ns,
-                            problem: problem.to_owned(),
-                        })?;
-                        return Ok(false);
-                    }
-                }
-            }
-            sleep(AFTER_FAILURE).await;
+        let outcome =
+            until_settled(async || self.client.put(key, value.to_string(), &options).await).await?;
+        let return_ns = machine_nanos();
+        if let Outcome::Ok(Written { revision }) = outcome {
+            say(&Line::Written {
+                return_ns,
+                revision,
+            })?;
+            return Ok(true);
         }
+        let problem = outcome
+            .refusal()
+            .map_or("unknown", ProblemKind::name)
+            .to_owned();
+        say(&Line::Refused { return_ns, problem })?;
+        Ok(false)
     }
 
     /// Options with a fresh idempotency key.
@@ -209,6 +183,21 @@ impl Holding {
             self.args.run, self.args.number, self.next
         );
         WriteOptions::default().idempotency_key(key)
+    }
+}
+
+/// Retries a write until its result is known, and reports each attempt.
+async fn until_settled<T>(
+    mut send: impl AsyncFnMut() -> Outcome<T>,
+) -> Result<Outcome<T>, Disconnected> {
+    loop {
+        let call_ns = machine_nanos();
+        let outcome = send().await;
+        attempted(call_ns, &outcome)?;
+        if is_settled(&outcome) {
+            return Ok(outcome);
+        }
+        sleep(AFTER_FAILURE).await;
     }
 }
 

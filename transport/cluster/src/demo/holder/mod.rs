@@ -11,4 +11,4 @@ mod lines;
 mod process;
 
 pub use hold::hold;
-pub(super) use process::{Begin, Holder};
+pub(super) use process::{Holder, HolderOptions};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use rustix::process::Signal;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::watch;
@@ -14,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::lines::{Line, Origin, RELEASE};
 use crate::api::ProblemKind;
-use crate::demo::processes::{CONT, STOP, send_signal};
+use crate::demo::processes::send_signal;
 use crate::demo::record::{Action, Change, GuardedWrite, Op, Recorder, Span};
 use crate::demo::tally::Row;
 
@@ -23,7 +24,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug)]
-pub(in crate::demo) struct Begin<'a> {
+pub(in crate::demo) struct HolderOptions<'a> {
     pub(in crate::demo) addresses: &'a [String],
     pub(in crate::demo) lease: &'a str,
     pub(in crate::demo) ttl: Duration,
@@ -66,16 +67,19 @@ pub(in crate::demo) struct Holder {
 
 impl Holder {
     /// Starts a process that asks for the lease at once.
-    pub(in crate::demo) fn start(begin: &Begin<'_>, recorder: &Recorder) -> io::Result<Self> {
+    pub(in crate::demo) fn start(
+        options: &HolderOptions<'_>,
+        recorder: &Recorder,
+    ) -> io::Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
         command
             .arg("holder")
-            .args(["--http", &begin.addresses.join(",")])
-            .args(["--lease", begin.lease])
-            .args(["--ttl-ms", &begin.ttl.as_millis().to_string()])
-            .args(["--key", &begin.key])
-            .args(["--number", &begin.number.to_string()])
-            .args(["--run", &begin.run.to_string()])
+            .args(["--http", &options.addresses.join(",")])
+            .args(["--lease", options.lease])
+            .args(["--ttl-ms", &options.ttl.as_millis().to_string()])
+            .args(["--key", &options.key])
+            .args(["--number", &options.number.to_string()])
+            .args(["--run", &options.run.to_string()])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .kill_on_drop(true);
@@ -90,8 +94,8 @@ impl Holder {
         let listener = Listener {
             recorder: recorder.clone(),
             origin: Origin::of(recorder.clock()),
-            session: begin.number,
-            key: begin.key.clone(),
+            session: options.number,
+            key: options.key.clone(),
             stopped: stopped.clone(),
             told,
             writing: None,
@@ -130,12 +134,12 @@ impl Holder {
     /// Stops the process with SIGSTOP until [`resume`](Self::resume).
     pub(in crate::demo) fn stop(&self) -> io::Result<()> {
         self.stopped.store(self.recorder.now(), Ordering::Release);
-        send_signal(&self.child, STOP)
+        send_signal(&self.child, Signal::STOP)
     }
 
     /// Continues the process with SIGCONT.
     pub(in crate::demo) fn resume(&self) -> io::Result<()> {
-        send_signal(&self.child, CONT)
+        send_signal(&self.child, Signal::CONT)
     }
 
     /// Tells the holder to release the lease.
@@ -212,12 +216,10 @@ impl Listener {
                 return_ns,
                 token,
             } => {
-                let granted = self.origin.ret(return_ns);
-                let from = self.origin.call(call_ns);
                 self.told.send_modify(|progress| {
                     progress.token = Some(token);
-                    progress.granted = granted;
-                    progress.lease_from = from;
+                    progress.granted = self.origin.ret(return_ns);
+                    progress.lease_from = self.origin.call(call_ns);
                 });
             }
             Line::Renewed { call_ns } => {

@@ -13,7 +13,7 @@ pub(super) fn draw(sheet: &mut Sheet, top: f64, partition: &Partition) -> f64 {
     sheet.text(MARGIN, top + 12.0, "text", partition.situation());
     let heads = top + 46.0;
     sheet.text(MARGIN, heads, "small soft", "consistency level of a read");
-    let answered = format!("answered by node {}", partition.node);
+    let answered = format!("answered by node {}", partition.attack.node);
     sheet.text(BARS, heads, "small soft", answered);
     sheet.text(STALENESS, heads, "small soft", "its oldest answer");
     let mut y = heads + 10.0;

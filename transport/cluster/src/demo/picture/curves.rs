@@ -166,7 +166,7 @@ fn latency(step: &[Request], row: Row, quantile: f64) -> Option<f64> {
     let mut latencies: Vec<u64> = step
         .iter()
         .filter(|one| one.row == row && one.answered && !one.at_victim)
-        .map(|one| one.span.ret.saturating_sub(one.span.call))
+        .map(|one| one.span.nanos())
         .collect();
     let place = (latencies.len().checked_sub(1)? as f64 * quantile) as usize;
     let (_, nanos, _) = latencies.select_nth_unstable(place);

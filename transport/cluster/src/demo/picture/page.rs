@@ -30,7 +30,7 @@ impl Picture<'_> {
         }
         let _ = writeln!(body, "<div class=\"wide\">{}</div>", self.to_figure());
         if let Some(partition) = &self.partition {
-            table(&mut body, &choices(partition, self.report));
+            choices(&mut body, partition, self.report);
         }
         body.push_str("<h2>Promises</h2>\n<dl>\n");
         for verdict in &self.report.verdicts {
@@ -43,7 +43,7 @@ impl Picture<'_> {
             );
         }
         body.push_str("</dl>\n<details><summary>All phases</summary>\n");
-        table(&mut body, &phases(&self.report.table));
+        phases(&mut body, &self.report.table);
         body.push_str("</details>\n");
         page(&self.title(), STYLE, &body)
     }
@@ -73,41 +73,33 @@ fn broken(out: &mut String, verdict: &Verdict) {
     let _ = writeln!(out, "<pre>{details}</pre></section>");
 }
 
-/// A table whose first row has the titles, and whose first column names the rows.
-struct Table {
-    caption: &'static str,
-    head: Vec<String>,
-    rows: Vec<Vec<String>>,
-}
-
-fn table(out: &mut String, table: &Table) {
+/// Writes a table whose first column names the rows.
+fn table<const N: usize>(
+    out: &mut String,
+    caption: &str,
+    head: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) {
+    let caption = escaped(caption);
     let _ = writeln!(
         out,
-        "<div class=\"wide\"><table><caption>{}</caption>",
-        escaped(table.caption)
+        "<div class=\"wide\"><table><caption>{caption}</caption>"
     );
-    let head = table.head.iter();
-    let head: String = head
-        .map(|cell| format!("<th scope=\"col\">{}</th>", escaped(cell)))
-        .collect();
-    let _ = writeln!(out, "<tr>{head}</tr>");
-    for row in &table.rows {
-        let cells = row.iter().enumerate().map(|(column, cell)| {
-            let cell = escaped(cell);
-            if column == 0 {
-                format!("<th scope=\"row\">{cell}</th>")
-            } else {
-                format!("<td>{cell}</td>")
-            }
-        });
-        let _ = writeln!(out, "<tr>{}</tr>", cells.collect::<String>());
+    let head = head.map(|cell| format!("<th scope=\"col\">{}</th>", escaped(cell)));
+    let _ = writeln!(out, "<tr>{}</tr>", head.concat());
+    for row in rows {
+        let _ = write!(out, "<tr><th scope=\"row\">{}</th>", escaped(&row[0]));
+        for cell in &row[1..] {
+            let _ = write!(out, "<td>{}</td>", escaped(cell));
+        }
+        out.push_str("</tr>\n");
     }
     out.push_str("</table></div>\n");
 }
 
 /// The PACELC table: availability or consistency during the partition, latency or consistency
 /// otherwise.
-fn choices(partition: &Partition, report: &Report) -> Table {
+fn choices(out: &mut String, partition: &Partition, report: &Report) {
     let healthy = |level: &str| {
         let mut lines = report.table.iter();
         lines.find(|line| line.phase == "healthy" && line.level == level)
@@ -115,7 +107,7 @@ fn choices(partition: &Partition, report: &Report) -> Table {
     let rows = partition.reads.iter().map(|reads| {
         let level = reads.level.name();
         let line = healthy(level);
-        vec![
+        [
             level.to_owned(),
             reads.promise(),
             reads.answered(),
@@ -125,27 +117,23 @@ fn choices(partition: &Partition, report: &Report) -> Table {
             number(line.and_then(|line| line.staleness_max_ms), "ms"),
         ]
     });
-    Table {
-        caption: "PACELC: what each level gives up during a partition, and otherwise",
-        head: [
-            "level",
-            "a read",
-            "in the partition: answered",
-            "oldest answer",
-            "otherwise: median",
-            "99 % within",
-            "oldest answer",
-        ]
-        .map(str::to_owned)
-        .into(),
-        rows: rows.collect(),
-    }
+    let caption = "PACELC: what each level gives up during a partition, and otherwise";
+    let head = [
+        "level",
+        "a read",
+        "in the partition: answered",
+        "oldest answer",
+        "otherwise: median",
+        "99 % within",
+        "oldest answer",
+    ];
+    table(out, caption, head, rows);
 }
 
-fn phases(lines: &[Line]) -> Table {
+fn phases(out: &mut String, lines: &[Line]) {
     let percent = |value: f64| format!("{:.2} %", (value * 100.0).floor() / 100.0);
     let rows = lines.iter().map(|line| {
-        vec![
+        [
             format!("{}: {}", line.phase, line.level),
             line.operations.to_string(),
             percent(line.availability_percent),
@@ -156,21 +144,17 @@ fn phases(lines: &[Line]) -> Table {
             number(line.staleness_max_ms, ""),
         ]
     });
-    Table {
-        caption: "Requests by phase and level. Latencies and ages are in milliseconds",
-        head: [
-            "phase and level",
-            "requests",
-            "answered",
-            "by the node under attack",
-            "median",
-            "99 % within",
-            "oldest answer",
-        ]
-        .map(str::to_owned)
-        .into(),
-        rows: rows.collect(),
-    }
+    let caption = "Requests by phase and level. Latencies and ages are in milliseconds";
+    let head = [
+        "phase and level",
+        "requests",
+        "answered",
+        "by the node under attack",
+        "median",
+        "99 % within",
+        "oldest answer",
+    ];
+    table(out, caption, head, rows);
 }
 
 fn number(value: Option<f64>, unit: &str) -> String {

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::demo::nemesis::Attack;
 use crate::demo::plan::Harm;
 use crate::demo::record::Span;
 use crate::demo::report::Report;
@@ -12,12 +13,7 @@ use crate::demo::workload::BOUND;
 
 /// The time in which the leader could not reach the other nodes, but clients could still reach it.
 pub(super) struct Partition {
-    /// The id of the node that was cut off.
-    pub(super) node: u64,
-    pub(super) span: Span,
-    pub(super) next_leader: Option<u64>,
-    /// Time until the next leader was elected.
-    pub(super) failover_ms: Option<u64>,
+    pub(super) attack: Attack,
     /// One for each level, from the strongest to the weakest.
     pub(super) reads: Vec<Reads>,
     /// All requests to the other nodes.
@@ -63,33 +59,23 @@ impl Partition {
             }
         });
         Some(Self {
-            node: attack.node,
-            span,
-            next_leader: attack.next_leader,
-            failover_ms: attack.failover_ms,
+            attack: attack.clone(),
             reads: reads.into(),
             elsewhere: Share::of(requests().filter(|one| !one.at_victim)),
         })
     }
 
-    pub(super) fn length(&self) -> Duration {
-        Duration::from_nanos(self.span.ret.saturating_sub(self.span.call))
-    }
-}
-
-/// The same in words.
-impl Partition {
     pub(super) fn situation(&self) -> String {
         format!(
             "For {:.1} s, the leader, node {}, could not reach the other nodes. Clients could still reach it.",
-            self.length().as_secs_f64(),
-            self.node
+            Duration::from_nanos(self.attack.span.nanos()).as_secs_f64(),
+            self.attack.node
         )
     }
 
     pub(super) fn elsewhere(&self) -> String {
         let answered = percent(self.elsewhere);
-        match (self.next_leader, self.failover_ms) {
+        match (self.attack.next_leader, self.attack.failover_ms) {
             (Some(leader), Some(millis)) => format!(
                 "The others elected node {leader} after {millis} ms, and answered {answered} of all reads and writes."
             ),

@@ -1,7 +1,7 @@
 //! Draws the operations that break a promise.
 
 use super::sheet::{MARGIN, Sheet, WIDTH};
-use crate::demo::verdict::Witness;
+use crate::demo::verdict::{Witness, at};
 
 const ROW: f64 = 34.0;
 const BARS: f64 = 520.0;
@@ -34,7 +34,6 @@ pub(super) fn draw(promise: &str, operations: &[Witness]) -> String {
         sheet.rectangle(from, y - 9.0, (to - from).max(SHORTEST), 18.0, class);
         y += ROW;
     }
-    let at = |nanos: u64| format!("{:.3} s", nanos as f64 / 1e9);
     sheet.text(BARS, y, "small soft", at(first));
     sheet.text(WIDTH - MARGIN, y, "small soft end", at(last));
     let words: Vec<_> = operations.iter().map(|one| &one.what[..]).collect();

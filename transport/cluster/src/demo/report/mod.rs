@@ -11,7 +11,7 @@ use super::tally::Tally;
 use super::verdict::{Judgement, Verdict};
 
 /// The whole report, as `--json` writes it.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Report {
     pub(super) version: &'static str,
     pub(super) nodes: u64,

@@ -18,7 +18,6 @@ stale       for how long the oldest write that a read missed had been acknowledg
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let requests = usize::try_from(self.requests).unwrap_or(usize::MAX);
         let interrupted = if self.interrupted {
             " (interrupted, so this report is incomplete)"
         } else {
@@ -29,7 +28,7 @@ impl fmt::Display for Report {
             "{} nodes, {:.1} s, {} requests, seed {}{interrupted}\n",
             self.nodes,
             self.seconds,
-            grouped(requests),
+            grouped(self.requests),
             self.seed,
         )?;
         self.write_attacks(f)?;
@@ -67,7 +66,7 @@ impl Report {
         for line in &self.table {
             let name = if line.phase == phase { "" } else { line.phase };
             phase = line.phase;
-            writeln!(f, "{}", Row(name, line))?;
+            write_line(f, name, line)?;
         }
         writeln!(f, "\n{LEGEND}")
     }
@@ -117,56 +116,45 @@ fn write_verdict(
     writeln!(f, "{head:<INDENT$}{evidence}")
 }
 
-/// A line of the table, with the name of its phase if that is new.
-struct Row<'a>(&'a str, &'a Line);
-
-impl fmt::Display for Row<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(phase, line) = self;
-        // Round down, so that 100 % means that no request failed.
-        let floor = |percent: f64| (percent * 100.0).floor() / 100.0;
-        let number = |value: Option<f64>, digits: usize| match value {
-            Some(value) => format!("{value:.digits$}"),
+/// `phase` is empty if the line before has the same phase.
+fn write_line(f: &mut fmt::Formatter<'_>, phase: &str, line: &Line) -> fmt::Result {
+    // Round down, so that 100 % means that no request failed.
+    let floor = |percent: f64| (percent * 100.0).floor() / 100.0;
+    let number = |value: Option<f64>, digits: usize| match value {
+        Some(value) => format!("{value:.digits$}"),
+        None => "-".to_owned(),
+    };
+    writeln!(
+        f,
+        "{phase:<14} {:<13} {:>9} {:>8.2}% {:>9} {:>8} {:>9} {:>12} {:>8}",
+        line.level,
+        grouped(line.operations),
+        floor(line.availability_percent),
+        match line.victims_availability_percent {
+            Some(percent) => format!("{:.2}%", floor(percent)),
             None => "-".to_owned(),
-        };
-        write!(
-            f,
-            "{phase:<14} {:<13} {:>9} {:>8.2}% {:>9} {:>8} {:>9} {:>12} {:>8}",
-            line.level,
-            grouped(line.operations),
-            floor(line.availability_percent),
-            match line.victims_availability_percent {
-                Some(percent) => format!("{:.2}%", floor(percent)),
-                None => "-".to_owned(),
-            },
-            number(line.p50_ms, 2),
-            number(line.p99_ms, 2),
-            number(line.staleness_mean_ms, 2),
-            number(line.staleness_max_ms, 1),
-        )
-    }
+        },
+        number(line.p50_ms, 2),
+        number(line.p99_ms, 2),
+        number(line.staleness_mean_ms, 2),
+        number(line.staleness_max_ms, 1),
+    )
 }
 
 /// Breaks a text into lines of at most `width` characters, and indents all but the first.
 fn wrapped(text: &str, width: usize, indent: usize) -> String {
-    let mut lines = vec![String::new()];
+    let mut lines = Vec::new();
+    let mut line = String::new();
     for word in text.split(' ') {
-        let fits = match lines.last() {
-            Some(line) => {
-                line.is_empty() || line.chars().count() + 1 + word.chars().count() <= width
-            }
-            None => false,
-        };
-        if !fits {
-            lines.push(String::new());
-        }
-        if let Some(line) = lines.last_mut() {
-            if !line.is_empty() {
-                line.push(' ');
-            }
+        if line.is_empty() {
             line.push_str(word);
+        } else if line.chars().count() + 1 + word.chars().count() <= width {
+            line = format!("{line} {word}");
+        } else {
+            lines.push(std::mem::replace(&mut line, word.to_owned()));
         }
     }
+    lines.push(line);
     lines.join(&format!("\n{:indent$}", ""))
 }
 

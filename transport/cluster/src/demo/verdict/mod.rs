@@ -92,8 +92,7 @@ impl Verdict {
 
     /// Adds a count for the JSON report.
     fn count(mut self, what: &'static str, number: usize) -> Self {
-        let number = u64::try_from(number).unwrap_or(u64::MAX);
-        self.counts.insert(what, number);
+        self.counts.insert(what, number as u64);
         self
     }
 }
@@ -117,8 +116,8 @@ pub(super) fn judge(
     ]
 }
 
-/// Checks the history of simulated clients. `last` has the values of the counters at the end. The
-/// result begins with the promise.
+/// Checks the history of simulated clients. `last` has the values of the counters at the end.
+/// Returns the name of the first broken promise, followed by its first violation.
 pub(crate) fn first_violation(
     ops: &[Op],
     additions: &[Addition],
@@ -167,7 +166,7 @@ fn measure_staleness(recorded: &mut Recorded, writes: &Writes) {
 }
 
 /// Formats a time since the start of the run.
-fn at(nanos: u64) -> String {
+pub(super) fn at(nanos: u64) -> String {
     format!("{:.3} s", nanos as f64 / 1e9)
 }
 

@@ -15,7 +15,7 @@ use crate::demo::record::{Action, Op};
 pub(super) fn judge(ops: &[Op], writes: &Writes, trials: usize) -> Verdict {
     let mut reads = 0;
     let mut behind = 0;
-    let mut untold = 0;
+    let mut unchecked = 0;
     let mut worst = 0;
     let mut wrong = Vec::new();
     let mut example = None;
@@ -32,7 +32,7 @@ pub(super) fn judge(ops: &[Op], writes: &Writes, trials: usize) -> Verdict {
         };
         reads += 1;
         let SeenAt::Revision(revision) = writes.seen_at(&op.key, *revision, op.span.ret) else {
-            untold += 1;
+            unchecked += 1;
             continue;
         };
         let staleness = writes.staleness(&op.key, revision, op.span.call);
@@ -65,15 +65,15 @@ pub(super) fn judge(ops: &[Op], writes: &Writes, trials: usize) -> Verdict {
         worst.div_ceil(1_000_000),
         grouped(trials)
     );
-    if untold > 0 {
-        evidence.push_str(&format!("; {} could not be checked", grouped(untold)));
+    if unchecked > 0 {
+        evidence.push_str(&format!("; {} could not be checked", grouped(unchecked)));
     }
-    let tested = reads > untold && trials > 0;
+    let tested = reads > unchecked && trials > 0;
     Verdict::new("bounded staleness", evidence, tested, wrong)
         .count("trials", trials)
         .count("reads", reads)
         .count("behind", behind)
-        .count("not_judged", untold)
+        .count("not_judged", unchecked)
         .example(example)
 }
 

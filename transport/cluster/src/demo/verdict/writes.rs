@@ -17,9 +17,8 @@ pub(super) struct Writes {
 struct KeyWrites {
     /// In the order of their revisions.
     acknowledged: Vec<Acknowledged>,
-    /// For each write: the index of the write that was acknowledged first, among this write and all
-    /// later ones.
-    first_from: Vec<usize>,
+    /// At index `i`: the write with the earliest acknowledgement in `acknowledged[i..]`.
+    first_from: Vec<Acknowledged>,
     /// For each deletion: its revision, and when it was sent.
     deletions: Vec<(u64, u64)>,
     /// When the first deletion without an answer was sent.
@@ -75,7 +74,12 @@ impl Writes {
         }
         for key in keys.values_mut() {
             key.acknowledged.sort_by_key(|write| write.revision);
-            key.first_from = first_from(&key.acknowledged);
+            key.first_from = key.acknowledged.clone();
+            for later in (1..key.first_from.len()).rev() {
+                if key.first_from[later].ret < key.first_from[later - 1].ret {
+                    key.first_from[later - 1] = key.first_from[later];
+                }
+            }
         }
         Self { keys }
     }
@@ -106,8 +110,7 @@ impl Writes {
         let newer = key
             .acknowledged
             .partition_point(|write| write.revision <= revision);
-        let first = *key.first_from.get(newer)?;
-        key.acknowledged.get(first).copied()
+        key.first_from.get(newer).copied()
     }
 
     /// For how many nanoseconds a read that was sent at `call` was stale.
@@ -124,20 +127,6 @@ impl Writes {
             .partition_point(|write| write.revision <= revision);
         key.acknowledged.get(newer.checked_sub(1)?).copied()
     }
-}
-
-fn first_from(writes: &[Acknowledged]) -> Vec<usize> {
-    let mut first_from = vec![0; writes.len()];
-    let mut first: Option<(u64, usize)> = None;
-    for (place, write) in writes.iter().enumerate().rev() {
-        let here = (write.ret, place);
-        let best = first.map_or(here, |first| first.min(here));
-        first = Some(best);
-        if let Some(slot) = first_from.get_mut(place) {
-            *slot = best.1;
-        }
-    }
-    first_from
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ async fn increment(session: &mut Session) {
     }
     let (outcome, sent) = session.until_settled(&request).await;
     attempts += sent;
-    let span = session.close(call);
+    let span = session.recorder.since(call);
 
     let acknowledged = match &outcome {
         Outcome::Ok(counter) => Some((counter.value, counter.revision)),

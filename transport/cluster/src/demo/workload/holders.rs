@@ -15,9 +15,10 @@ use quorate_clocks::{Instant, SplitMix64};
 use quorate_leases::{Drift, SafeUntil};
 use tokio::time::sleep;
 
-use super::{Context, random};
-use crate::demo::holder::{Begin, Holder};
+use super::Context;
+use crate::demo::holder::{Holder, HolderOptions};
 use crate::demo::plan::Phase;
+use crate::demo::random;
 use crate::demo::record::{Pause, StaleWrite, Succession};
 
 const TTL: Duration = Duration::from_millis(600);
@@ -81,7 +82,7 @@ pub(super) type Numbers = Arc<AtomicU64>;
 pub(super) async fn run(context: Context, lane: Lane, numbers: Numbers) {
     let stream = numbers.fetch_add(1, Ordering::Relaxed);
     let mut turns = Turns {
-        random: random(&context, stream),
+        random: random::stream(context.seed, stream),
         context,
         lane,
         numbers,
@@ -133,7 +134,7 @@ impl Turns {
         successor: &mut Option<Holder>,
     ) -> Option<()> {
         let end = self.context.end.clone();
-        let clock = self.context.clock;
+        let clock = self.context.recorder.clock();
         let at_end = || end.has_come();
         let over = || end.is_over(clock);
 
@@ -181,7 +182,7 @@ impl Turns {
     }
 
     fn start(&self, lease: &str, phase: Phase) -> Option<Holder> {
-        let begin = Begin {
+        let options = HolderOptions {
             addresses: &self.context.addresses,
             lease,
             ttl: TTL,
@@ -189,7 +190,7 @@ impl Turns {
             number: self.numbers.fetch_add(1, Ordering::Relaxed),
             run: self.context.seed,
         };
-        logged(Holder::start(&begin, &self.context.recorder))
+        logged(Holder::start(&options, &self.context.recorder))
     }
 }
 

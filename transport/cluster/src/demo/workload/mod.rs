@@ -14,11 +14,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate_clocks::{SplitMix64, SystemClock};
+use quorate_clocks::SystemClock;
 use tokio::task::JoinSet;
 
 use super::plan::Phase;
-use super::random;
 use super::record::{MAX_OPERATIONS, Recorder};
 pub(super) use registers::BOUND;
 use session::Session;
@@ -28,7 +27,7 @@ pub(super) use session::{VALUES_PER_SESSION, is_settled, seen};
 const REGISTER_CLIENTS: u64 = 4;
 /// Clients that increment the shared counters.
 const COUNTER_CLIENTS: u64 = 3;
-/// The mirror, the nomad, and the holder that writes in each lane.
+/// The clients of [`mirror`] and [`nomad`], and one writing lease holder per [`holders::Lane`].
 const OTHER_CLIENTS: u64 = 4;
 const COUNTERS: u64 = 2;
 /// Number of shared keys in each phase.
@@ -43,14 +42,13 @@ pub(super) const LAST_ANSWERS: Duration = Duration::from_secs(15);
 pub(super) struct Context {
     pub(super) addresses: Vec<String>,
     pub(super) recorder: Recorder,
-    pub(super) clock: SystemClock,
     pub(super) seed: u64,
     /// Mean pause between two requests of one client.
     pub(super) pause: Duration,
     pub(super) end: End,
 }
 
-/// Tells all clients to stop.
+/// Tells all clients to stop. Holds the time at which the run ended, or `u64::MAX` until then.
 #[derive(Clone, Debug)]
 pub(super) struct End(Arc<AtomicU64>);
 
@@ -74,11 +72,7 @@ impl End {
     /// Whether clients must give up on their last request.
     fn is_over(&self, clock: SystemClock) -> bool {
         let end = self.0.load(Ordering::Acquire);
-        clock
-            .now()
-            .as_nanos()
-            .saturating_sub(LAST_ANSWERS.as_nanos() as u64)
-            > end
+        clock.now().as_nanos() > end.saturating_add(LAST_ANSWERS.as_nanos() as u64)
     }
 }
 
@@ -141,10 +135,6 @@ pub(super) fn start(context: &Context) -> JoinSet<()> {
         clients.spawn(holders::run(context.clone(), lane, numbers.clone()));
     }
     clients
-}
-
-fn random(context: &Context, number: u64) -> SplitMix64 {
-    random::stream(context.seed, number)
 }
 
 #[cfg(test)]

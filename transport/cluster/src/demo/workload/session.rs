@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_clocks::{SplitMix64, SystemClock};
+use quorate_clocks::SplitMix64;
 use quorate_consistency::Level;
 use tokio::time::sleep;
 
 use super::request::{Changed, Put, Request};
-use super::{Context, REQUEST_TIMEOUT, random};
+use super::{Context, REQUEST_TIMEOUT};
 use crate::api::ProblemKind;
 use crate::client::{Client, Outcome, Read, Route, WriteOptions};
 use crate::demo::plan::Phase;
+use crate::demo::random;
 use crate::demo::record::{Action, Change, GARBAGE, Op, Recorder, Span};
 use crate::demo::tally::Row;
 
@@ -25,7 +26,6 @@ pub(super) struct Session {
     pub(super) client: Client,
     pub(super) random: SplitMix64,
     pub(super) recorder: Recorder,
-    pub(super) clock: SystemClock,
     /// The number of this client in the records.
     pub(super) number: u64,
     context: Context,
@@ -39,9 +39,8 @@ impl Session {
     pub(super) fn new(context: Context, number: u64) -> Self {
         Self {
             client: Client::new(context.addresses.clone(), REQUEST_TIMEOUT),
-            random: random(&context, number),
+            random: random::stream(context.seed, number),
             recorder: context.recorder.clone(),
-            clock: context.clock,
             number,
             context,
             next: 0,
@@ -55,16 +54,14 @@ impl Session {
 
     /// Whether to give up on requests without an answer.
     pub(super) fn is_over(&self) -> bool {
-        self.context.end.is_over(self.clock)
+        self.context.end.is_over(self.recorder.clock())
     }
 
     /// Waits between two requests.
     pub(super) async fn think(&mut self) {
         let mean = self.context.pause.as_micros() as u64;
-        sleep(Duration::from_micros(
-            mean / 2 + self.random.below(mean + 1),
-        ))
-        .await;
+        let micros = mean / 2 + self.random.below(mean + 1);
+        sleep(Duration::from_micros(micros)).await;
     }
 
     /// Waits after a request without an answer.
@@ -85,7 +82,6 @@ impl Session {
         WriteOptions::default().idempotency_key(key)
     }
 
-    /// A random node.
     pub(super) fn any_node(&mut self) -> usize {
         self.random.index(self.client.nodes())
     }
@@ -105,7 +101,7 @@ impl Session {
             at_victim = self.recorder.is_victim(node);
         }
         let outcome = self.client.get(key, level, route).await;
-        let span = self.close(call);
+        let span = self.recorder.since(call);
         let answered = outcome.is_definite();
         self.recorder
             .attempt(phase, Row::of(&level), span, answered, at_victim);
@@ -124,7 +120,7 @@ impl Session {
         Some(seen)
     }
 
-    /// Writes a fresh value to a key. Returns like [`change`](Self::change).
+    /// Writes a fresh value to a key. Returns whether the change has a known result.
     pub(super) async fn put(&mut self, key: &Arc<str>) -> bool {
         let value = self.fresh_value();
         let options = self.once();
@@ -151,7 +147,7 @@ impl Session {
         self.record_change(phase, call, key, &outcome, action)
     }
 
-    /// Records a change that was sent at `call`. Returns like [`change`](Self::change).
+    /// Records a change that was sent at `call`. Returns whether the change has a known result.
     pub(super) fn record_change<T: Changed>(
         &self,
         phase: Phase,
@@ -160,7 +156,7 @@ impl Session {
         outcome: &Outcome<T>,
         action: impl FnOnce(Change) -> Action,
     ) -> bool {
-        let span = self.close(call);
+        let span = self.recorder.since(call);
         let Some(result) = result_of(outcome) else {
             return false;
         };
@@ -173,7 +169,7 @@ impl Session {
         let phase = self.recorder.phase();
         let call = self.recorder.now();
         let outcome = request.send(&mut self.client).await;
-        let span = self.close(call);
+        let span = self.recorder.since(call);
         self.recorder
             .attempt(phase, Row::Write, span, outcome.is_definite(), false);
         outcome
@@ -214,14 +210,6 @@ impl Session {
             key: key.clone(),
             action,
         });
-    }
-
-    /// The time from `call` until now.
-    pub(super) fn close(&self, call: u64) -> Span {
-        Span {
-            call,
-            ret: self.recorder.now(),
-        }
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_idempotency::{Claim, Class, Fingerprint, Key, KeyStore, Limits, Request};
 use quorate_sim::World;
 
-use super::node::{Behaviour, Node, Simulated, new_world};
+use super::node::{Behaviour, Node, Simulated, act, new_world};
 
 pub(super) const CLIENT: NodeId = NodeId(1);
 pub(super) const BANK: NodeId = NodeId(2);
@@ -54,37 +54,28 @@ impl Bank {
         self
     }
 
-    fn ask(&mut self, node: &mut Node<Message>, now: Instant) {
+    fn ask(&mut self, node: &mut Node<Message>) {
         self.asked += 1;
         node.send(BANK, Message::Withdraw);
-        node.wake_at(now + TIMEOUT);
-    }
-
-    fn withdraw(&mut self) -> u64 {
-        self.balance = self.balance.saturating_sub(100);
-        self.balance
+        node.wake_in(TIMEOUT);
     }
 
     /// Returns the balance for the answer. `None` sends no answer.
     fn serve(&mut self, now: Instant) -> Option<u64> {
-        let Some(mut keys) = self.keys.take() else {
-            return Some(self.withdraw());
+        let after = self.balance.saturating_sub(100);
+        let Some(keys) = &mut self.keys else {
+            self.balance = after;
+            return Some(after);
         };
-        let answer = self.serve_once(&mut keys, now);
-        self.keys = Some(keys);
-        answer
-    }
-
-    fn serve_once(&mut self, keys: &mut KeyStore, now: Instant) -> Option<u64> {
         let key = Key::new("client-1", "withdrawal-1").ok()?;
         let request =
             Request::new(&key, Fingerprint::of([("withdraw", &b"100"[..])])).lease(TIMEOUT);
         match keys.claim(now, request).ok()? {
             Claim::Run(attempt) => {
-                let balance = self.withdraw();
-                let answer = Bytes::copy_from_slice(&balance.to_le_bytes());
+                self.balance = after;
+                let answer = Bytes::copy_from_slice(&after.to_le_bytes());
                 let completed = keys.complete(now, &key, attempt.token, Class::Success, answer);
-                completed.is_ok().then_some(balance)
+                completed.is_ok().then_some(after)
             }
             Claim::Replay(answer) => Some(u64::from_le_bytes(answer[..].try_into().ok()?)),
             _ => None,
@@ -95,17 +86,10 @@ impl Bank {
 impl Behaviour for Bank {
     type Message = Message;
 
-    fn on_message(
-        &mut self,
-        _: NodeId,
-        from: NodeId,
-        message: Message,
-        node: &mut Node<Message>,
-        now: Instant,
-    ) {
+    fn on_message(&mut self, from: NodeId, message: Message, node: &mut Node<Message>) {
         match message {
             Message::Withdraw => {
-                if let Some(balance) = self.serve(now) {
+                if let Some(balance) = self.serve(node.now) {
                     node.send(from, Message::Withdrawn { balance });
                 }
             }
@@ -116,9 +100,9 @@ impl Behaviour for Bank {
         }
     }
 
-    fn on_timer(&mut self, _: NodeId, node: &mut Node<Message>, now: Instant) {
+    fn on_timer(&mut self, node: &mut Node<Message>) {
         if self.asked < self.max_attempts {
-            self.ask(node, now);
+            self.ask(node);
         } else {
             self.gave_up = true;
         }
@@ -149,11 +133,7 @@ pub(super) fn begin(
 ) -> World<Simulated<Bank>> {
     let mut world = new_world(bank, 2);
     before(&mut world);
-    let asked = world.call(CLIENT, |node, now| {
-        node.send(BANK, Message::Withdraw);
-        node.wake_at(now + TIMEOUT);
-    });
-    world.process_mut().0.asked += u32::from(asked.is_some());
+    act(&mut world, CLIENT, Bank::ask);
     world
 }
 

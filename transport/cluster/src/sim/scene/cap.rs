@@ -17,8 +17,8 @@ pub(super) const SCENE: Scene = Scene {
     play,
 };
 
-const FEW: [NodeId; 2] = [NodeId(1), NodeId(2)];
-const MANY: [NodeId; 3] = [NodeId(3), NodeId(4), NodeId(5)];
+const MINORITY: [NodeId; 2] = [NodeId(1), NodeId(2)];
+const MAJORITY: [NodeId; 3] = [NodeId(3), NodeId(4), NodeId(5)];
 const BOUND: Duration = Duration::from_secs(2);
 const LEVELS: [(&str, Level); 5] = [
     ("linearizable", Level::Linearizable),
@@ -52,26 +52,26 @@ struct Seen {
     sides: [Sides; 2],
 }
 
-fn run() -> Option<Seen> {
+fn run() -> Seen {
     let mut world = cluster(5, &|_| ());
-    let old = world.leader()?;
+    let old = world.leader();
     world.write(old, "blue");
     world.wait(Duration::from_secs(2));
     let seen = world.applied(old);
     world.record_ladder(400);
-    world.partition(&[&FEW, &MANY]);
+    world.partition(&[&MINORITY, &MAJORITY]);
     world.wait(Duration::from_millis(100));
-    let at_once = ask(&world, [old, MANY[0]], seen);
-    let new = world.leader_besides(old)?;
+    let at_once = ask(&world, [old, MAJORITY[0]], seen);
+    let new = world.leader_besides(old);
     let ladder = world.ladder();
     world.write(new, "green");
     world.wait(Duration::from_secs(2));
     let seen = world.applied(new);
     let later = ask(&world, [old, new], seen);
-    Some(Seen {
+    Seen {
         ladder,
         sides: [at_once, later],
-    })
+    }
 }
 
 fn table(sides: &Sides) -> Vec<Vec<String>> {
@@ -84,19 +84,14 @@ fn table(sides: &Sides) -> Vec<Vec<String>> {
 
 fn play() -> Played {
     let seen = run();
-    let mut views = Vec::new();
-    if let Some(Seen {
-        ladder,
-        sides: [at_once, later],
-    }) = seen
-    {
-        views = vec![
+    let [at_once, later] = seen.sides;
+    let views = vec![
             View::table("Just after the cut", table(&at_once)).outcome(
                 "The old leader still holds a lease: the other replicas have promised not to elect another leader \
                  before it ends. So there can be no newer value, and the old leader may answer from its own state. \
                  The write needs a majority, and times out.",
             ),
-            View::picture("The side of three elects a leader", ladder.last(24)),
+            View::picture("The side of three elects a leader", seen.ladder.last(24)),
             View::table(
                 "The side of three has written \"green\", and the client has seen it",
                 table(&later),
@@ -104,8 +99,7 @@ fn play() -> Played {
             .outcome(
                 "The side of two still answers eventual reads, with the old value. It refuses everything else.",
             ),
-        ];
-    }
+];
     Played {
         story: "Five replicas of one value agree by Raft, and n1 is the leader. The value is \"blue\". Then the \
                 network splits: n1 and n2 are on one side, and n3, n4 and n5 on the other. Clients ask both sides to \
@@ -134,7 +128,7 @@ mod tests {
         let Seen {
             sides: [at_once, later],
             ..
-        } = run().unwrap();
+        } = run();
         let words = |sides: &Sides| -> Vec<[String; 2]> {
             let answers = sides.iter().map(|(_, answers)| answers);
             answers

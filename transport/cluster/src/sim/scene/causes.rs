@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use quorate_clocks::{
-    Actor, BroadcastLimits, BroadcastMessage, CausalBroadcast, Incarnation, Instant, MatrixClock,
-    NodeId, Relation, VersionVector,
+    Actor, BroadcastLimits, BroadcastMessage, CausalBroadcast, Incarnation, MatrixClock, NodeId,
+    Relation, VersionVector,
 };
-use quorate_sim::{Ladder, Link, Span};
+use quorate_sim::Ladder;
 
-use super::node::{Behaviour, Node, new_world, run_until};
-use super::{Answers, Played, Scene, View};
+use super::node::{Behaviour, Node, act, new_world, run_until};
+use super::{Answers, Played, Scene, View, delayed};
 
 pub(super) const SCENE: Scene = Scene {
     name: "causes",
@@ -60,12 +60,9 @@ impl Chat {
         }
     }
 
-    fn say(&mut self, me: NodeId, text: &'static str, node: &mut Node<Message>) {
-        let Some(Ok(message)) = self
-            .members
-            .get_mut(index(me))
-            .map(|member| member.broadcast(text))
-        else {
+    fn say(&mut self, text: &'static str, node: &mut Node<Message>) {
+        let me = node.id;
+        let Ok(message) = self.members[index(me)].broadcast(text) else {
             return;
         };
         self.said.push((text, message.vector().clone()));
@@ -79,15 +76,8 @@ impl Chat {
 impl Behaviour for Chat {
     type Message = Message;
 
-    fn on_message(
-        &mut self,
-        me: NodeId,
-        _: NodeId,
-        message: Message,
-        node: &mut Node<Message>,
-        _: Instant,
-    ) {
-        let text = *message.payload();
+    fn on_message(&mut self, _: NodeId, message: Message, node: &mut Node<Message>) {
+        let (me, text) = (node.id, *message.payload());
         let member = &mut self.members[index(me)];
         if member.receive(message).is_err() {
             return;
@@ -101,12 +91,12 @@ impl Behaviour for Chat {
             self.read[index(me)].push(text);
         }
         if me == BOB && text == FOUND {
-            self.say(BOB, GLAD, node);
+            self.say(GLAD, node);
         }
     }
 
-    fn on_timer(&mut self, me: NodeId, node: &mut Node<Message>, _: Instant) {
-        self.say(me, if me == ANN { FOUND } else { RAIN }, node);
+    fn on_timer(&mut self, node: &mut Node<Message>) {
+        self.say(if node.id == ANN { FOUND } else { RAIN }, node);
     }
 
     fn label(&self, message: &Message) -> String {
@@ -124,23 +114,13 @@ impl Behaviour for Chat {
 fn run(in_order: bool) -> (Ladder, Chat) {
     let mut world = new_world(Chat::new(in_order), 3);
     // The slow path from Ann to Cid.
-    let delay = Span::millis(60, 60);
-    world.set_link(
-        ANN,
-        CID,
-        Some(Link {
-            delay,
-            ..Link::CLEAN
-        }),
-    );
-    let mut state = world.process().0.clone();
-    world.call(ANN, |node, now| {
-        state.say(ANN, LOST, node);
-        node.wake_at(now + Duration::from_millis(20));
+    world.set_link(ANN, CID, Some(delayed(Duration::from_millis(60))));
+    act(&mut world, ANN, |chat, node| {
+        chat.say(LOST, node);
+        node.wake_in(Duration::from_millis(20));
     });
-    world.process_mut().0 = state;
-    world.call(CID, |node, now| {
-        node.wake_at(now + Duration::from_millis(5))
+    act(&mut world, CID, |_, node| {
+        node.wake_in(Duration::from_millis(5))
     });
     run_until(&mut world, 200);
     (world.ladder(), world.process().0.clone())

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_clocks::{HybridClock, HybridStamp, Instant, NodeId, WallTime};
 use quorate_sim::{Clock, Ladder};
 
-use super::node::{Behaviour, Node, new_world, run_until};
+use super::node::{Behaviour, Node, act, new_world, run_until};
 use super::{Answers, Played, Scene, View};
 
 pub(super) const SCENE: Scene = Scene {
@@ -42,9 +42,9 @@ struct Writers {
 }
 
 impl Writers {
-    fn write(&mut self, me: NodeId, text: &'static str, node: &mut Node<Message>, now: Instant) {
-        let date = wall(now);
-        let clock = if me == ANN {
+    fn write(&mut self, text: &'static str, node: &mut Node<Message>) {
+        let date = wall(node.now);
+        let clock = if node.id == ANN {
             &mut self.ann
         } else {
             &mut self.bob
@@ -63,18 +63,11 @@ const fn wall(now: Instant) -> WallTime {
 impl Behaviour for Writers {
     type Message = Message;
 
-    fn on_message(
-        &mut self,
-        me: NodeId,
-        from: NodeId,
-        message: Message,
-        node: &mut Node<Message>,
-        now: Instant,
-    ) {
+    fn on_message(&mut self, from: NodeId, message: Message, node: &mut Node<Message>) {
         match message {
             Message::YourTurn { stamp } => {
-                if self.bob.receive(from, stamp, wall(now)).is_ok() {
-                    self.write(me, "final", node, now);
+                if self.bob.receive(from, stamp, wall(node.now)).is_ok() {
+                    self.write("final", node);
                 }
             }
             Message::Write { text, date, stamp } => {
@@ -85,8 +78,8 @@ impl Behaviour for Writers {
     }
 
     /// Ann tells Bob that it is his turn.
-    fn on_timer(&mut self, _: NodeId, node: &mut Node<Message>, now: Instant) {
-        if let Ok(stamp) = self.ann.now(wall(now)) {
+    fn on_timer(&mut self, node: &mut Node<Message>) {
+        if let Ok(stamp) = self.ann.now(wall(node.now)) {
             node.send(BOB, Message::YourTurn { stamp });
         }
     }
@@ -128,18 +121,13 @@ fn run() -> (Ladder, [&'static str; 2]) {
     let mut world = new_world(writers, 3);
     world.set_clock(ANN, Clock::new(AHEAD, 0));
     run_until(&mut world, 10);
-    // The world lends either a node or the state, so the call works on a copy of the state.
-    let mut state = world.process().0.clone();
-    world.call(ANN, |node, now| {
-        state.write(ANN, "draft", node, now);
-        node.wake_at(now + Duration::from_millis(20));
+    act(&mut world, ANN, |writers, node| {
+        writers.write("draft", node);
+        node.wake_in(Duration::from_millis(20));
     });
-    world.process_mut().0 = state;
     run_until(&mut world, 100);
-    let Writers {
-        by_date, by_stamp, ..
-    } = world.process().0;
-    (world.ladder(), [by_date.1, by_stamp.1])
+    let store = &world.process().0;
+    (world.ladder(), [store.by_date.1, store.by_stamp.1])
 }
 
 fn play() -> Played {

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_sim::{Ladder, Link, Span, World};
+use quorate_sim::Ladder;
 
 use super::bank::{BANK, Bank, CLIENT, begin, heard};
-use super::node::{Simulated, run_until};
-use super::{Answers, Played, Scene, View};
+use super::node::run_until;
+use super::{Answers, Played, Scene, View, delayed};
 
 pub(super) const SCENE: Scene = Scene {
     name: "fates",
@@ -30,25 +30,11 @@ struct Seen {
 }
 
 fn run(fate: Fate) -> Seen {
-    let mut world = begin(
-        Bank::new(1),
-        |world: &mut World<Simulated<Bank>>| match fate {
-            Fate::NeverArrives => world.cut(CLIENT, BANK),
-            Fate::RanUnanswered => world.cut(BANK, CLIENT),
-            Fate::RunsLater => {
-                let late = Duration::from_secs(3);
-                let delay = Span::new(late, late);
-                world.set_link(
-                    CLIENT,
-                    BANK,
-                    Some(Link {
-                        delay,
-                        ..Link::CLEAN
-                    }),
-                );
-            }
-        },
-    );
+    let mut world = begin(Bank::new(1), |world| match fate {
+        Fate::NeverArrives => world.cut(CLIENT, BANK),
+        Fate::RanUnanswered => world.cut(BANK, CLIENT),
+        Fate::RunsLater => world.set_link(CLIENT, BANK, Some(delayed(Duration::from_secs(3)))),
+    });
     run_until(&mut world, 1_000);
     let told = world.process().0.told;
     let then = world.process().0.balance;
@@ -62,13 +48,9 @@ fn run(fate: Fate) -> Seen {
 
 fn play() -> Played {
     let view = |caption: &str, fate: Fate| {
-        let Seen {
-            ladder,
-            told,
-            balances: [then, at_last],
-        } = run(fate);
-        let heard = heard(told);
-        View::picture(caption, ladder).outcome(format!(
+        let seen = run(fate);
+        let (heard, [then, at_last]) = (heard(seen.told), seen.balances);
+        View::picture(caption, seen.ladder).outcome(format!(
             "After one second the client has heard {heard}, and the account holds {then}. At the end it holds \
              {at_last}."
         ))

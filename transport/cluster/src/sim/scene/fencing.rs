@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_clocks::{Instant, NodeId};
+use quorate_clocks::NodeId;
 use quorate_leases::{Fence, FencingToken, LeaseTable, Limits};
 use quorate_sim::Ladder;
 
-use super::node::{Behaviour, Node, new_world, run_until};
+use super::node::{Behaviour, Node, act, new_world, run_until};
 use super::{Answers, Played, Scene, View};
 
 pub(super) const SCENE: Scene = Scene {
@@ -79,36 +79,24 @@ impl Workers {
         }
     }
 
-    fn ask(&mut self, me: NodeId, node: &mut Node<Message>) {
+    fn ask(&mut self, node: &mut Node<Message>) {
         self.requests += 1;
-        let owner = if me == ANN { "Ann" } else { "Bob" };
-        *self.work(me) = Work::Asks;
-        node.send(
-            LOCKS,
-            Message::Acquire {
-                owner,
-                request: self.requests,
-            },
-        );
+        let owner = if node.id == ANN { "Ann" } else { "Bob" };
+        *self.work(node.id) = Work::Asks;
+        let request = self.requests;
+        node.send(LOCKS, Message::Acquire { owner, request });
     }
 }
 
 impl Behaviour for Workers {
     type Message = Message;
 
-    fn on_message(
-        &mut self,
-        me: NodeId,
-        from: NodeId,
-        message: Message,
-        node: &mut Node<Message>,
-        now: Instant,
-    ) {
+    fn on_message(&mut self, from: NodeId, message: Message, node: &mut Node<Message>) {
         match message {
             Message::Acquire { owner, request } => {
                 let grant = self
                     .locks
-                    .acquire_once(now, "the file", owner, LEASE, request);
+                    .acquire_once(node.now, "the file", owner, LEASE, request);
                 let answer = grant.map_or(Message::Taken, |grant| Message::Granted {
                     token: grant.token,
                 });
@@ -116,10 +104,10 @@ impl Behaviour for Workers {
             }
             Message::Granted { token } => {
                 // The worker works for a second, and then writes the result.
-                *self.work(me) = Work::Holds(token);
-                node.wake_at(now + Duration::from_secs(1));
+                *self.work(node.id) = Work::Holds(token);
+                node.wake_in(Duration::from_secs(1));
             }
-            Message::Taken => node.wake_at(now + Duration::from_secs(4)),
+            Message::Taken => node.wake_in(Duration::from_secs(4)),
             Message::Write { text, token } => {
                 let checked = self
                     .fence
@@ -136,16 +124,16 @@ impl Behaviour for Workers {
                 };
                 node.send(from, answer);
             }
-            Message::Written => *self.work(me) = Work::Done,
-            Message::Fenced { .. } => *self.work(me) = Work::Refused,
+            Message::Written => *self.work(node.id) = Work::Done,
+            Message::Fenced { .. } => *self.work(node.id) = Work::Refused,
         }
     }
 
-    fn on_timer(&mut self, me: NodeId, node: &mut Node<Message>, _: Instant) {
-        let text = if me == ANN { "Ann's" } else { "Bob's" };
-        match *self.work(me) {
+    fn on_timer(&mut self, node: &mut Node<Message>) {
+        let text = if node.id == ANN { "Ann's" } else { "Bob's" };
+        match *self.work(node.id) {
             Work::Holds(token) => node.send(FILE, Message::Write { text, token }),
-            _ => self.ask(me, node),
+            _ => self.ask(node),
         }
     }
 
@@ -163,32 +151,23 @@ impl Behaviour for Workers {
     }
 
     fn show(&self, me: NodeId) -> String {
-        let work = match me {
-            ANN => self.ann,
-            BOB => self.bob,
-            FILE => {
-                return self
-                    .file
-                    .last()
-                    .map_or(String::new(), |text| format!("holding {text} work"));
-            }
-            _ => return String::new(),
-        };
-        match work {
-            Work::Idle | Work::Asks => String::new(),
-            Work::Holds(token) => format!("holder {token}"),
-            Work::Done => "done".to_owned(),
-            Work::Refused => "refused".to_owned(),
+        let work = if me == ANN { self.ann } else { self.bob };
+        match (me, work, self.file.last()) {
+            (FILE, _, Some(text)) => format!("holding {text} work"),
+            (ANN | BOB, Work::Holds(token), _) => format!("holder {token}"),
+            (ANN | BOB, Work::Done, _) => "done".to_owned(),
+            (ANN | BOB, Work::Refused, _) => "refused".to_owned(),
+            _ => String::new(),
         }
     }
 }
 
 fn run(fence: Option<Fence>) -> (Ladder, Vec<&'static str>) {
     let mut world = new_world(Workers::new(fence), 4);
-    world.call(ANN, |node, now| {
-        node.wake_at(now + Duration::from_millis(10))
-    });
-    world.call(BOB, |node, now| node.wake_at(now + Duration::from_secs(3)));
+    for (worker, millis) in [(ANN, 10), (BOB, 3_000)] {
+        let delay = Duration::from_millis(millis);
+        act(&mut world, worker, |_, node| node.wake_in(delay));
+    }
     run_until(&mut world, 500);
     world.pause(ANN);
     run_until(&mut world, 14_000);

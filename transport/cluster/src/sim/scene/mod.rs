@@ -18,8 +18,9 @@ mod text;
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
-use quorate_sim::Ladder;
+use quorate_sim::{Ladder, Link, Span};
 
 /// A short simulation with its explanation. It runs the code of the Quorate crates.
 #[derive(Clone, Copy)]
@@ -87,6 +88,14 @@ impl View {
 
 fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
     cells.map(str::to_owned).to_vec()
+}
+
+/// A link without faults, on which each message takes the same time.
+fn delayed(delay: Duration) -> Link {
+    Link {
+        delay: Span::new(delay, delay),
+        ..Link::CLEAN
+    }
 }
 
 /// Answers to the three questions that every distributed design must answer.

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::fmt::Debug;
 use std::hash::Hash;
+use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_sim::{Faults, Life, Process, World};
@@ -12,23 +13,11 @@ use quorate_transport::{Lane, Machine, Receipt, Transmit, Write};
 
 /// The behaviour of all nodes of a scene, with their shared state.
 pub(super) trait Behaviour: Clone {
-    /// A message between two nodes.
     type Message: Clone + Debug + Hash;
 
-    /// `me` receives a message.
-    fn on_message(
-        &mut self,
-        me: NodeId,
-        from: NodeId,
-        message: Self::Message,
-        node: &mut Node<Self::Message>,
-        now: Instant,
-    );
+    fn on_message(&mut self, from: NodeId, message: Self::Message, node: &mut Node<Self::Message>);
 
-    /// The timer of `me` has expired.
-    fn on_timer(&mut self, me: NodeId, node: &mut Node<Self::Message>, now: Instant) {
-        let _ = (me, node, now);
-    }
+    fn on_timer(&mut self, _node: &mut Node<Self::Message>) {}
 
     /// The size of a message in bytes.
     fn size(&self, message: &Self::Message) -> usize {
@@ -39,8 +28,7 @@ pub(super) trait Behaviour: Clone {
     fn label(&self, message: &Self::Message) -> String;
 
     /// The state of `me`, to stand after the word "is" in the picture, such as "at 400".
-    fn show(&self, me: NodeId) -> String {
-        let _ = me;
+    fn show(&self, _me: NodeId) -> String {
         String::new()
     }
 }
@@ -48,6 +36,9 @@ pub(super) trait Behaviour: Clone {
 /// The messages and the timer of one node.
 #[derive(Clone, Debug)]
 pub(super) struct Node<L> {
+    pub(super) id: NodeId,
+    /// The time of the current step, on the clock of this node.
+    pub(super) now: Instant,
     out: VecDeque<Transmit<L>>,
     inputs: VecDeque<Input<L>>,
     wake: Option<Instant>,
@@ -66,10 +57,11 @@ impl<L> Node<L> {
     }
 
     /// Sets the timer of the node, in place of an earlier one.
-    pub(super) fn wake_at(&mut self, at: Instant) {
-        self.wake = Some(at);
+    pub(super) fn wake_in(&mut self, delay: Duration) {
+        self.wake = Some(self.now + delay);
     }
 
+    /// Cancels the timer.
     pub(super) fn sleep(&mut self) {
         self.wake = None;
     }
@@ -115,14 +107,25 @@ pub(super) struct Simulated<B>(pub(super) B);
 
 /// A world without random faults. Its picture starts at the beginning.
 pub(super) fn new_world<B: Behaviour>(behaviour: B, nodes: u64) -> World<Simulated<B>> {
-    let mut world = World::new(
-        Simulated(behaviour),
-        1,
-        Faults::NONE,
-        (1..=nodes).map(NodeId),
-    );
+    let ids = (1..=nodes).map(NodeId);
+    let mut world = World::new(Simulated(behaviour), 1, Faults::NONE, ids);
     world.record_ladder(1_000);
     world
+}
+
+/// Lets a node take a step without a message or a timer.
+pub(super) fn act<B: Behaviour>(
+    world: &mut World<Simulated<B>>,
+    id: NodeId,
+    step: impl FnOnce(&mut B, &mut Node<B::Message>),
+) {
+    // The world lends either a node or the behaviour, so the step works on a copy of the behaviour.
+    let mut behaviour = world.process().0.clone();
+    world.call(id, |node, now| {
+        node.now = now;
+        step(&mut behaviour, node);
+    });
+    world.process_mut().0 = behaviour;
 }
 
 /// Runs the world until this many milliseconds after its start.
@@ -135,8 +138,10 @@ impl<B: Behaviour> Process for Simulated<B> {
     type Machine = Node<B::Message>;
     type Disk = ();
 
-    fn start(&mut self, _: Life, (): &()) -> Node<B::Message> {
+    fn start(&mut self, life: Life, (): &()) -> Node<B::Message> {
         Node {
+            id: life.id,
+            now: life.now,
             out: VecDeque::new(),
             inputs: VecDeque::new(),
             wake: None,
@@ -149,15 +154,16 @@ impl<B: Behaviour> Process for Simulated<B> {
 
     fn event(
         &mut self,
-        id: NodeId,
+        _: NodeId,
         node: &mut Node<B::Message>,
         (): &mut (),
         input: Input<B::Message>,
         now: Instant,
     ) {
+        node.now = now;
         match input {
-            Input::Message { from, message } => self.0.on_message(id, from, message, node, now),
-            Input::Timer => self.0.on_timer(id, node, now),
+            Input::Message { from, message } => self.0.on_message(from, message, node),
+            Input::Timer => self.0.on_timer(node),
         }
     }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 use quorate_clocks::NodeId;
 use quorate_consistency::Level;
 use quorate_raft_core::Index;
-use quorate_sim::{Ladder, Link, Span, World};
+use quorate_sim::{Ladder, World};
 
 use super::replicas::{Answer, Clients, Replicas, cluster};
-use super::{Answers, Played, Scene, View, row};
+use super::{Answers, Played, Scene, View, delayed, row};
 
 pub(super) const SCENE: Scene = Scene {
     name: "pacelc",
@@ -37,17 +37,14 @@ struct Seen {
     rows: Vec<(&'static str, [Answer; 2])>,
 }
 
-fn run() -> Option<Seen> {
+fn run() -> Seen {
     let mut world = cluster(3, &|_| ());
     for (one, other, millis) in WAYS {
-        let link = Link {
-            delay: Span::millis(millis, millis),
-            ..Link::CLEAN
-        };
+        let link = delayed(Duration::from_millis(millis));
         world.set_link(one, other, Some(link));
         world.set_link(other, one, Some(link));
     }
-    world.leader()?;
+    world.leader();
     world.write(LEADER, "old");
     world.wait(Duration::from_secs(2));
     // Each request runs in its own copy of the world, right after the same write.
@@ -68,10 +65,10 @@ fn run() -> Option<Seen> {
     let mut drawn = world.clone();
     drawn.record_ladder(100);
     drawn.read(FAR, Level::Linearizable, Index::ZERO);
-    Some(Seen {
+    Seen {
         ladder: drawn.ladder(),
         rows: rows.collect(),
-    })
+    }
 }
 
 fn table(rows: &[(&'static str, [Answer; 2])]) -> Vec<Vec<String>> {
@@ -87,14 +84,12 @@ fn table(rows: &[(&'static str, [Answer; 2])]) -> Vec<Vec<String>> {
 }
 
 fn play() -> Played {
-    let mut views = Vec::new();
-    if let Some(Seen { ladder, rows }) = run() {
-        views = vec![
-            View::picture("A linearizable read at n3", ladder),
-            View::table("What each level costs", table(&rows))
-                .outcome("A redirected client also pays for the way there and back: 160 ms."),
-        ];
-    }
+    let Seen { ladder, rows } = run();
+    let views = vec![
+        View::picture("A linearizable read at n3", ladder),
+        View::table("What each level costs", table(&rows))
+            .outcome("A redirected client also pays for the way there and back: 160 ms."),
+    ];
     Played {
         story: "Three replicas are on three continents, and nothing fails. The leader (n1) is 20 ms away from n2 and \
                 80 ms away from n3. The value has just changed from \"old\" to \"new\". One client asks the leader, \
@@ -121,7 +116,7 @@ mod tests {
     /// A stronger guarantee takes longer, and the times follow from the delays of the links.
     #[test]
     fn latency_is_what_the_level_has_to_wait_for() {
-        let rows = run().unwrap().rows;
+        let rows = run().rows;
         let took = |name: &str, side: usize| {
             let (_, answers) = rows.iter().find(|(row, _)| *row == name).unwrap();
             match &answers[side] {

@@ -23,58 +23,52 @@ struct Seen {
     back: Answer,
 }
 
-fn run() -> Option<Seen> {
+fn run() -> Seen {
     let mut world = cluster(3, &|_| ());
-    let first = world.leader()?;
+    let first = world.leader();
     world.write(first, "blue");
     world.wait(Duration::from_secs(1));
     world.record_ladder(400);
     world.crash(first);
-    let second = world.leader()?;
+    let second = world.leader();
     let one_down = world.write(second, "green");
     let ladder = world.ladder();
     world.crash(NodeId(6 - first.0 - second.0));
     let two_down = world.write(second, "red");
     world.restart(first);
-    let leader = world.leader()?;
+    let leader = world.leader();
     let back = world.write(leader, "white");
     world.wait(Duration::from_secs(1));
     let level = quorate_consistency::Level::Linearizable;
     let seen = world.read(first, level, quorate_raft_core::Index::ZERO);
-    Some(Seen {
+    Seen {
         ladder,
         writes: [one_down, two_down, back],
         back: seen,
-    })
+    }
 }
 
 fn play() -> Played {
-    let mut views = Vec::new();
-    if let Some(Seen {
-        ladder,
-        writes: [one_down, two_down, one_back],
-        back,
-    }) = run()
-    {
-        views = vec![
-            View::picture(
-                "The leader dies, and the others elect a new one",
-                ladder.last(24),
-            ),
-            View::table(
-                "What happens to a write",
-                vec![
-                    row(["", "a write is"]),
-                    row(["with one of three down", &one_down.to_string()]),
-                    row(["with two of three down", &two_down.to_string()]),
-                    row(["after one has restarted", &one_back.to_string()]),
-                ],
-            )
-            .outcome(format!(
-                "The restarted replica catches up and returns {back}."
-            )),
-        ];
-    }
+    let seen = run();
+    let ([one_down, two_down, one_back], back) = (seen.writes, seen.back);
+    let views = vec![
+        View::picture(
+            "The leader dies, and the others elect a new one",
+            seen.ladder.last(24),
+        ),
+        View::table(
+            "What happens to a write",
+            vec![
+                row(["", "a write is"]),
+                row(["with one of three down", &one_down.to_string()]),
+                row(["with two of three down", &two_down.to_string()]),
+                row(["after one has restarted", &one_back.to_string()]),
+            ],
+        )
+        .outcome(format!(
+            "The restarted replica catches up and returns {back}."
+        )),
+    ];
     Played {
         story: "One machine either works or does not. In a cluster some machines fail while others work, and the \
                 others cannot tell a dead machine from a slow one: both are silent. Here three replicas store a \
@@ -100,7 +94,7 @@ mod tests {
 
     #[test]
     fn a_majority_goes_on_and_a_minority_does_not() {
-        let Seen { writes, back, .. } = run().unwrap();
+        let Seen { writes, back, .. } = run();
         assert_eq!(
             writes.map(|write| write.to_string()),
             ["done", "refused", "done"]

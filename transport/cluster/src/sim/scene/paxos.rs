@@ -24,9 +24,12 @@ const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 const NODES: [NodeId; 3] = [ONE, TWO, NodeId(3)];
 /// The time that each message takes.
-const WAY: Duration = Duration::from_millis(10);
+const DELAY: Duration = Duration::from_millis(10);
 const LINK: Link = Link {
-    delay: Span { min: WAY, max: WAY },
+    delay: Span {
+        min: DELAY,
+        max: DELAY,
+    },
     ..Link::CLEAN
 };
 /// Raft loses its leader in this many runs. The table has the median.
@@ -87,9 +90,9 @@ struct Asked {
 }
 
 /// Three nodes, and what their clients do.
-struct Registered(World<Registers>);
+struct Cluster(World<Registers>);
 
-impl Registered {
+impl Cluster {
     fn new() -> Self {
         let faults = Faults {
             link: LINK,
@@ -100,8 +103,9 @@ impl Registered {
         Self(world)
     }
 
-    fn wait(&mut self, ways: f64) {
-        let until = self.0.now() + WAY.mul_f64(ways);
+    /// Runs the world for this multiple of the message delay.
+    fn wait(&mut self, delays: f64) {
+        let until = self.0.now() + DELAY.mul_f64(delays);
         // Scenes check no invariants. The tests of quorate-paxos do that.
         let _ = self.0.run_until(until, |_| Ok(()));
     }
@@ -163,32 +167,28 @@ impl fmt::Display for Said {
 
 /// Two nodes write at the same time. Only the first write finds the key without a value.
 fn duel() -> (Ladder, [Said; 2]) {
-    let mut registers = Registered::new();
-    let red = registers.write(ONE, Expected::Missing, "red");
-    registers.wait(0.5);
-    let blue = registers.write(TWO, Expected::Missing, "blue");
-    let said = [red, blue].map(|asked| registers.result(asked).0);
-    (registers.0.ladder(), said)
+    let mut paxos = Cluster::new();
+    let red = paxos.write(ONE, Expected::Missing, "red");
+    paxos.wait(0.5);
+    let blue = paxos.write(TWO, Expected::Missing, "blue");
+    let said = [red, blue].map(|asked| paxos.result(asked).0);
+    (paxos.0.ladder(), said)
 }
 
 /// The writer dies, and its value has reached one other node.
 fn lost_accept() -> (Ladder, [Said; 2]) {
-    let mut registers = Registered::new();
-    let red = registers.write(ONE, Expected::Missing, "red");
-    registers.wait(1.5);
-    registers.0.cut(ONE, TWO);
-    registers.wait(1.0);
-    registers.0.crash(ONE);
-    registers.wait(1.0);
-    let read = registers.read(TWO);
-    let seen = registers.result(read).0;
-    let written = registers
-        .0
-        .process()
-        .done
-        .get(&(red.node, red.ticket))
-        .cloned();
-    (registers.0.ladder(), [Said(written), seen])
+    let mut paxos = Cluster::new();
+    let red = paxos.write(ONE, Expected::Missing, "red");
+    paxos.wait(1.5);
+    paxos.0.cut(ONE, TWO);
+    paxos.wait(1.0);
+    paxos.0.crash(ONE);
+    paxos.wait(1.0);
+    let read = paxos.read(TWO);
+    let seen = paxos.result(read).0;
+    let done = &paxos.0.process().done;
+    let written = done.get(&(red.node, red.ticket)).cloned();
+    (paxos.0.ladder(), [Said(written), seen])
 }
 
 /// How long writes take.
@@ -202,15 +202,15 @@ struct Times {
 }
 
 fn paxos_loses_a_node() -> Times {
-    let mut registers = Registered::new();
+    let mut paxos = Cluster::new();
     let mut took = || {
-        let write = registers.write(ONE, Expected::Any, "red");
-        registers.result(write).1
+        let write = paxos.write(ONE, Expected::Any, "red");
+        paxos.result(write).1
     };
     let (first, _, repeated) = (took(), took(), took());
-    registers.0.crash(ONE);
-    let next = registers.write(TWO, Expected::Any, "blue");
-    let after_death = registers.result(next).1;
+    paxos.0.crash(ONE);
+    let next = paxos.write(TWO, Expected::Any, "blue");
+    let after_death = paxos.result(next).1;
     Times {
         first,
         repeated,
@@ -225,13 +225,12 @@ fn raft_loses_its_leader() -> Option<Times> {
         config.heartbeat_interval = Duration::from_millis(100);
         config.election_delay = Duration::ZERO;
     });
-    for (from, to) in NODES
-        .into_iter()
-        .flat_map(|from| NODES.map(|to| (from, to)))
-    {
-        world.set_link(from, to, Some(LINK));
+    for from in NODES {
+        for to in NODES {
+            world.set_link(from, to, Some(LINK));
+        }
     }
-    let leader = world.leader()?;
+    let leader = world.leader();
     let [
         Answer::Got { took: first, .. },
         Answer::Got { took: repeated, .. },
@@ -245,11 +244,11 @@ fn raft_loses_its_leader() -> Option<Times> {
         world.wait(Duration::from_millis(100) * run);
         let died = world.now();
         world.crash(leader);
-        let next = world.leader_besides(leader)?;
+        let next = world.leader_besides(leader);
         world.write(next, "blue");
-        Some(world.now().since(died))
+        world.now().since(died)
     };
-    let mut pauses: Vec<Duration> = (0..RUNS).filter_map(pause).collect();
+    let mut pauses: Vec<Duration> = (0..RUNS).map(pause).collect();
     pauses.sort_unstable();
     let after_death = *pauses.get(pauses.len() / 2)?;
     Some(Times {
@@ -334,10 +333,10 @@ mod tests {
     #[test]
     fn only_raft_pauses_when_a_node_dies() {
         let (paxos, raft) = (paxos_loses_a_node(), raft_loses_its_leader().unwrap());
-        assert!(paxos.after_death < 5 * WAY, "{paxos:?}");
+        assert!(paxos.after_death < 5 * DELAY, "{paxos:?}");
         assert!(raft.after_death > Duration::from_millis(500), "{raft:?}");
         assert!(
-            raft.first < paxos.first && paxos.repeated < 3 * WAY,
+            raft.first < paxos.first && paxos.repeated < 3 * DELAY,
             "{raft:?} {paxos:?}"
         );
     }

@@ -95,11 +95,11 @@ pub(super) trait Clients {
     /// Runs the world for this long.
     fn wait(&mut self, span: Duration);
     /// Waits until a node leads a majority, and returns it.
-    fn leader(&mut self) -> Option<NodeId> {
+    fn leader(&mut self) -> NodeId {
         self.leader_besides(NodeId(0))
     }
     /// Like `leader`, but ignores `old`, which may not know yet that it lost its majority.
-    fn leader_besides(&mut self, old: NodeId) -> Option<NodeId>;
+    fn leader_besides(&mut self, old: NodeId) -> NodeId;
     /// Asks a node to set the value.
     fn write(&mut self, at: NodeId, value: &str) -> Answer;
     /// Asks a node for the value. `seen` is the newest index that the client's session has seen.
@@ -114,7 +114,7 @@ impl Clients for World<Replicas> {
         let _ = self.run_until(self.now() + span, |_| Ok(()));
     }
 
-    fn leader_besides(&mut self, old: NodeId) -> Option<NodeId> {
+    fn leader_besides(&mut self, old: NodeId) -> NodeId {
         let leads = |world: &Self| {
             let leaders = world
                 .machines()
@@ -125,6 +125,7 @@ impl Clients for World<Replicas> {
             (world.process().replica(id).applied.term == raft.term()).then_some(id)
         };
         within(self, Duration::from_secs(20), leads)
+            .expect("each scene leaves a majority connected")
     }
 
     fn write(&mut self, at: NodeId, value: &str) -> Answer {
@@ -138,15 +139,8 @@ impl Clients for World<Replicas> {
             Some((Err(_), Some(leader))) if leader != at => return Answer::Redirected(leader),
             _ => return Answer::Refused,
         };
-        let is_done = |world: &Self| {
-            world
-                .process()
-                .replica(at)
-                .done
-                .contains(&position)
-                .then_some(())
-        };
-        match within(self, TIMEOUT, is_done) {
+        let is_done = |world: &Self| world.process().replica(at).done.contains(&position);
+        match within(self, TIMEOUT, |world| is_done(world).then_some(())) {
             Some(()) => got(String::new(), begin, self.now()),
             None => Answer::Refused,
         }

@@ -24,7 +24,7 @@ struct Seen {
 }
 
 /// Sends twenty writes in ten seconds, to a cluster in which n3 has this election timeout.
-fn run(timeout: Duration) -> Option<Seen> {
+fn run(timeout: Duration) -> Seen {
     let mut world = cluster(3, &|config| {
         if config.id == HASTY {
             config.election_timeout = timeout;
@@ -33,10 +33,10 @@ fn run(timeout: Duration) -> Option<Seen> {
         }
     });
     // n3 may win the first election, because there is no leader yet. Then n1 takes over.
-    world.leader()?;
+    world.leader();
     world.call(HASTY, |raft, now| raft.transfer_leadership(NodeId(1), now));
-    let leader = world.leader_besides(HASTY)?;
-    let terms = world.machine(leader)?.term().0;
+    let leader = world.leader_besides(HASTY);
+    let first_term = world.machine(leader).map_or(0, |raft| raft.term().0);
     world.process_mut().pre_votes = 0;
     world.record_ladder(200);
     world.wait(Duration::from_millis(400));
@@ -46,13 +46,13 @@ fn run(timeout: Duration) -> Option<Seen> {
         written += usize::from(matches!(world.write(leader, "blue"), Answer::Got { .. }));
         world.wait(Duration::from_millis(480));
     }
-    let newest = world.machines().map(|(_, raft)| raft.term().0).max()?;
-    Some(Seen {
+    let newest = world.machines().map(|(_, raft)| raft.term().0).max();
+    Seen {
         ladder,
         pre_votes: world.process().pre_votes,
-        elections: newest - terms,
+        elections: newest.unwrap_or_default() - first_term,
         written,
-    })
+    }
 }
 
 fn play() -> Played {
@@ -62,28 +62,21 @@ fn play() -> Played {
         "elections",
         "writes done, of 20",
     ])];
-    let mut views = Vec::new();
-    for timeout in [1_000, 100].map(Duration::from_millis) {
-        if let Some(Seen {
-            ladder,
-            pre_votes,
-            elections,
-            written,
-        }) = run(timeout)
-        {
-            table.push(vec![
-                format!("{} ms", timeout.as_millis()),
-                pre_votes.to_string(),
-                elections.to_string(),
-                written.to_string(),
-            ]);
-            views = vec![View::picture(
-                "The timeout of n3 expires between two heartbeats",
-                ladder.last(20),
-            )];
-        }
-    }
-    views.push(View::table("Results of ten seconds", table));
+    let [_, hasty] = [1_000, 100].map(|millis| {
+        let seen = run(Duration::from_millis(millis));
+        table.push(vec![
+            format!("{millis} ms"),
+            seen.pre_votes.to_string(),
+            seen.elections.to_string(),
+            seen.written.to_string(),
+        ]);
+        seen.ladder
+    });
+    let caption = "The timeout of n3 expires between two heartbeats";
+    let views = vec![
+        View::picture(caption, hasty.last(20)),
+        View::table("Results of ten seconds", table),
+    ];
     Played {
         story: "There are three members, and the leader sends a heartbeat every 250 ms. The administrator of n3 has \
                 read that elections should be fast, and sets its election timeout to 100 ms.",
@@ -109,10 +102,10 @@ mod tests {
 
     #[test]
     fn an_impatient_member_deposes_nobody() {
-        let hasty = run(Duration::from_millis(100)).unwrap();
+        let hasty = run(Duration::from_millis(100));
         assert!(hasty.pre_votes > 20, "{}", hasty.pre_votes);
         assert_eq!((hasty.elections, hasty.written), (0, 20));
-        let patient = run(Duration::from_secs(1)).unwrap();
+        let patient = run(Duration::from_secs(1));
         assert_eq!(
             (patient.pre_votes, patient.elections, patient.written),
             (0, 0, 20)

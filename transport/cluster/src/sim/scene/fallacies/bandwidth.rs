@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_sim::{Ladder, Link, Rate};
 
-use crate::sim::scene::node::{Behaviour, Node, new_world, run_until};
+use crate::sim::scene::node::{Behaviour, Node, act, new_world, run_until};
 use crate::sim::scene::{Answers, Played, Scene, View, row};
 
 pub(super) const SCENE: Scene = Scene {
@@ -58,32 +58,26 @@ impl Upload {
 impl Behaviour for Upload {
     type Message = Message;
 
-    fn on_message(
-        &mut self,
-        _: NodeId,
-        from: NodeId,
-        message: Message,
-        node: &mut Node<Message>,
-        now: Instant,
-    ) {
+    fn on_message(&mut self, from: NodeId, message: Message, node: &mut Node<Message>) {
         match message {
             Message::Alive => {
+                let now = node.now;
                 let silence = self.heard.map_or(Duration::ZERO, |heard| now.since(heard));
                 self.longest = self.longest.max(silence);
                 self.heard = Some(now);
                 self.suspected = false;
-                node.wake_at(now + TIMEOUT);
+                node.wake_in(TIMEOUT);
             }
             Message::Part { .. } => node.send(from, Message::Stored),
             Message::Stored => self.send_part(node),
         }
     }
 
-    fn on_timer(&mut self, me: NodeId, node: &mut Node<Message>, now: Instant) {
-        match me {
+    fn on_timer(&mut self, node: &mut Node<Message>) {
+        match node.id {
             SENDER => {
                 node.send(LISTENER, Message::Alive);
-                node.wake_at(now + BEAT);
+                node.wake_in(BEAT);
             }
             _ => self.suspected = true,
         }
@@ -128,13 +122,11 @@ fn run(part_bytes: u64) -> (Ladder, Duration) {
         ..Link::CLEAN
     };
     world.set_link(SENDER, LISTENER, Some(link));
-    world.call(SENDER, |node, now| node.wake_at(now));
+    act(&mut world, SENDER, |_, node| node.wake_in(Duration::ZERO));
     run_until(&mut world, 250);
-    let mut state = world.process().0.clone();
-    world.call(SENDER, |node, _| {
-        (0..WINDOW).for_each(|_| state.send_part(node))
+    act(&mut world, SENDER, |upload, node| {
+        (0..WINDOW).for_each(|_| upload.send_part(node));
     });
-    world.process_mut().0 = state;
     run_until(&mut world, 2_000);
     (world.ladder(), world.process().0.longest)
 }
@@ -148,11 +140,8 @@ fn play() -> Played {
     ])];
     let mut count = |what: String, silence: Duration| {
         let dead = if silence > TIMEOUT { "yes" } else { "no" };
-        table.push(vec![
-            what,
-            format!("{} ms", silence.as_millis()),
-            dead.to_owned(),
-        ]);
+        let silence = format!("{} ms", silence.as_millis());
+        table.push(row([&what, &silence, dead]));
     };
     count("in one message".to_owned(), silence);
     for bytes in [1_000_000, 100_000, 10_000] {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_clocks::NodeId;
 use quorate_sim::Ladder;
 
 use crate::sim::scene::replicas::{Clients, cluster};
@@ -19,12 +18,11 @@ const WRITES: u64 = 64;
 const BYTES: usize = 100;
 
 /// Returns the messages and bytes per write, for batches of `batch` writes.
-fn run(members: u64, batch: u64) -> Option<(Ladder, [f64; 2])> {
+fn run(members: u64, batch: u64) -> (Ladder, [f64; 2]) {
     let mut world = cluster(members, &|_| ());
-    let leader: NodeId = world.leader()?;
+    let leader = world.leader();
     world.wait(Duration::from_millis(300));
     world.record_ladder(60);
-    let before = (world.stats().sent, world.process().bytes);
     let mut idle = world.clone();
     for _ in 0..WRITES / batch {
         world.call(leader, |raft, now| {
@@ -37,18 +35,10 @@ fn run(members: u64, batch: u64) -> Option<(Ladder, [f64; 2])> {
     }
     // Heartbeats are not part of the cost of a write.
     idle.wait(world.now().since(idle.now()));
-    let counted =
-        |world: &quorate_sim::World<_>| (world.stats().sent - before.0, bytes(world) - before.1);
-    let (all, none) = (counted(&world), counted(&idle));
-    let per_write = |all: u64, none: u64| all.saturating_sub(none) as f64 / WRITES as f64;
-    Some((
-        world.ladder(),
-        [per_write(all.0, none.0), per_write(all.1, none.1)],
-    ))
-}
-
-fn bytes(world: &quorate_sim::World<crate::sim::scene::replicas::Replicas>) -> u64 {
-    world.process().bytes
+    let per_write = |all: u64, idle: u64| all.saturating_sub(idle) as f64 / WRITES as f64;
+    let messages = per_write(world.stats().sent, idle.stats().sent);
+    let bytes = per_write(world.process().bytes, idle.process().bytes);
+    (world.ladder(), [messages, bytes])
 }
 
 fn play() -> Played {
@@ -60,23 +50,21 @@ fn play() -> Played {
     ])];
     for members in [3, 5] {
         for batch in [1, 8, 64] {
-            if let Some((_, [messages, bytes])) = run(members, batch) {
-                let cells = [
-                    members.to_string(),
-                    batch.to_string(),
-                    format!("{messages:.2}"),
-                    format!("{bytes:.0}"),
-                ];
-                table.push(cells.to_vec());
-            }
+            let (_, [messages, bytes]) = run(members, batch);
+            table.push(vec![
+                members.to_string(),
+                batch.to_string(),
+                format!("{messages:.2}"),
+                format!("{bytes:.0}"),
+            ]);
         }
     }
-    let picture = run(3, WRITES).map(|(ladder, _)| View::picture("64 writes in one batch", ladder));
+    let picture = View::picture("64 writes in one batch", run(3, WRITES).0);
     let counts = View::table("64 writes of 100 bytes each", table);
     Played {
         story: "Three or five members store a write of 100 bytes. Each message costs a header, a system call, an \
                 interrupt at the receiver and, between data centres, money.",
-        views: picture.into_iter().chain([counts]).collect(),
+        views: vec![picture, counts],
         lesson: "Most of the cost is per message, not per byte. So send together what waits anyway: the cost falls \
                  from several messages per write to a fraction of one. The bytes remain, because every other member \
                  needs a copy.",
@@ -95,7 +83,7 @@ mod tests {
 
     #[test]
     fn what_travels_together_costs_fewer_messages_and_about_the_same_bytes() {
-        let [alone, together] = [1, WRITES].map(|count| run(3, count).unwrap().1);
+        let [alone, together] = [1, WRITES].map(|count| run(3, count).1);
         assert!(
             alone[0] >= 4.0 && together[0] < 0.2,
             "{alone:?}, {together:?}"

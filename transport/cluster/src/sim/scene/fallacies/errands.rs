@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_sim::{Link, World};
 
-use crate::sim::scene::node::{Behaviour, Node, Simulated, new_world, run_until};
+use crate::sim::scene::node::{Behaviour, Node, Simulated, act, new_world, run_until};
 
 pub(super) const CLIENT: NodeId = NodeId(1);
 pub(super) const SERVER: NodeId = NodeId(2);
@@ -55,27 +55,21 @@ impl Errands {
         }
     }
 
-    fn ask(&mut self, node: &mut Node<Message>, now: Instant) {
+    fn ask(&mut self, node: &mut Node<Message>) {
         self.sent += 1;
-        let questions = self.per_message;
-        node.send(
-            SERVER,
-            Message::Ask {
-                number: self.number,
-                questions,
-            },
-        );
-        node.wake_at(now + self.timeout);
+        let (number, questions) = (self.number, self.per_message);
+        node.send(SERVER, Message::Ask { number, questions });
+        node.wake_in(self.timeout);
     }
 
-    fn next(&mut self, node: &mut Node<Message>, now: Instant) {
+    fn next(&mut self, node: &mut Node<Message>) {
         self.number += 1;
-        self.since = now;
+        self.since = node.now;
         if self.number > self.questions / self.per_message {
             node.sleep();
-            self.finished = Some(now);
+            self.finished = Some(node.now);
         } else {
-            self.ask(node, now);
+            self.ask(node);
         }
     }
 }
@@ -83,14 +77,7 @@ impl Errands {
 impl Behaviour for Errands {
     type Message = Message;
 
-    fn on_message(
-        &mut self,
-        _: NodeId,
-        from: NodeId,
-        message: Message,
-        node: &mut Node<Message>,
-        now: Instant,
-    ) {
+    fn on_message(&mut self, from: NodeId, message: Message, node: &mut Node<Message>) {
         match message {
             Message::Ask { number, questions } => {
                 node.send(from, Message::Answer { number, questions })
@@ -99,32 +86,28 @@ impl Behaviour for Errands {
             Message::Answer { number, .. } if number != self.number => {}
             Message::Answer { questions, .. } => {
                 self.answered += questions;
-                self.slowest = self.slowest.max(now.since(self.since));
-                self.next(node, now);
+                self.slowest = self.slowest.max(node.now.since(self.since));
+                self.next(node);
             }
         }
     }
 
-    fn on_timer(&mut self, _: NodeId, node: &mut Node<Message>, now: Instant) {
+    fn on_timer(&mut self, node: &mut Node<Message>) {
         if self.number > 0 && self.retries {
-            self.ask(node, now);
+            self.ask(node);
         } else {
-            self.next(node, now);
+            self.next(node);
         }
     }
 
     fn label(&self, message: &Message) -> String {
-        match message {
-            Message::Ask {
-                number,
-                questions: 1,
-            } => format!("question {number}"),
-            Message::Ask { questions, .. } => format!("{questions} questions"),
-            Message::Answer {
-                number,
-                questions: 1,
-            } => format!("answer {number}"),
-            Message::Answer { questions, .. } => format!("{questions} answers"),
+        let (noun, number, questions) = match *message {
+            Message::Ask { number, questions } => ("question", number, questions),
+            Message::Answer { number, questions } => ("answer", number, questions),
+        };
+        match questions {
+            1 => format!("{noun} {number}"),
+            _ => format!("{questions} {noun}s"),
         }
     }
 }
@@ -134,7 +117,7 @@ pub(super) fn run(errands: Errands, link: Link) -> World<Simulated<Errands>> {
     let mut world = new_world(errands, 2);
     world.set_link(CLIENT, SERVER, Some(link));
     world.set_link(SERVER, CLIENT, Some(link));
-    world.call(CLIENT, |node, now| node.wake_at(now));
+    act(&mut world, CLIENT, |_, node| node.wake_in(Duration::ZERO));
     run_until(&mut world, 10_000_000);
     world
 }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
-use quorate_sim::{Ladder, Link, Span};
+use quorate_sim::Ladder;
 
 use crate::sim::scene::replicas::{Answer, Clients, cluster};
-use crate::sim::scene::{Answers, Played, Scene, View, row};
+use crate::sim::scene::{Answers, Played, Scene, View, delayed, row};
 
 pub(super) const SCENE: Scene = Scene {
     name: "homogeneous-network",
@@ -17,44 +17,29 @@ pub(super) const SCENE: Scene = Scene {
 const MEMBERS: u64 = 5;
 
 /// Writes at the leader while the links to the last `slow` members take 200 ms instead of 1 ms.
-fn run(slow: u64) -> Option<(Ladder, Answer)> {
+fn run(slow: u64) -> (Ladder, Answer) {
     let mut world = cluster(MEMBERS, &|_| ());
-    let leader = world.leader()?;
+    let leader = world.leader();
     for other in (1..=MEMBERS).map(NodeId).filter(|other| *other != leader) {
         let millis = if other.0 > MEMBERS - slow { 200 } else { 1 };
-        let link = Link {
-            delay: Span::millis(millis, millis),
-            ..Link::CLEAN
-        };
+        let link = delayed(Duration::from_millis(millis));
         world.set_link(leader, other, Some(link));
         world.set_link(other, leader, Some(link));
     }
     world.wait(Duration::from_secs(2));
     world.record_ladder(200);
     let answer = world.write(leader, "blue");
-    Some((world.ladder(), answer))
+    (world.ladder(), answer)
 }
 
 fn play() -> Played {
     let mut table = vec![row(["slow members, of 5", "a write takes"])];
-    let mut picture = None;
-    for slow in 0..MEMBERS {
-        if let Some((ladder, answer)) = run(slow) {
-            table.push(vec![slow.to_string(), answer.time()]);
-            if slow == 2 {
-                picture = Some(ladder);
-            }
-        }
-    }
+    table.extend((0..MEMBERS).map(|slow| vec![slow.to_string(), run(slow).1.time()]));
     Played {
         story: "There are five replicas, and the links to some of them are 200 times slower than the others: a cheap \
                 uplink, a full disk, a neighbour who runs a backup.",
         views: vec![
-            View {
-                caption: "A write with two slow members, n4 and n5".to_owned(),
-                ladder: picture,
-                ..View::default()
-            },
+            View::picture("A write with two slow members, n4 and n5", run(2).0),
             View::table("How long a write takes", table),
         ],
         lesson: "A write does not wait for the slowest member, but for a majority. Two slow members of five cost \
@@ -76,7 +61,7 @@ mod tests {
 
     #[test]
     fn a_write_takes_as_long_as_the_median() {
-        let took = |slow| match run(slow).unwrap().1 {
+        let took = |slow| match run(slow).1 {
             Answer::Got { took, .. } => took.as_millis(),
             other => panic!("{other:?}"),
         };

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use quorate_sim::{Link, Span};
 
 use super::errands::{Errands, run};
-use crate::sim::scene::{Answers, Played, Scene, View, row};
+use crate::sim::scene::{Answers, Played, Scene, View, delayed, row};
 
 pub(super) const SCENE: Scene = Scene {
     name: "zero-latency",
@@ -25,27 +24,15 @@ const PLACES: [(&str, Duration); 4] = [
 
 /// Measures the time until every question is answered.
 fn ask(per_message: u64, way: Duration) -> Duration {
-    let link = Link {
-        delay: Span::new(way, way),
-        ..Link::CLEAN
-    };
     let errands = Errands::new(QUESTIONS, per_message, Duration::from_secs(10), true);
-    let finished = run(errands, link).process().0.finished;
+    let finished = run(errands, delayed(way)).process().0.finished;
     finished.unwrap_or(Instant::ORIGIN).since(Instant::ORIGIN)
 }
 
 fn play() -> Played {
-    let way = Duration::from_millis(15);
-    let link = Link {
-        delay: Span::new(way, way),
-        ..Link::CLEAN
-    };
     let picture = |per_message| {
-        run(
-            Errands::new(4, per_message, Duration::from_secs(1), true),
-            link,
-        )
-        .ladder()
+        let errands = Errands::new(4, per_message, Duration::from_secs(1), true);
+        run(errands, delayed(Duration::from_millis(15))).ladder()
     };
     let millis = |span: Duration| format!("{:.1} ms", span.as_secs_f64() * 1e3);
     let times = PLACES.map(|(place, way)| {

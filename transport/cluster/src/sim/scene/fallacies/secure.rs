@@ -1,7 +1,7 @@
 //! "The network is secure."
 
 use bytes::{Bytes, BytesMut};
-use quorate_clocks::{Instant, NodeId};
+use quorate_clocks::NodeId;
 use quorate_sim::Ladder;
 use quorate_transport::{Frame, FrameDecoder, Lane};
 
@@ -56,33 +56,24 @@ struct Wire {
 impl Behaviour for Wire {
     type Message = Bytes;
 
-    fn on_message(
-        &mut self,
-        me: NodeId,
-        _: NodeId,
-        message: Bytes,
-        node: &mut Node<Bytes>,
-        _: Instant,
-    ) {
-        if me == BANK {
+    fn on_message(&mut self, _: NodeId, message: Bytes, node: &mut Node<Bytes>) {
+        if node.id == BANK {
             self.heard.push(opened(&message));
             return;
         }
         self.passed += 1;
-        node.send(
-            BANK,
-            match self.passed {
-                1 => message,
-                2 => {
-                    let mut noise = message.to_vec();
-                    if let Some(last) = noise.last_mut() {
-                        *last ^= 1;
-                    }
-                    noise.into()
+        let forwarded = match self.passed {
+            1 => message,
+            2 => {
+                let mut noise = message.to_vec();
+                if let Some(last) = noise.last_mut() {
+                    *last ^= 1;
                 }
-                _ => framed("pay 900"),
-            },
-        );
+                noise.into()
+            }
+            _ => framed("pay 900"),
+        };
+        node.send(BANK, forwarded);
     }
 
     fn label(&self, message: &Bytes) -> String {

@@ -45,7 +45,7 @@ fn run() -> Option<Seen> {
             id => Config::new(id, [1, 2, 3].map(NodeId)).founders,
         };
     });
-    let leader = world.leader()?;
+    let leader = world.leader();
     world.write(leader, "blue");
     // A new member first copies the log as a learner.
     change(&mut world, leader, |change| change.learner(NEW))?;
@@ -56,7 +56,7 @@ fn run() -> Option<Seen> {
     let ladder = world.ladder();
     world.wait(Duration::from_secs(5));
     let first = world.write(OLD, "green");
-    let leader = world.leader_besides(OLD)?;
+    let leader = world.leader_besides(OLD);
     let other = if leader == OTHER { NodeId(3) } else { OTHER };
     let second = world.write(other, "green");
     let third = match second {
