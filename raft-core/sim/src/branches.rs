@@ -3,7 +3,7 @@
 use quorate_raft_core::{Raft, Role};
 use quorate_sim::{Failure, explore};
 
-use crate::cluster::leader;
+use crate::cluster::leading;
 use crate::simulation::Simulation;
 use crate::{Outcome, Plan, run};
 
@@ -68,9 +68,7 @@ struct State {
 fn state(simulation: &Simulation) -> State {
     let world = &simulation.world;
     let rafts = || world.machines().map(|(_, raft)| raft);
-    let led = leader(world)
-        .and_then(|id| world.machine(id))
-        .map(Raft::term);
+    let led = leading(world).map(|(_, raft)| raft.term());
     let differ = |raft: &Raft| {
         let last = raft.last();
         let held = rafts().filter_map(|other| other.position_at(last.index));

@@ -3,14 +3,8 @@
 use quorate_clocks::NodeId;
 
 /// A value for each node, first the default. It is a list because simulated nodes have small ids.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ByNode<T>(Vec<T>);
-
-impl<T> Default for ByNode<T> {
-    fn default() -> Self {
-        Self(Vec::new())
-    }
-}
 
 impl<T: Default> ByNode<T> {
     pub(crate) fn get(&self, id: NodeId) -> Option<&T> {

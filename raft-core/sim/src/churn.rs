@@ -5,13 +5,14 @@
 //! operator removes it, and adds it again with an empty disk.
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Membership, Raft};
+use quorate_raft_core::{Membership, MembershipChange, Raft};
 use quorate_sim::{Knob, World};
 
-use crate::cluster::{Cluster, Replacement, leader};
-use crate::identities::lose_disk;
+use crate::cluster::{Cluster, Replacement, call_noted, leading};
+use crate::record::Seen;
 
 const CHURN: Knob = Knob::named("churn");
+const IDENTITY: Knob = Knob::named("identity");
 
 /// The average number of turns between two steps of a replacement.
 const PAUSE: u64 = 8;
@@ -27,22 +28,27 @@ pub(crate) fn replace(world: &mut World<Cluster>, turn: u64) {
 /// it is committed.
 pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
     let draws = world.draws();
-    let Some(leader) = leader(world) else { return };
-    let Some(raft) = world.machine(leader) else {
+    let Some((leader, raft)) = leading(world) else {
         return;
     };
     let members = raft.membership();
     let is_settled = !members.is_joint() && raft.membership_index() <= raft.commit();
     if is_settled && world.process().is_growing {
-        return grow(world, leader);
+        // One node has founded the cluster. Each other node becomes a learner, then a voter.
+        let Some(next) = world.ids().find(|id| !members.is_voter(*id)) else {
+            world.process_mut().is_growing = false;
+            return;
+        };
+        let change = if members.contains(next) {
+            raft.change().voter(next)
+        } else {
+            raft.change().learner(next)
+        };
+        return propose(world, leader, &change, &format!("add {next}"));
     }
     let Some(replacement) = world.process().replacement else {
-        let voters: Vec<NodeId> = members
-            .members()
-            .iter()
-            .copied()
-            .filter(|id| members.is_voter(*id))
-            .collect();
+        let mut voters = members.members().to_vec();
+        voters.retain(|id| members.is_voter(*id));
         // A founder may not have started yet.
         let founders = world.process().config.founders.members();
         let newest = world.ids().chain(founders.iter().copied()).max();
@@ -81,7 +87,7 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
     }
     let Replacement { old, new, .. } = replacement;
     if old == new {
-        return bring_back(world, leader, replacement);
+        return bring_back(world, replacement);
     }
     if !members.contains(old) {
         // An old leader may not have heard of the removal yet, and still count on this node.
@@ -96,54 +102,27 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
         world.leave(old);
         return;
     }
-    let (has_joined, votes) = (members.contains(new), members.is_voter(new));
-    let called = world.call(leader, |raft, now| {
-        let change = match (has_joined, votes) {
-            (false, _) => raft.change().learner(new),
-            (true, false) => raft.change().voter(new),
-            (true, true) => raft.change().remove(old),
-        };
-        raft.change_membership(&change, now).is_ok()
-    });
-    if called.is_some() {
-        world.note(|| format!("operator: replace {old} by {new}"));
-    }
+    let change = match (members.contains(new), members.is_voter(new)) {
+        (false, _) => raft.change().learner(new),
+        (true, false) => raft.change().voter(new),
+        (true, true) => raft.change().remove(old),
+    };
+    propose(world, leader, &change, &format!("replace {old} by {new}"));
 }
 
-/// Adds the next node to a cluster that one node has founded. It first becomes a learner, then a
-/// voter.
-fn grow(world: &mut World<Cluster>, leader: NodeId) {
-    let Some(members) = world.machine(leader).map(Raft::membership) else {
-        return;
-    };
-    let Some(next) = world.ids().find(|id| !members.is_voter(*id)) else {
-        world.process_mut().is_growing = false;
-        return;
-    };
-    let is_member = members.contains(next);
-    let called = world.call(leader, |raft, now| {
-        let change = if is_member {
-            raft.change().voter(next)
-        } else {
-            raft.change().learner(next)
-        };
-        raft.change_membership(&change, now).is_ok()
-    });
-    if called.is_some() {
-        world.note(|| format!("operator: add {next}"));
-    }
+/// Asks the leader for a change of the members. `what` describes it in the ladder.
+fn propose(world: &mut World<Cluster>, leader: NodeId, change: &MembershipChange, what: &str) {
+    let call = |raft: &mut Raft, now| raft.change_membership(change, now);
+    call_noted(world, leader, call, format_args!("operator: {what}"));
 }
 
 /// Removes a node that has lost its disk. Once that is committed, adds it again with an empty disk.
-fn bring_back(world: &mut World<Cluster>, leader: NodeId, replacement: Replacement) {
-    let Replacement {
-        old: id,
-        has_lost_disk,
-        ..
-    } = replacement;
-    let Some(members) = world.machine(leader).map(Raft::membership) else {
+fn bring_back(world: &mut World<Cluster>, replacement: Replacement) {
+    let (id, has_lost_disk) = (replacement.old, replacement.has_lost_disk);
+    let Some((leader, raft)) = leading(world) else {
         return;
     };
+    let members = raft.membership();
     let (is_member, votes) = (members.contains(id), members.is_voter(id));
     if has_lost_disk && !is_member {
         lose_disk(world, id, true);
@@ -158,26 +137,19 @@ fn bring_back(world: &mut World<Cluster>, leader: NodeId, replacement: Replaceme
         world.process_mut().replacement = None;
         return;
     }
-    let called = world.call(leader, |raft, now| {
-        let change = match (has_lost_disk, is_member) {
-            (true, _) => raft.change().remove(id),
-            (false, false) => raft.change().learner(id),
-            (false, true) => raft.change().voter(id),
-        };
-        raft.change_membership(&change, now).is_ok()
-    });
-    if called.is_some() {
-        world.note(|| format!("operator: bring back {id}"));
-    }
+    let change = match (has_lost_disk, is_member) {
+        (true, _) => raft.change().remove(id),
+        (false, false) => raft.change().learner(id),
+        (false, true) => raft.change().voter(id),
+    };
+    propose(world, leader, &change, &format!("bring back {id}"));
 }
 
 /// Whether founders that have not taken part yet can still do so without this node. Enough founders
 /// must know their disks.
 fn can_found_without(world: &World<Cluster>, members: &Membership, gone: NodeId) -> bool {
-    let Cluster {
-        identities, config, ..
-    } = world.process();
-    let Some(identities) = identities else {
+    let config = &world.process().config;
+    let Some(identities) = &world.process().identities else {
         return true;
     };
     let founders = config.founders.members().iter().copied();
@@ -197,10 +169,8 @@ fn can_found_without(world: &World<Cluster>, members: &Membership, gone: NodeId)
 /// Whether the cluster survives the loss of this disk: the other members can decide without it, and
 /// no change of the members is under way that the leader does not know.
 fn may_lose_disk(world: &World<Cluster>, leader: &Raft, id: NodeId) -> bool {
-    let Cluster {
-        identities, config, ..
-    } = world.process();
-    let Some(identities) = identities else {
+    let config = &world.process().config;
+    let Some(identities) = &world.process().identities else {
         return false;
     };
     let committed = leader.position_at(leader.commit());
@@ -214,4 +184,54 @@ fn may_lose_disk(world: &World<Cluster>, leader: &Raft, id: NodeId) -> bool {
     let is_founded =
         config.strict_founding || world.machine(id).is_some() && world.machines().all(is_aware);
     knows_all && is_newest && is_founded && leader.membership().is_quorum(is_there)
+}
+
+/// Stops a node and replaces its disk by an empty one.
+///
+/// `is_readded` says that an operator does this to add the node again. It then starts without the
+/// list of founders, and no connection of the old process is left.
+fn lose_disk(world: &mut World<Cluster>, id: NodeId, is_readded: bool) {
+    world.crash(id);
+    let disk = world.disk(id).cloned().unwrap_or_default();
+    world.replace_disk(id);
+    if is_readded {
+        world.disconnect(id);
+    }
+    let cluster = world.process_mut();
+    cluster.record.note(Seen::DiskLost { node: id });
+    if let Some(identities) = &mut cluster.identities {
+        identities.lose(id, disk, is_readded);
+    }
+}
+
+/// Saves the records that are due, stops the nodes that were rejected, and sometimes restarts the
+/// one that has lost its disk, as a supervisor does.
+pub(crate) fn supervise(world: &mut World<Cluster>, turn: u64) {
+    if world.process().identities.is_none() {
+        return;
+    }
+    for id in world.ids().collect::<Vec<_>>() {
+        if world.machine(id).is_none() || world.is_paused(id) {
+            continue;
+        }
+        let identities = world.process_mut().identities.as_mut();
+        if let Some(number) = identities.and_then(|identities| identities.save(id)) {
+            world.call(id, |raft, now| raft.remembered(number, now));
+        }
+    }
+    let identities = world.process_mut().identities.as_mut();
+    let rejected = identities.map(|identities| core::mem::take(&mut identities.rejected));
+    for (id, has_reason) in rejected.into_iter().flatten() {
+        world.crash(id);
+        if !has_reason {
+            // The node was added again, and an outdated leader has named its earlier disk.
+            world.restart(id);
+        }
+    }
+    let replacement = world.process().replacement;
+    if let Some(Replacement { old, .. }) = replacement.filter(|it| it.has_lost_disk)
+        && world.draws().below(IDENTITY, 0, 0, turn, 4) == 0
+    {
+        world.restart(old);
+    }
 }

@@ -8,7 +8,7 @@ use quorate_raft_core::{Raft, Role};
 use quorate_sim::{Knob, World};
 
 use crate::Plant;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, call_noted};
 use crate::label::quoted;
 use crate::record::{Seen, Ticket};
 
@@ -28,12 +28,12 @@ pub(crate) fn act(world: &mut World<Cluster>, ids: &[NodeId], turn: u64, has_lea
         len => leaders().nth(number(3, len) as usize).unwrap_or(anyone),
     };
     match number(4, 10) {
-        0..=1 => world.read(node),
-        2..=3 if has_leases => world.lease_read(node),
+        0..=1 => read(world, node),
+        2..=3 if has_leases => lease_read(world, node),
         _ => {
             for burst in 0..=number(5, 3) {
                 let command = command(world, turn, burst);
-                world.propose(node, command);
+                propose(world, node, command);
             }
         }
     }
@@ -52,106 +52,86 @@ pub(crate) fn command(world: &World<Cluster>, turn: u64, burst: u64) -> Bytes {
     Bytes::copy_from_slice(&command[..name + len])
 }
 
-/// The requests of clients.
-pub(crate) trait Client {
-    /// Returns whether the node accepted the command.
-    fn propose(&mut self, id: NodeId, command: Bytes) -> bool;
-    /// Asks a member that does not lead to forward the command. Returns whether it accepted.
-    fn propose_anywhere(&mut self, id: NodeId, command: Bytes) -> bool;
-    /// Requests a linearizable read from the leader.
-    fn read(&mut self, id: NodeId);
-    /// Requests a linearizable read from any member.
-    fn read_anywhere(&mut self, id: NodeId);
-    /// Reads on the leader's lease.
-    fn lease_read(&mut self, id: NodeId);
+/// Proposes a command. Returns whether the node accepted it.
+pub(crate) fn propose(world: &mut World<Cluster>, id: NodeId, command: Bytes) -> bool {
+    // Members that recognise lost disks also forward proposals.
+    let is_leader = |raft: &Raft| raft.role() == Role::Leader;
+    if world.process().identities.is_some() && !world.machine(id).is_some_and(is_leader) {
+        return propose_anywhere(world, id, command);
+    }
+    let proposed = world.call(id, |raft, now| raft.propose(command.clone(), now));
+    // The answer is `None` if the node is down or paused.
+    if let Some(answer) = &proposed {
+        world.note(|| match answer {
+            Ok(position) => format!("client: propose {} as {position}", quoted(&command)),
+            Err(_) => format!("client: propose {}, refused", quoted(&command)),
+        });
+    }
+    let Some(Ok(position)) = proposed else {
+        return false;
+    };
+    let cluster = world.process_mut();
+    if cluster.plant == Plant::AcknowledgesEarly {
+        let command = command.clone();
+        cluster
+            .record
+            .note(Seen::Acknowledged { position, command });
+    }
+    cluster.opened(id, position, command);
+    cluster.record.asked(id, Ticket::Proposal(position));
+    true
 }
 
-impl Client for World<Cluster> {
-    fn propose(&mut self, id: NodeId, command: Bytes) -> bool {
-        // Members that recognise lost disks also forward proposals.
-        let is_leader = |raft: &Raft| raft.role() == Role::Leader;
-        if self.process().identities.is_some() && !self.machine(id).is_some_and(is_leader) {
-            return self.propose_anywhere(id, command);
-        }
-        let proposed = self.call(id, |raft, now| raft.propose(command.clone(), now));
-        // The answer is `None` if the node is down or paused.
-        if let Some(answer) = &proposed {
-            self.note(|| match answer {
-                Ok(position) => format!("client: propose {} as {position}", quoted(&command)),
-                Err(_) => format!("client: propose {}, refused", quoted(&command)),
-            });
-        }
-        let Some(Ok(position)) = proposed else {
-            return false;
-        };
-        let cluster = self.process_mut();
-        if cluster.plant == Plant::AcknowledgesEarly {
-            let command = command.clone();
-            cluster
-                .record
-                .note(Seen::Acknowledged { position, command });
-        }
-        cluster.opened(id, position, command);
-        let ticket = Ticket::Proposal(position);
-        cluster.record.note(Seen::Asked { node: id, ticket });
-        true
-    }
+/// Asks a member that does not lead to forward the command. Returns whether it accepted.
+fn propose_anywhere(world: &mut World<Cluster>, id: NodeId, command: Bytes) -> bool {
+    let asked = world.call(id, |raft, now| raft.propose_anywhere(command.clone(), now));
+    let Some(Ok(ticket)) = asked else {
+        return false;
+    };
+    world.note(|| format!("client: propose {} through {id}", quoted(&command)));
+    world.process_mut().requested(id, ticket, command);
+    true
+}
 
-    fn propose_anywhere(&mut self, id: NodeId, command: Bytes) -> bool {
-        let asked = self.call(id, |raft, now| raft.propose_anywhere(command.clone(), now));
-        let Some(Ok(ticket)) = asked else {
-            return false;
-        };
-        self.note(|| format!("client: propose {} through {id}", quoted(&command)));
-        self.process_mut().requested(id, ticket, command);
-        true
+/// Requests a linearizable read from the leader.
+pub(crate) fn read(world: &mut World<Cluster>, id: NodeId) {
+    let acknowledged = world.process().record.acknowledged;
+    let ticket = call_noted(world, id, Raft::read, format_args!("client: read"));
+    if let Some(Ok(ticket)) = ticket {
+        world.process_mut().asked(id, ticket, acknowledged);
     }
+}
 
-    fn read(&mut self, id: NodeId) {
-        let acknowledged = self.process().record.acknowledged;
-        let ticket = self.call(id, |raft, now| raft.read(now));
-        if ticket.is_some() {
-            self.note(|| "client: read".to_owned());
-        }
-        if let Some(Ok(ticket)) = ticket {
-            self.process_mut().asked(id, ticket, acknowledged);
-        }
+/// Requests a linearizable read from any member.
+pub(crate) fn read_anywhere(world: &mut World<Cluster>, id: NodeId) {
+    let acknowledged = world.process().record.acknowledged;
+    let note = format_args!("client: read from any member");
+    let ticket = call_noted(world, id, Raft::read_anywhere, note);
+    if let Some(Ok(ticket)) = ticket {
+        world.process_mut().asked(id, ticket, acknowledged);
     }
+}
 
-    fn read_anywhere(&mut self, id: NodeId) {
-        let acknowledged = self.process().record.acknowledged;
-        let ticket = self.call(id, |raft, now| raft.read_anywhere(now));
-        if ticket.is_some() {
-            self.note(|| "client: read from any member".to_owned());
-        }
-        if let Some(Ok(ticket)) = ticket {
-            self.process_mut().asked(id, ticket, acknowledged);
-        }
+/// Reads on the leader's lease.
+pub(crate) fn lease_read(world: &mut World<Cluster>, id: NodeId) {
+    let acknowledged = world.process().record.acknowledged;
+    let permit = world.call(id, |raft, now| (raft.lease_read(now), now));
+    let Some((Ok(permit), now)) = permit else {
+        return;
+    };
+    let shown = world.process().applied(id);
+    if let Some((raft, clock)) = world.machine(id).zip(world.clock(id)) {
+        let (node, term, until) = (id, raft.term(), clock.when(permit.until));
+        let permitted = Seen::Permitted { node, term, until };
+        world.process_mut().record.note(permitted);
     }
-
-    fn lease_read(&mut self, id: NodeId) {
-        let acknowledged = self.process().record.acknowledged;
-        let permit = self.call(id, |raft, now| (raft.lease_read(now), now));
-        let Some((Ok(permit), now)) = permit else {
-            return;
-        };
-        let shown = self.process().applied(id);
-        let permitted = self.machine(id).zip(self.clock(id));
-        if let Some((term, until)) =
-            permitted.map(|(raft, clock)| (raft.term(), clock.when(permit.until)))
-        {
-            let node = id;
-            let permitted = Seen::Permitted { node, term, until };
-            self.process_mut().record.note(permitted);
-        }
-        self.note(|| format!("client: read index {shown} on a lease"));
-        if shown >= permit.index && now < permit.until {
-            self.process_mut().record.note(Seen::Read {
-                node: id,
-                level: "lease",
-                acknowledged,
-                shown,
-            });
-        }
+    world.note(|| format!("client: read index {shown} on a lease"));
+    if shown >= permit.index && now < permit.until {
+        world.process_mut().record.note(Seen::Read {
+            node: id,
+            level: "lease",
+            acknowledged,
+            shown,
+        });
     }
 }

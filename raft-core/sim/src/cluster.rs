@@ -1,5 +1,6 @@
 //! What each node runs: the Raft core, a disk, and an application that collects commands.
 
+use core::fmt::Arguments;
 use std::collections::BTreeMap;
 
 use bytes::{BufMut, Bytes};
@@ -49,9 +50,6 @@ pub(crate) struct Cluster {
     /// The number of entries kept in the log although a snapshot contains them.
     pub(crate) keep_entries: u64,
     pub(crate) record: Record,
-    pub(crate) elections: u64,
-    pub(crate) handed_over: u64,
-    pub(crate) forwarded: u64,
     pub(crate) replacement: Option<Replacement>,
     /// Only in runs in which disks are lost.
     pub(crate) identities: Option<Identities>,
@@ -71,9 +69,6 @@ impl Cluster {
             snapshot_every: 20,
             keep_entries: 5,
             record: Record::default(),
-            elections: 0,
-            handed_over: 0,
-            forwarded: 0,
             replacement: None,
             identities: None,
             is_growing: false,
@@ -125,23 +120,18 @@ impl Cluster {
 
     /// Records that a node accepted a command.
     pub(crate) fn opened(&mut self, id: NodeId, position: Position, command: Bytes) {
-        let application = self.applications.of(id);
-        application.open.insert(position, command);
+        self.applications.of(id).open.insert(position, command);
     }
 
     /// Records that a node will ask the leader to append a command.
     pub(crate) fn requested(&mut self, id: NodeId, ticket: ProposeTicket, command: Bytes) {
-        let application = self.applications.of(id);
-        application.requested.insert(ticket, command);
-        let ticket = Ticket::Request(ticket);
-        self.record.note(Seen::Asked { node: id, ticket });
+        self.applications.of(id).requested.insert(ticket, command);
+        self.record.asked(id, Ticket::Request(ticket));
     }
 
     /// Records that a node accepted a read.
     pub(crate) fn asked(&mut self, id: NodeId, ticket: ReadTicket, acknowledged: Index) {
-        let node = id;
-        let read = Ticket::Read(ticket);
-        self.record.note(Seen::Asked { node, ticket: read });
+        self.record.asked(id, Ticket::Read(ticket));
         let application = self.applications.of(id);
         if self.plant == Plant::ReadsAtOnce {
             application.ready.push((Index::ZERO, acknowledged));
@@ -149,10 +139,6 @@ impl Cluster {
         } else {
             application.asked.insert(ticket, acknowledged);
         }
-    }
-
-    fn end(&mut self, node: NodeId, ticket: Ticket) {
-        self.record.note(Seen::Ended { node, ticket });
     }
 
     /// Answers the reads whose index is applied.
@@ -183,7 +169,7 @@ impl Cluster {
             self.record.fail(what);
         }
         if let Some(identities) = &mut self.identities {
-            identities.reject(id, may_reject);
+            identities.rejected.push((id, may_reject));
         }
     }
 
@@ -236,9 +222,7 @@ impl Cluster {
 
     fn snapshot(&mut self, id: NodeId, machine: &mut Raft, disk: &mut Disk) {
         let application = self.applications.of(id);
-        let covered = disk
-            .snapshot()
-            .map_or(Index::ZERO, |snapshot| snapshot.position.index);
+        let covered = disk.snapshot_index();
         if application.applied.index.0 < covered.0.saturating_add(self.snapshot_every) {
             return;
         }
@@ -256,12 +240,24 @@ impl Cluster {
 }
 
 /// The leader with the highest term.
-pub(crate) fn leader(world: &World<Cluster>) -> Option<NodeId> {
+pub(crate) fn leading(world: &World<Cluster>) -> Option<(NodeId, &Raft)> {
     world
         .machines()
         .filter(|(_, raft)| raft.role() == Role::Leader)
         .max_by_key(|(_, raft)| raft.term())
-        .map(|(id, _)| id)
+}
+
+/// Calls a node, and adds a note to the ladder. Returns `None`, without a note, if the node is down
+/// or paused.
+pub(crate) fn call_noted<R>(
+    world: &mut World<Cluster>,
+    id: NodeId,
+    call: impl FnOnce(&mut Raft, Instant) -> R,
+    note: Arguments<'_>,
+) -> Option<R> {
+    let answer = world.call(id, call)?;
+    world.note(|| note.to_string());
+    Some(answer)
 }
 
 /// A replacement of one node by another. See [`churn`](crate::churn).
@@ -321,8 +317,7 @@ impl Process for Cluster {
         raft
     }
 
-    fn persist(&mut self, id: NodeId, disk: &mut Disk, write: &Persist) {
-        let node = id;
+    fn persist(&mut self, node: NodeId, disk: &mut Disk, write: &Persist) {
         if let Some(state) = write.hard_state {
             self.record.note(Seen::Voted { node, state });
         }
@@ -382,7 +377,7 @@ impl Process for Cluster {
                 machine.provide_snapshot(to, given, now);
             }
             Event::ProposalLost { position, fate } => {
-                self.end(id, Ticket::Proposal(position));
+                self.record.ended(id, Ticket::Proposal(position));
                 let application = self.applications.of(id);
                 let command = application.open.remove(&position);
                 if let (Some(command), Fate::Replaced) = (command, fate) {
@@ -390,28 +385,27 @@ impl Process for Cluster {
                 }
             }
             Event::ProposalPlaced { ticket, position } => {
-                self.end(id, Ticket::Request(ticket));
+                self.record.ended(id, Ticket::Request(ticket));
                 let application = self.applications.of(id);
                 if let Some(command) = application.requested.remove(&ticket) {
                     application.open.insert(position, command);
-                    let ticket = Ticket::Proposal(position);
-                    self.record.note(Seen::Asked { node: id, ticket });
+                    self.record.asked(id, Ticket::Proposal(position));
                 }
             }
             Event::ProposalRefused { ticket } => {
-                self.end(id, Ticket::Request(ticket));
+                self.record.ended(id, Ticket::Request(ticket));
                 let application = self.applications.of(id);
                 if let Some(command) = application.requested.remove(&ticket) {
                     self.record.note(Seen::Refuted { command });
                 }
             }
             Event::ProposalUnanswered { ticket } => {
-                self.end(id, Ticket::Request(ticket));
+                self.record.ended(id, Ticket::Request(ticket));
                 self.applications.of(id).requested.remove(&ticket);
             }
             Event::ReadReady { ticket, index } => {
-                self.end(id, Ticket::Read(ticket));
-                self.forwarded += u64::from(machine.role() != Role::Leader);
+                self.record.ended(id, Ticket::Read(ticket));
+                self.record.counts.forwarded += u64::from(machine.role() != Role::Leader);
                 let application = self.applications.of(id);
                 if let Some(acknowledged) = application.asked.remove(&ticket) {
                     application.ready.push((index, acknowledged));
@@ -419,13 +413,13 @@ impl Process for Cluster {
                 self.show(id);
             }
             Event::ReadLost { ticket, .. } => {
-                self.end(id, Ticket::Read(ticket));
-                let application = self.applications.of(id);
-                application.asked.remove(&ticket);
+                self.record.ended(id, Ticket::Read(ticket));
+                self.applications.of(id).asked.remove(&ticket);
             }
             Event::RoleChanged { role, cause, .. } => {
-                self.elections += u64::from(role == Role::Leader);
-                self.handed_over += u64::from(matches!(cause, Cause::HandedOver { .. }));
+                self.record.counts.elections += u64::from(role == Role::Leader);
+                self.record.counts.handed_over +=
+                    u64::from(matches!(cause, Cause::HandedOver { .. }));
                 let application = self.applications.of(id);
                 if self.plant == Plant::RefutesEarly && role != Role::Leader {
                     for (_, command) in core::mem::take(&mut application.open) {
@@ -527,7 +521,7 @@ impl Process for Cluster {
     }
 
     fn show(&self, _: NodeId, raft: &Raft) -> String {
-        label::show(raft)
+        label::show_role(raft.role(), raft.is_admitted(), raft.term())
     }
 }
 

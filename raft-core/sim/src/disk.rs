@@ -83,6 +83,11 @@ impl Disk {
         fitting.cloned().collect()
     }
 
+    /// The last index that the snapshot contains. 0 if there is no snapshot.
+    pub(crate) fn snapshot_index(&self) -> Index {
+        self.snapshot().map_or(Index::ZERO, |it| it.position.index)
+    }
+
     /// The place of an index in `entries`, also if there is no such entry.
     fn place(&self, index: Index) -> usize {
         index.0.saturating_sub(self.start.index.0 + 1) as usize
@@ -146,10 +151,7 @@ impl Disk {
         Recovered {
             hard_state: self.hard_state,
             start: self.start,
-            applied: self
-                .snapshot
-                .as_ref()
-                .map_or(Index::ZERO, |snapshot| snapshot.position.index),
+            applied: self.snapshot_index(),
             runs,
             memberships: self.memberships(),
             last: self.last().index,

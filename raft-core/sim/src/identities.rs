@@ -4,14 +4,11 @@ use std::collections::BTreeSet;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{DiskId, DiskRecord, DiskState, Identity, Raft};
-use quorate_sim::{Knob, Life, World};
+use quorate_sim::Life;
 
 use crate::by_node::ByNode;
-use crate::cluster::{Cluster, Replacement};
-use crate::disk::Disk;
-use crate::record::Seen;
 
-const IDENTITY: Knob = Knob::named("identity");
+use crate::disk::Disk;
 
 /// What the nodes of a run with lost disks have besides their logs.
 #[derive(Clone, Default)]
@@ -21,7 +18,7 @@ pub(crate) struct Identities {
     /// Records that are not durable yet, with their numbers.
     unsaved: ByNode<Option<(DiskRecord, u64)>>,
     /// Nodes that must stop, because the others have rejected them, and whether they had a reason.
-    rejected: Vec<(NodeId, bool)>,
+    pub(crate) rejected: Vec<(NodeId, bool)>,
     /// All lost disks.
     lost: Vec<(NodeId, Disk)>,
     /// Founders that were removed and added again. They start without the list of founders.
@@ -60,14 +57,19 @@ impl Identities {
         }
     }
 
-    fn save(&mut self, id: NodeId) -> Option<u64> {
+    /// Makes the pending record of a node durable. Returns its number.
+    pub(crate) fn save(&mut self, id: NodeId) -> Option<u64> {
         let (record, number) = self.unsaved.of(id).take()?;
         *self.saved.of(id) = Some(record);
         Some(number)
     }
 
-    pub(crate) fn reject(&mut self, id: NodeId, has_reason: bool) {
-        self.rejected.push((id, has_reason));
+    pub(crate) fn lose(&mut self, id: NodeId, disk: Disk, is_readded: bool) {
+        *self.saved.of(id) = None;
+        self.lost.push((id, disk));
+        if is_readded {
+            self.readded.insert(id);
+        }
     }
 
     /// Whether a member votes and acknowledges entries on its disk.
@@ -81,59 +83,5 @@ impl Identities {
         let lost = self.lost.iter();
         lost.filter(move |(node, _)| *node == id)
             .map(|(_, disk)| disk)
-    }
-}
-
-/// Stops a node and replaces its disk by an empty one.
-///
-/// `is_readded` says that an operator does this to add the node again. It then starts without the
-/// list of founders, and no connection of the old process is left.
-pub(crate) fn lose_disk(world: &mut World<Cluster>, id: NodeId, is_readded: bool) {
-    world.crash(id);
-    let disk = world.disk(id).cloned().unwrap_or_default();
-    world.replace_disk(id);
-    if is_readded {
-        world.disconnect(id);
-    }
-    let cluster = world.process_mut();
-    cluster.record.note(Seen::DiskLost { node: id });
-    if let Some(identities) = &mut cluster.identities {
-        *identities.saved.of(id) = None;
-        identities.lost.push((id, disk));
-        if is_readded {
-            identities.readded.insert(id);
-        }
-    }
-}
-
-/// Saves the records that are due, stops the nodes that were rejected, and sometimes restarts the
-/// one that has lost its disk, as a supervisor does.
-pub(crate) fn supervise(world: &mut World<Cluster>, turn: u64) {
-    if world.process().identities.is_none() {
-        return;
-    }
-    for id in world.ids().collect::<Vec<_>>() {
-        if world.machine(id).is_none() || world.is_paused(id) {
-            continue;
-        }
-        let identities = world.process_mut().identities.as_mut();
-        if let Some(number) = identities.and_then(|identities| identities.save(id)) {
-            world.call(id, |raft, now| raft.remembered(number, now));
-        }
-    }
-    let identities = world.process_mut().identities.as_mut();
-    let rejected = identities.map(|identities| core::mem::take(&mut identities.rejected));
-    for (id, has_reason) in rejected.into_iter().flatten() {
-        world.crash(id);
-        if !has_reason {
-            // The node was added again, and an outdated leader has named its earlier disk.
-            world.restart(id);
-        }
-    }
-    let replacement = world.process().replacement;
-    if let Some(Replacement { old, .. }) = replacement.filter(|it| it.has_lost_disk)
-        && world.draws().below(IDENTITY, 0, 0, turn, 4) == 0
-    {
-        world.restart(old);
     }
 }

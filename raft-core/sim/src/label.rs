@@ -2,8 +2,8 @@
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    AppendOutcome, HardState, Introduction, Message, Payload, Position, Raft, Role, Term,
-    VoteReply, VoteRequest,
+    AppendOutcome, HardState, Introduction, Message, Payload, Position, Role, Term, VoteReply,
+    VoteRequest,
 };
 
 /// Describes a Raft message in a few words. Use it for
@@ -128,10 +128,6 @@ pub(crate) fn vote(state: &HardState) -> String {
 }
 
 /// The role and term of a member.
-pub(crate) fn show(raft: &Raft) -> String {
-    show_role(raft.role(), raft.is_admitted(), raft.term())
-}
-
 pub(crate) fn show_role(role: Role, is_admitted: bool, term: Term) -> String {
     let role = match role {
         Role::Follower if !is_admitted => "not admitted",

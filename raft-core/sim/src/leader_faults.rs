@@ -9,11 +9,10 @@ use core::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Raft, Role};
-use quorate_sim::{Draws, Fault, Knob, World};
+use quorate_sim::{Fault, Knob, World};
 
-use crate::Plan;
-use crate::client::Client;
-use crate::cluster::{Cluster, leader};
+use crate::cluster::{Cluster, leading};
+use crate::{Plan, client};
 
 /// The name is part of every draw, so another name would change all runs.
 const KNOB: Knob = Knob::named("hunter");
@@ -33,8 +32,6 @@ enum Then {
 pub(crate) struct LeaderFaults {
     operated: bool,
     has_leases: bool,
-    /// All current nodes.
-    ids: Vec<NodeId>,
     then: Vec<(Instant, Then)>,
 }
 
@@ -43,15 +40,12 @@ impl LeaderFaults {
         Self {
             operated: plan.operated,
             has_leases: plan.has_steady_clocks(),
-            ids: Vec::new(),
             then: Vec::new(),
         }
     }
 
     /// Takes the steps that are due, and sometimes begins a new fault.
     pub(crate) fn act(&mut self, world: &mut World<Cluster>, turn: u64) {
-        self.ids.clear();
-        self.ids.extend(world.ids());
         let now = world.now();
         let due: Vec<_> = self.then.extract_if(.., |(at, _)| *at <= now).collect();
         for (_, what) in due {
@@ -61,10 +55,9 @@ impl LeaderFaults {
         let number = |what: u64, end: u64| draws.below(KNOB, what, what, turn, end);
         // The average number of turns between two faults. 0 is never.
         let every = [0, 6, 15, 50][draws.below(KNOB, 0, 0, 0, 4) as usize];
-        let leader = leader(world);
-        let is_busy = leader
-            .and_then(|id| world.machine(id))
-            .is_some_and(|raft| raft.transferring().is_some() || raft.membership().is_joint());
+        let leader = leading(world).map(|(id, _)| id);
+        let is_busy = leading(world)
+            .is_some_and(|(_, raft)| raft.transferring().is_some() || raft.membership().is_joint());
         let every = if is_busy { every.min(4) } else { every };
         if every > 0 {
             self.linger(world, |id| draws.chance(KNOB, 14, id.0, turn, 300_000));
@@ -72,23 +65,19 @@ impl LeaderFaults {
         if every == 0 || number(1, every) > 0 {
             return;
         }
-        let anyone = self.ids[number(2, self.ids.len() as u64) as usize];
+        let ids: Vec<NodeId> = world.ids().collect();
+        let anyone = ids[number(2, ids.len() as u64) as usize];
         let victim = leader.filter(|_| number(3, 4) > 0).unwrap_or(anyone);
         let lasts = Duration::from_millis(20 + number(4, 1_200));
         let has = |fault| world.faults().has(fault);
-        let (cuts, crashes, pauses) = (
-            has(Fault::Partitions),
-            has(Fault::Crashes),
-            has(Fault::Pauses),
-        );
+        let [cuts, crashes, pauses] = [Fault::Partitions, Fault::Crashes, Fault::Pauses].map(has);
         match number(5, 8) {
-            0..=3 if cuts => self.cut_off(world, draws, turn, victim, lasts),
+            0..=3 if cuts => self.cut_off(world, turn, victim, lasts),
             4 if cuts && crashes && self.operated && anyone != victim => {
                 // Restart all others, so that they forget the leader, and start an election at
                 // once.
                 self.cut(world, &[victim], (false, false), lasts);
-                let others = self.ids.iter().copied().filter(|id| *id != victim);
-                for id in others.collect::<Vec<_>>() {
+                for id in ids.into_iter().filter(|id| *id != victim) {
                     self.restart(world, id, Duration::ZERO);
                 }
                 world.call(anyone, |raft, now| raft.campaign(now).is_ok());
@@ -100,7 +89,7 @@ impl LeaderFaults {
             }
             6 if pauses => {
                 // The answers to this read arrive while the node is paused.
-                world.read(victim);
+                client::read(world, victim);
                 world.pause(victim);
                 self.later(world, lasts, Then::Resume(victim));
             }
@@ -121,7 +110,7 @@ impl LeaderFaults {
                     self.later(world, Duration::ZERO, Then::Ask(id, tries - 1));
                 }
                 _ => {
-                    world.read_anywhere(id);
+                    client::read_anywhere(world, id);
                     if tries > 0 {
                         self.later(world, Duration::ZERO, Then::Ask(id, 0));
                     }
@@ -130,9 +119,9 @@ impl LeaderFaults {
             Then::Resume(id) => {
                 world.resume(id);
                 // Read before the messages of a new leader arrive.
-                world.read(id);
+                client::read(world, id);
                 if self.has_leases {
-                    world.lease_read(id);
+                    client::lease_read(world, id);
                 }
             }
         }
@@ -143,7 +132,7 @@ impl LeaderFaults {
     }
 
     fn restart(&mut self, world: &mut World<Cluster>, id: NodeId, after: Duration) {
-        world.read_anywhere(id);
+        client::read_anywhere(world, id);
         world.crash(id);
         match after {
             Duration::ZERO => self.continue_with(world, Then::Restart(id)),
@@ -158,9 +147,9 @@ impl LeaderFaults {
         let is_old = |raft: &Raft| raft.role() == Role::Leader && Some(raft.term()) < newest;
         let old = world.machines().filter(|(_, raft)| is_old(raft));
         for id in old.map(|(id, _)| id).collect::<Vec<_>>() {
-            world.read(id);
+            client::read(world, id);
             if self.has_leases {
-                world.lease_read(id);
+                client::lease_read(world, id);
             }
             if is_deaf(id) && world.faults().has(Fault::Partitions) {
                 self.cut(world, &[id], (false, true), Duration::from_millis(400));
@@ -169,19 +158,11 @@ impl LeaderFaults {
     }
 
     /// Isolates a node together with some others, and sometimes restarts one side.
-    fn cut_off(
-        &mut self,
-        world: &mut World<Cluster>,
-        draws: Draws,
-        turn: u64,
-        victim: NodeId,
-        lasts: Duration,
-    ) {
+    fn cut_off(&mut self, world: &mut World<Cluster>, turn: u64, victim: NodeId, lasts: Duration) {
+        let draws = world.draws();
         let joins = |id: NodeId| draws.chance(KNOB, 10, id.0, turn, 250_000);
-        let (with, without): (Vec<NodeId>, Vec<NodeId>) = self
-            .ids
-            .iter()
-            .partition(|id| **id == victim || joins(**id));
+        let (with, without): (Vec<NodeId>, Vec<NodeId>) =
+            world.ids().partition(|id| *id == victim || joins(*id));
         let hears_and_is_heard = match draws.below(KNOB, 11, 11, turn, 6) {
             0 => (true, false),
             1 => (false, true),
@@ -207,7 +188,7 @@ impl LeaderFaults {
         lasts: Duration,
     ) {
         for &one in inside {
-            let outside = self.ids.iter().copied().filter(|id| !inside.contains(id));
+            let outside = world.ids().filter(|id| !inside.contains(id));
             for other in outside.collect::<Vec<_>>() {
                 for (from, to, stays) in [(one, other, is_heard), (other, one, hears)] {
                     if !stays {

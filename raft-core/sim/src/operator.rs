@@ -4,14 +4,13 @@
 use std::collections::BTreeSet;
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Membership, Transition};
+use quorate_raft_core::{Membership, Raft, Transition};
 use quorate_sim::{Knob, World};
 
-use crate::Plant;
-use crate::client::Client;
-use crate::cluster::{Cluster, leader};
+use crate::cluster::{Cluster, call_noted, leading};
 use crate::plan::may_lose_disks;
-use crate::record::{Seen, Ticket};
+use crate::record::Ticket;
+use crate::{Plant, client};
 
 const OPERATOR: Knob = Knob::named("operator");
 
@@ -21,7 +20,7 @@ pub(crate) fn act(world: &mut World<Cluster>, ids: &[NodeId], turn: u64) {
     let number = |what: u64, end: u64| draws.below(OPERATOR, what, what, turn, end);
     let has = |action: u64| draws.below(OPERATOR, 0, action, 0, 4) > 0;
     let any = |what: u64| ids[number(what, ids.len() as u64) as usize];
-    let leader = leader(world);
+    let leader = leading(world).map(|(id, _)| id);
     if world.process().plant == Plant::ForcesMembers && number(9, 100) == 0 {
         let id = any(10);
         let alone = Membership::of_voters([id]).unwrap_or_default();
@@ -42,26 +41,20 @@ pub(crate) fn act(world: &mut World<Cluster>, ids: &[NodeId], turn: u64) {
         }
         (3, Some(leader)) if has(2) => {
             let to = any(5);
-            let called = world.call(leader, |raft, now| {
-                raft.transfer_leadership(to, now).is_ok()
-            });
-            if called.is_some() {
+            let transfer = |raft: &mut Raft, now| raft.transfer_leadership(to, now);
+            if world.call(leader, transfer).is_some() {
                 world.note(|| format!("operator: transfer the leadership to {to}"));
             }
         }
         (4, _) if has(3) => {
-            let called = world.call(any(6), |raft, now| raft.campaign(now).is_ok());
-            if called.is_some() {
-                world.note(|| "operator: start an election".to_owned());
-            }
+            let note = format_args!("operator: start an election");
+            call_noted(world, any(6), Raft::campaign, note);
         }
         (5, _) if has(4) => {
-            let called = world.call(any(7), |raft, now| raft.forget_leader(now));
-            if called.is_some() {
-                world.note(|| "operator: forget the leader".to_owned());
-            }
+            let note = format_args!("operator: forget the leader");
+            call_noted(world, any(7), Raft::forget_leader, note);
         }
-        (6..=12, _) if has(5) => world.read_anywhere(any(8)),
+        (6..=12, _) if has(5) => client::read_anywhere(world, any(8)),
         (13, _) if has(6) => deliver_snapshot(world, any(11), any(12)),
         _ => {}
     }
@@ -119,19 +112,11 @@ fn change(world: &mut World<Cluster>, leader: NodeId, nodes: [NodeId; 2], transi
         raft.change_membership(&change, now)
     });
     if let Some(Ok(position)) = called {
-        let ticket = Ticket::Proposal(position);
-        let asked = Seen::Asked {
-            node: leader,
-            ticket,
-        };
-        world.process_mut().record.note(asked);
+        let record = &mut world.process_mut().record;
+        record.asked(leader, Ticket::Proposal(position));
     }
     if called.is_some() {
-        world.note(|| {
-            format!(
-                "operator: change the roles of {} and {}",
-                nodes[0], nodes[1]
-            )
-        });
+        let [one, other] = nodes;
+        world.note(|| format!("operator: change the roles of {one} and {other}"));
     }
 }

@@ -11,10 +11,9 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Config, Role};
 use quorate_sim::{Faults, Link, Rate, Span, World};
 
-use crate::Plant;
-use crate::client::Client;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, leading};
 use crate::record::Seen;
+use crate::{Plant, client};
 
 /// The delay in one direction, half of a round trip.
 const DELAY: Duration = Duration::from_millis(5);
@@ -91,7 +90,7 @@ impl Load {
     /// or the core has a bug.
     pub fn commits(&self, seed: u64) -> Commits {
         let mut world = self.world(seed);
-        let mut leader = elected(&mut world, None);
+        let mut leader = elected(&mut world);
         let mut cursor = 0;
         world.process().record.since(&mut cursor);
         let before = *world.stats();
@@ -101,7 +100,7 @@ impl Load {
         while took.len() < self.commands {
             if !leads(&world, leader) {
                 // Propose everything again to the new leader.
-                leader = elected(&mut world, None);
+                leader = elected(&mut world);
                 proposed.clear();
             }
             while proposed.len() < self.pipeline.max(1) {
@@ -109,7 +108,7 @@ impl Load {
                 let mut command = BytesMut::from(format!("{number}.").as_bytes());
                 command.resize(100, b'.');
                 let command = command.freeze();
-                if !world.propose(leader, command.clone()) {
+                if !client::propose(&mut world, leader, command.clone()) {
                     break;
                 }
                 proposed.insert(command, world.now());
@@ -125,12 +124,8 @@ impl Load {
             }
         }
         let per_command = |count: u64| count as f64 / took.len().max(1) as f64;
-        let stats = world.stats();
-        let (messages, bytes) = (
-            stats.sent - before.sent,
-            stats.sent_bytes - before.sent_bytes,
-        );
-        let (messages, bytes) = (per_command(messages), per_command(bytes));
+        let stats = world.stats().since(&before);
+        let (messages, bytes) = (per_command(stats.sent), per_command(stats.sent_bytes));
         took.sort_by(f64::total_cmp);
         Commits {
             median_round_trips: percentile(&took, 50),
@@ -149,18 +144,18 @@ impl Load {
     pub fn elections(&self, seeds: impl IntoIterator<Item = u64>) -> Elections {
         let election = |seed| {
             let mut world = self.world(seed);
-            let leader = elected(&mut world, None);
+            let leader = elected(&mut world);
             // Let all members hear of the leader.
             let calm = world.now() + Duration::from_secs(3);
             let _ = world.run_until(calm, |_| Ok(()));
             let leader = if leads(&world, leader) {
                 leader
             } else {
-                elected(&mut world, None)
+                elected(&mut world)
             };
             let died = world.now();
             world.crash(leader);
-            elected(&mut world, Some(leader));
+            elected(&mut world);
             let timeout = world.process().config.election_timeout;
             world.now().since(died).as_secs_f64() / timeout.as_secs_f64()
         };
@@ -204,24 +199,15 @@ fn step(world: &mut World<Cluster>) {
 }
 
 fn leads(world: &World<Cluster>, id: NodeId) -> bool {
-    let leads = |(other, raft): (NodeId, &quorate_raft_core::Raft)| {
-        raft.role() == Role::Leader && other != id
-    };
     // A leader that was replaced commits nothing, even before it knows.
-    world
-        .machine(id)
-        .is_some_and(|raft| raft.role() == Role::Leader)
-        && !world.machines().any(leads)
+    let leaders = world.machines().filter(|(_, it)| it.role() == Role::Leader);
+    leaders.map(|(leader, _)| leader).eq([id])
 }
 
-/// Runs until a node other than `last` leads.
-fn elected(world: &mut World<Cluster>, last: Option<NodeId>) -> NodeId {
+/// Runs until a node leads.
+fn elected(world: &mut World<Cluster>) -> NodeId {
     loop {
-        let leaders = world
-            .machines()
-            .filter(|(id, raft)| raft.role() == Role::Leader && Some(*id) != last);
-        let newest = leaders.max_by_key(|(_, raft)| raft.term());
-        if let Some((id, _)) = newest {
+        if let Some((id, _)) = leading(world) {
             return id;
         }
         step(world);

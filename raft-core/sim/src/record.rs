@@ -123,10 +123,7 @@ impl Record {
 
     /// The reported failure, if any.
     pub(crate) fn failed(&self) -> Result<(), String> {
-        match &self.failed {
-            None => Ok(()),
-            Some(what) => Err(what.clone()),
-        }
+        self.failed.clone().map_or(Ok(()), Err)
     }
 
     pub(crate) fn note(&mut self, seen: Seen) {
@@ -147,6 +144,14 @@ impl Record {
             _ => {}
         }
         self.seen.push(seen);
+    }
+
+    pub(crate) fn asked(&mut self, node: NodeId, ticket: Ticket) {
+        self.note(Seen::Asked { node, ticket });
+    }
+
+    pub(crate) fn ended(&mut self, node: NodeId, ticket: Ticket) {
+        self.note(Seen::Ended { node, ticket });
     }
 
     /// The observations since the last call with the same cursor.

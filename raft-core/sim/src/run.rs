@@ -19,7 +19,7 @@ use crate::{Outcome, Plan};
 ///
 /// The first violation of an invariant, a cluster that did not recover, or a panic.
 pub fn run(seed: u64, plan: &Plan) -> Result<Outcome, Failure> {
-    Simulation::new(seed, plan).run()
+    run_along(seed, plan, &[])
 }
 
 /// Like [`run`], for a run with [branches](crate::run_branches). `branches` are the

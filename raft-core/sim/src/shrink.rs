@@ -32,44 +32,37 @@ pub struct Shrunk {
     pub runs: u64,
 }
 
-struct Search<'a, R> {
+struct Search<R> {
     /// Runs a plan.
     run: R,
-    kind: &'a str,
     found: Shrunk,
 }
 
-impl<'a, R: FnMut(&Plan) -> Result<Outcome, Failure>> Search<'a, R> {
-    fn new(plan: &Plan, failure: &'a Failure, run: R) -> Self {
+impl<R: FnMut(&Plan) -> Result<Outcome, Failure>> Search<R> {
+    fn new(plan: &Plan, failure: &Failure, run: R) -> Self {
         let found = Shrunk {
             plan: *plan,
             failure: failure.clone(),
             runs: 0,
         };
-        Self {
-            run,
-            kind: failure.kind(),
-            found,
-        }
+        Self { run, found }
     }
 
     /// Whether a plan fails in the same way. If so, keeps it as the smallest plan.
     fn fails(&mut self, plan: Plan) -> bool {
         self.found.runs += 1;
-        let failure = (self.run)(&plan).err();
-        let same = failure.filter(|failure| failure.kind() == self.kind);
-        let fails = same.is_some();
-        if let Some(failure) = same {
-            self.found.plan = plan;
-            self.found.failure = failure;
+        match (self.run)(&plan) {
+            Err(failure) if failure.kind() == self.found.failure.kind() => {
+                (self.found.plan, self.found.failure) = (plan, failure);
+                true
+            }
+            _ => false,
         }
-        fails
     }
 
     fn faults(&mut self) {
         let plan = self.found.plan;
-        quorate_sim::shrink(plan.faults, |faults| {
-            let faults = *faults;
+        quorate_sim::shrink(plan.faults, |&faults| {
             let smaller = Plan { faults, ..plan };
             // Keep replacing lost disks, or the run fails for another reason.
             if plan.replaces_lost_disks()
@@ -85,11 +78,7 @@ impl<'a, R: FnMut(&Plan) -> Result<Outcome, Failure>> Search<'a, R> {
     fn nodes(&mut self) {
         // A smaller cluster behaves differently, so the search cannot be binary.
         let plan = self.found.plan;
-        let mut fewer = 1..plan.nodes;
-        fewer.find(|nodes| {
-            let nodes = *nodes;
-            self.fails(Plan { nodes, ..plan })
-        });
+        (1..plan.nodes).find(|&nodes| self.fails(Plan { nodes, ..plan }));
     }
 
     fn operators(&mut self) {

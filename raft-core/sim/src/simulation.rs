@@ -1,6 +1,5 @@
 //! A running simulation: a cluster, its clients, operators and faults, and the invariants.
 
-use core::any::Any;
 use core::time::Duration;
 use std::panic::{self, AssertUnwindSafe};
 
@@ -9,13 +8,13 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Config, Index, Raft};
 use quorate_sim::{Draws, Failure, Fault, Knob, Ladder, World};
 
-use crate::client::{self, CLIENT, Client};
-use crate::cluster::{Cluster, leader, tighten};
+use crate::client::{self, CLIENT};
+use crate::cluster::{Cluster, leading, tighten};
 use crate::identities::Identities;
 use crate::invariants::{INVARIANTS, Invariants};
 use crate::leader_faults::LeaderFaults;
 use crate::plan::may_lose_disks;
-use crate::{Outcome, Plan, churn, identities, operator};
+use crate::{Outcome, Plan, churn, operator};
 
 const SETTING: Knob = Knob::named("setting");
 
@@ -38,7 +37,6 @@ pub(crate) struct Simulation {
     /// When the faults end.
     calm_at: Instant,
     has_leases: bool,
-    is_churned: bool,
     /// Founders that have not started yet, and when they do.
     late: Vec<(Instant, NodeId)>,
     invariants: Invariants,
@@ -52,9 +50,9 @@ impl Simulation {
     pub(crate) fn new(seed: u64, plan: &Plan) -> Self {
         let draws = Draws::new(seed);
         let ids: Vec<NodeId> = (1..=plan.nodes.max(1)).map(NodeId).collect();
-        let mut config = config(seed, &ids);
+        let mut config = config(draws, &ids);
         if ids.len() > 2 && !may_lose_disks(&plan.faults) {
-            add_witness(seed, &mut config);
+            add_witness(draws, &mut config);
         }
         let mut faults = plan.faults;
         let mut late = Vec::new();
@@ -96,7 +94,6 @@ impl Simulation {
             seed,
             plan: *plan,
             has_leases: has_steady_clocks,
-            is_churned: plan.faults.has(Fault::Churn),
             late,
             invariants: Invariants::new(is_wanted),
             leader_faults: LeaderFaults::new(plan),
@@ -105,12 +102,7 @@ impl Simulation {
         }
     }
 
-    /// Runs both phases.
-    pub(crate) fn run(&mut self) -> Result<Outcome, Failure> {
-        self.run_along(&[])
-    }
-
-    /// Like [`run`](Self::run), but [branches](Self::branch) after these steps, with these numbers.
+    /// Runs both phases, and [branches](Self::branch) after these steps, with these numbers.
     pub(crate) fn run_along(&mut self, branches: &[(u64, u64)]) -> Result<Outcome, Failure> {
         self.guard(|simulation| {
             for (step, number) in branches {
@@ -129,8 +121,8 @@ impl Simulation {
         act: impl FnOnce(&mut Self) -> Result<R, Failure>,
     ) -> Result<R, Failure> {
         // After a panic the world is only used for its trace.
-        panic::catch_unwind(AssertUnwindSafe(|| act(self)))
-            .unwrap_or_else(|payload| Err(self.world.failure(panicked(&*payload))))
+        catch_panic(|| act(self))
+            .unwrap_or_else(|what| Err(self.world.failure(what)))
             .map_err(|failure| Failure {
                 // Report the plan's faults. The world does not know those that operators cause.
                 faults: Box::new(self.plan.faults),
@@ -170,14 +162,14 @@ impl Simulation {
             if self.plan.operated {
                 operator::act(world, &self.ids, turn);
             }
-            if self.is_churned {
+            if self.plan.faults.has(Fault::Churn) {
                 churn::replace(world, turn);
             }
             // Check the effects of these calls before anything else happens, such as a crash.
             let held = check(&mut self.invariants, &self.world);
             held.map_err(|what| self.world.failure(what))?;
         }
-        identities::supervise(&mut self.world, self.turns);
+        churn::supervise(&mut self.world, self.turns);
         self.invariants.forget_seen(&mut self.world);
         Ok(())
     }
@@ -207,7 +199,7 @@ impl Simulation {
                 probe.acknowledged = probe.acknowledged.or(seen);
             }
             self.invariants.forget_seen(&mut self.world);
-            identities::supervise(&mut self.world, self.turns);
+            churn::supervise(&mut self.world, self.turns);
             let world = &mut self.world;
             // Operators first replace the member that has lost its disk.
             if world.process().identities.is_some() && world.process().replacement.is_some() {
@@ -215,18 +207,18 @@ impl Simulation {
                 churn::take_step(world, self.turns);
                 continue;
             }
-            match (&probe, leader(world)) {
+            match (&probe, leading(world)) {
                 // Existing entries must reach all members before a new command is proposed.
-                (None, Some(leader)) if has_caught_up(world, leader) => {
+                (None, Some((leader, raft))) if has_caught_up(world, raft) => {
                     self.turns += 1;
                     let command = client::command(world, self.turns, 0);
-                    probe = world.propose(leader, command.clone()).then_some(Probe {
+                    probe = client::propose(world, leader, command.clone()).then_some(Probe {
                         command,
                         acknowledged: None,
                     });
                 }
-                (Some(probe), Some(leader))
-                    if probe.is_applied_everywhere(world) && is_settled(world, leader) =>
+                (Some(probe), Some((_, raft)))
+                    if probe.is_applied_everywhere(world, raft) && is_settled(raft) =>
                 {
                     let end = end_of_waits(world);
                     self.run_until(end)?;
@@ -253,15 +245,14 @@ impl Simulation {
     }
 
     fn calm(&mut self) {
-        let world = &mut self.world;
-        let zones = core::mem::take(&mut world.process_mut().config.zones);
-        world.calm();
+        let zones = core::mem::take(&mut self.world.process_mut().config.zones);
+        self.world.calm();
         self.start_late_founders(Instant::MAX);
-        let world = &mut self.world;
         if !zones.is_empty() {
             // The members of a zone may have lost their disks, so an operator removes the zones.
-            for id in world.ids().collect::<Vec<_>>() {
-                world.call(id, |raft, now| raft.set_zones([].into(), now));
+            for id in self.world.ids().collect::<Vec<_>>() {
+                self.world
+                    .call(id, |raft, now| raft.set_zones([].into(), now));
             }
         }
     }
@@ -313,9 +304,6 @@ impl Simulation {
         Outcome {
             stats: *self.world.stats(),
             trace_hash: self.world.trace_hash(),
-            elections: cluster.elections,
-            handed_over: cluster.handed_over,
-            forwarded: cluster.forwarded,
             witnessed: u64::from(!cluster.config.founders.witnesses().is_empty()),
             ..cluster.record.counts
         }
@@ -345,12 +333,14 @@ fn check(invariants: &mut Invariants, world: &World<Cluster>) -> Result<(), Stri
 /// The kind of a failure by a panic.
 pub(crate) const PANIC: &str = "panic";
 
-/// Describes a panic.
-pub(crate) fn panicked(payload: &(dyn Any + Send)) -> String {
-    let literal = payload.downcast_ref::<&str>().copied();
-    let formatted = payload.downcast_ref::<String>().map(String::as_str);
-    let message = literal.or(formatted).unwrap_or("without a message");
-    format!("{PANIC}: {message}")
+/// Runs `act`. If it panics, returns a message of the kind [`PANIC`].
+pub(crate) fn catch_panic<R>(act: impl FnOnce() -> R) -> Result<R, String> {
+    panic::catch_unwind(AssertUnwindSafe(act)).map_err(|payload| {
+        let literal = payload.downcast_ref::<&str>().copied();
+        let formatted = payload.downcast_ref::<String>().map(String::as_str);
+        let message = literal.or(formatted).unwrap_or("without a message");
+        format!("{PANIC}: {message}")
+    })
 }
 
 /// The last command of the second phase.
@@ -361,13 +351,11 @@ struct Probe {
 }
 
 impl Probe {
-    fn is_applied_everywhere(&self, world: &World<Cluster>) -> bool {
+    fn is_applied_everywhere(&self, world: &World<Cluster>, leader: &Raft) -> bool {
         // Nodes that are down refuse to start from a damaged disk, and removed nodes receive
         // nothing. Ignore both.
-        let members = leader(world).and_then(|id| world.machine(id));
         let is_member = |id: &NodeId| {
-            members.is_none_or(|raft| raft.membership().members().contains(id))
-                && !world.process().is_witness(*id)
+            leader.membership().members().contains(id) && !world.process().is_witness(*id)
         };
         let mut there = world.machines().map(|(id, _)| id).filter(is_member);
         self.acknowledged
@@ -384,10 +372,7 @@ fn end_of_waits(world: &World<Cluster>) -> Instant {
 }
 
 /// Whether the leader's whole log is committed, and every member knows it.
-fn has_caught_up(world: &World<Cluster>, leader: NodeId) -> bool {
-    let Some(leader) = world.machine(leader) else {
-        return false;
-    };
+fn has_caught_up(world: &World<Cluster>, leader: &Raft) -> bool {
     let last = leader.last();
     let is_member = |id: &NodeId| leader.membership().contains(*id);
     let mut members = world.machines().filter(|(id, _)| is_member(id));
@@ -395,15 +380,13 @@ fn has_caught_up(world: &World<Cluster>, leader: NodeId) -> bool {
 }
 
 /// Whether the leader has left a joint membership, unless an operator must end it.
-fn is_settled(world: &World<Cluster>, leader: NodeId) -> bool {
-    let leader = world.machine(leader);
-    leader.is_some_and(|raft| !raft.membership().is_joint() || !raft.membership().leaves_alone())
+fn is_settled(leader: &Raft) -> bool {
+    !leader.membership().is_joint() || !leader.membership().leaves_alone()
 }
 
 /// Random settings: usual limits or very low ones, sometimes short election timeouts, and sometimes
 /// no leases.
-fn config(seed: u64, ids: &[NodeId]) -> Config {
-    let draws = Draws::new(seed);
+fn config(draws: Draws, ids: &[NodeId]) -> Config {
     let mut config = Config::new(ids[0], ids.iter().copied());
     if draws.below(SETTING, 1, 0, 0, 4) == 0 {
         config.zones = ids.iter().map(|id| (*id, id.0 as u32 % 2)).collect();
@@ -429,9 +412,9 @@ fn late_founders(draws: Draws, ids: &[NodeId]) -> Vec<(Instant, NodeId)> {
 }
 
 /// Sometimes makes the last founder a witness.
-fn add_witness(seed: u64, config: &mut Config) {
+fn add_witness(draws: Draws, config: &mut Config) {
     let last = config.founders.members().last().copied();
-    if Draws::new(seed).below(SETTING, 3, 3, 0, 4) == 0
+    if draws.below(SETTING, 3, 3, 0, 4) == 0
         && let Ok(witnessed) = config.founders.with_witnesses(last)
     {
         config.founders = witnessed;

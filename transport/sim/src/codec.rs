@@ -5,7 +5,7 @@ use alloc::{format, string::ToString};
 use core::fmt::Debug;
 
 use quorate_transport::{
-    EncodeError, FRAME_HEADER_BYTES, Frame, FrameDecoder, FrameError, Lane, Wire, encode_frame,
+    EncodeError, FRAME_HEADER_BYTES, Frame, FrameDecoder, Lane, Wire, encode_frame,
 };
 
 use crate::Damage;
@@ -94,8 +94,7 @@ impl Codec {
         let buffer = decoder.read_buffer();
         encode(message, version, self.max_body_bytes, buffer).ok()?;
         damage.apply(buffer);
-        let frame: Result<Option<Frame>, FrameError> = decoder.next_frame();
-        read(frame.ok()?).ok()?
+        decoder.next_frame().ok()??.decode().ok()
     }
 }
 

@@ -172,15 +172,11 @@ impl Stats {
 
 impl fmt::Display for Stats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut first = true;
-        for (name, count) in self.iter().filter(|(_, count)| *count > 0) {
-            let comma = if first { "" } else { ", " };
-            write!(f, "{comma}{name} {count}")?;
-            first = false;
-        }
-        if first {
-            f.write_str("nothing happened")?;
-        }
-        Ok(())
+        let mut counts = self.iter().filter(|(_, count)| *count > 0);
+        let Some((name, count)) = counts.next() else {
+            return f.write_str("nothing happened");
+        };
+        write!(f, "{name} {count}")?;
+        counts.try_for_each(|(name, count)| write!(f, ", {name} {count}"))
     }
 }

@@ -1,7 +1,7 @@
 //! If a client knows that its command is committed, a quorum has stored this command at this
 //! position (Raft §5.3; §5.5 for crashes).
 
-use quorate_raft_core::Payload;
+use quorate_raft_core::{Entry, Payload};
 
 use super::deciders::{Decided, holders};
 use super::{Invariant, Step};
@@ -21,14 +21,14 @@ impl Invariant for Acknowledged {
                 continue;
             };
             for (id, entry) in holders(step.world, *position) {
-                let payload = entry.map(|entry| &entry.payload);
-                let is_same = |payload: &&Payload| matches!(payload, Payload::Command(held) if held == command);
-                let has_commands = !step.world.process().is_witness(id);
-                if has_commands && payload.is_some() && payload.filter(is_same).is_none() {
+                if let Some(Entry { payload, .. }) = entry
+                    && !step.world.process().is_witness(id)
+                    && !matches!(payload, Payload::Command(held) if held == command)
+                {
                     return Err(format!(
                         "a client was told that {} is committed at {position}, but {id} has {} there",
                         label::quoted(command),
-                        payload.map_or_else(String::new, label::payload)
+                        label::payload(payload)
                     ));
                 }
             }

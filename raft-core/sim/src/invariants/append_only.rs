@@ -5,7 +5,6 @@ use quorate_raft_core::{Position, Role, Term};
 use super::{Invariant, Step};
 use crate::by_node::ByNode;
 use crate::label::entry;
-use crate::record::Seen;
 
 #[derive(Clone, Default)]
 pub(crate) struct AppendOnly {
@@ -15,11 +14,7 @@ pub(crate) struct AppendOnly {
 
 impl Invariant for AppendOnly {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
-        for seen in step.seen {
-            if let Seen::Started { node, .. } = seen {
-                *self.lasts.of(*node) = None;
-            }
-        }
+        step.reset_started(&mut self.lasts);
         let Some((id, raft)) = step.touched else {
             return Ok(());
         };

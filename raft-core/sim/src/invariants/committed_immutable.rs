@@ -4,7 +4,6 @@ use quorate_raft_core::{Index, Position};
 
 use super::{Invariant, Step};
 use crate::by_node::ByNode;
-use crate::record::Seen;
 
 #[derive(Clone, Default)]
 pub(crate) struct CommittedImmutable {
@@ -16,11 +15,7 @@ pub(crate) struct CommittedImmutable {
 
 impl Invariant for CommittedImmutable {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
-        for seen in step.seen {
-            if let Seen::Started { node, .. } = seen {
-                *self.compared.of(*node) = Index::ZERO;
-            }
-        }
+        step.reset_started(&mut self.compared);
         let Some((id, raft)) = step.touched else {
             return Ok(());
         };

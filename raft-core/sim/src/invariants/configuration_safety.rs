@@ -58,13 +58,8 @@ impl Invariant for ConfigurationSafety {
 /// A quorum of one membership whose complement is a quorum of the other. `None` if all quorums
 /// overlap.
 fn disjoint_quorum(one: &Membership, other: &Membership) -> Option<Vec<NodeId>> {
-    let everybody: BTreeSet<NodeId> = one
-        .members()
-        .iter()
-        .chain(other.members())
-        .copied()
-        .collect();
-    let everybody: Vec<NodeId> = everybody.into_iter().take(MAX_MEMBERS).collect();
+    let everybody = BTreeSet::from_iter(one.members().iter().chain(other.members()));
+    let everybody: Vec<NodeId> = everybody.into_iter().copied().take(MAX_MEMBERS).collect();
     let is_in = |half: u64, id: NodeId| {
         let at = everybody.iter().position(|other| *other == id);
         at.is_some_and(|at| half >> at & 1 == 1)

@@ -28,6 +28,7 @@ use quorate_raft_core::Raft;
 use quorate_sim::World;
 
 use self::deciders::Roster;
+use crate::by_node::ByNode;
 use crate::cluster::Cluster;
 use crate::disk::Disk;
 use crate::record::Seen;
@@ -69,6 +70,15 @@ impl<'a> Step<'a> {
     pub(crate) fn running_disk(&self, id: NodeId) -> Option<&'a Disk> {
         let disk = self.world.disk(id);
         disk.filter(|_| self.world.machine(id).is_some())
+    }
+
+    /// Resets the values of the nodes that have started in this step.
+    pub(crate) fn reset_started<T: Default>(&self, values: &mut ByNode<T>) {
+        for seen in self.seen {
+            if let Seen::Started { node, .. } = seen {
+                *values.of(*node) = T::default();
+            }
+        }
     }
 }
 

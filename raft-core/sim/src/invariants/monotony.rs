@@ -5,7 +5,6 @@ use quorate_raft_core::{Index, Term};
 
 use super::{Invariant, Step};
 use crate::by_node::ByNode;
-use crate::record::Seen;
 
 #[derive(Clone, Default)]
 pub(crate) struct Monotony {
@@ -14,11 +13,7 @@ pub(crate) struct Monotony {
 
 impl Invariant for Monotony {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
-        for seen in step.seen {
-            if let Seen::Started { node, .. } = seen {
-                *self.before.of(*node) = Default::default();
-            }
-        }
+        step.reset_started(&mut self.before);
         let Some((id, raft)) = step.touched else {
             return Ok(());
         };

@@ -7,7 +7,7 @@ use quorate_clocks::NodeId;
 
 use super::{Invariant, Step};
 use crate::by_node::ByNode;
-use crate::cluster::leader;
+use crate::cluster::leading;
 use crate::record::{Seen, Ticket};
 
 #[derive(Clone, Default)]
@@ -30,10 +30,7 @@ impl Invariant for Tickets {
                     continue;
                 }
                 Seen::Asked { node, ticket } => {
-                    let early = self
-                        .early
-                        .iter()
-                        .filter(|early| **early == (*node, *ticket));
+                    let early = self.early.iter().filter(|it| **it == (*node, *ticket));
                     let ended = self.given.of(*node).entry(*ticket).or_default();
                     *ended += early.count();
                     (node, *ticket, *ended)
@@ -57,8 +54,8 @@ impl Invariant for Tickets {
     fn finish(&mut self, step: &Step<'_>) -> Result<(), String> {
         self.check(step)?;
         // Removed members may never learn the result, and nodes that are down report nothing.
-        let leader = leader(step.world).and_then(|id| step.world.machine(id));
-        let is_member = |id| leader.is_some_and(|raft| raft.membership().contains(id));
+        let leader = leading(step.world);
+        let is_member = |id| leader.is_some_and(|(_, raft)| raft.membership().contains(id));
         let mut running = step.world.machines().map(|(id, _)| id);
         running.try_for_each(|id| {
             let mut given = self.given.of(id).iter();

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::mem;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use super::computer::drawn_limits;
 use super::shared::{LabState, Request, Shared};
 use super::wiring::Wiring;
 use super::{Computer, Program, Report, lock};
-use crate::simulation::{moments, panicked};
+use crate::simulation::{catch_panic, moments};
 use crate::{Outcome, Plan};
 
 /// The faults of a world that would erase disks or replace nodes behind the back of the program.
@@ -96,8 +95,7 @@ impl<P: Program> Lab<P> {
         script: impl FnOnce(&mut Self) -> Result<(), Failure>,
     ) -> Result<Report, Failure> {
         // After a panic, the world is only used for its trace.
-        let ran = catch_unwind(AssertUnwindSafe(|| script(self)));
-        let ran = ran.unwrap_or_else(|payload| Err(self.failure(panicked(&*payload))));
+        let ran = catch_panic(|| script(self)).unwrap_or_else(|what| Err(self.failure(what)));
         ran.map_err(|failure| Failure {
             faults: Box::new(self.plan.faults),
             ..failure

@@ -7,24 +7,24 @@
 use std::any::Any;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
-use std::panic::{self, AssertUnwindSafe};
 use std::path::PathBuf;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
+use quorate_consistency::Model;
 use quorate_raft_core::{Index, Position};
+use quorate_raft_node::env::Task;
+use quorate_raft_node::{Message, NodeStatus, Replicated};
 use quorate_sim::Draws;
 
-use super::app::Application;
 use super::files::Files;
-use super::handle::Handle;
 use super::instance::{Machine, Response};
 use super::state::State;
-use super::{Create, Reopen};
+use super::{Create, Random, Reopen, Trial};
 use crate::Outcome;
-use crate::real::Computer;
-use crate::simulation::panicked;
+use crate::real::{Computer, Network, Ports};
+use crate::simulation::catch_panic;
 
 thread_local! {
     static BOARD: RefCell<Option<Board>> = const { RefCell::new(None) };
@@ -61,6 +61,30 @@ pub(super) struct Replica {
     pub(super) directory: Option<PathBuf>,
 }
 
+/// What a cluster needs of the user's types.
+#[derive(Clone)]
+pub(super) struct Application {
+    /// The process of a member, given the number of members.
+    pub(super) serve: fn(Computer, Network<Message>, Ports, u64) -> Task,
+    /// `None` if the trial has no reads.
+    pub(super) look: Option<Rc<Look>>,
+}
+
+/// Draws the input of a read again, and returns its output in a state.
+type Look = dyn Fn(&dyn Any, &mut Random) -> Box<dyn Any>;
+
+/// How clients reach a running member.
+pub(super) trait Handle {
+    /// Whether the process of the node is alive, and its published status passes a test.
+    fn runs_with(&self, predicate: &dyn Fn(&NodeStatus) -> bool) -> bool;
+
+    fn status(&self) -> NodeStatus;
+
+    /// Sends `command`, or a read if it is `None`. The answer arrives as [`News`]. `outside` is the
+    /// computer for clients outside of the cluster.
+    fn send(&self, request: usize, command: Option<Bytes>, outside: &Computer);
+}
+
 /// What the members report to the run. A request is named by its index in the history.
 pub(super) enum News {
     /// The command of a request was applied.
@@ -84,20 +108,15 @@ pub(super) enum News {
 pub(super) struct Installed(());
 
 impl Installed {
-    pub(super) fn new(
-        seed: u64,
-        create: Rc<Create>,
-        reopen: Option<Rc<Reopen>>,
-        app: Option<Application>,
-    ) -> Self {
+    pub(super) fn new<S: Replicated, M: Model>(seed: u64, trial: &Trial<S, M>) -> Self {
         let before = BOARD.replace(Some(Board {
-            create,
-            reopen,
+            create: trial.create.clone(),
+            reopen: trial.reopen.clone(),
             replicas: BTreeMap::new(),
             nodes: BTreeMap::new(),
             news: VecDeque::new(),
             counts: Outcome::default(),
-            app,
+            app: trial.app.clone(),
             draws: Draws::new(seed),
             computers: BTreeMap::new(),
             kept: BTreeMap::new(),
@@ -146,7 +165,6 @@ pub(super) fn tell(news: News) {
 /// Runs code of the user. An error or a panic fails the run, before the node can report it as a
 /// fault of its own.
 pub(super) fn attempt<R>(act: impl FnOnce(&mut Board) -> Result<R, String>) -> Result<R, String> {
-    let result = panic::catch_unwind(AssertUnwindSafe(|| with(act)));
-    let result = result.unwrap_or_else(|payload| Err(panicked(&*payload)));
+    let result = catch_panic(|| with(act)).unwrap_or_else(Err);
     result.inspect_err(|what| tell(News::Failed(what.clone())))
 }

@@ -3,55 +3,37 @@
 //! Nothing here depends on the user's types. So the node and the simulator are compiled once, in
 //! this crate.
 
-use std::panic::{self, AssertUnwindSafe};
-use std::rc::Rc;
-
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_node::{NodeStatus, Role};
-use quorate_sim::{Failure, Ladder};
+use quorate_sim::Failure;
 
-use super::app::Application;
 use super::board::{Installed, attempt, with};
 use super::members::{Members, own_fault, retire};
-use super::{Create, Reopen};
 use crate::real::{Lab, Ports};
-use crate::simulation::panicked;
+use crate::simulation::catch_panic;
 use crate::{Outcome, Plan};
 
 pub(super) struct Cluster {
-    lab: Lab<Members>,
+    pub(super) lab: Lab<Members>,
     /// Dropped after the lab, whose tasks use the board.
     _board: Installed,
 }
 
 impl Cluster {
-    pub(super) fn new(
-        seed: u64,
-        plan: &Plan,
-        create: Rc<Create>,
-        reopen: Option<Rc<Reopen>>,
-        app: Option<Application>,
-        snapshot_bytes: usize,
-    ) -> Self {
-        let _board = Installed::new(seed, create, reopen, app);
+    pub(super) fn new(seed: u64, plan: &Plan, board: Installed, snapshot_bytes: usize) -> Self {
         let members = Members {
             count: plan.nodes,
             ports: Ports::default(),
             snapshot_bytes,
         };
         let lab = Lab::new(seed, plan, members);
-        Self { lab, _board }
-    }
-
-    /// The true time.
-    pub(super) fn now(&self) -> Instant {
-        self.lab.now()
+        Self { lab, _board: board }
     }
 
     /// Runs up to this time, or to the end of the first step that has [`News`](super::board::News).
     pub(super) fn pass(&mut self, until: Instant) -> Result<(), Failure> {
-        let span = until.since(self.now());
+        let span = until.since(self.lab.now());
         self.guard(|lab| lab.pass_while(span, &|| with(|board| board.news.is_empty())))
     }
 
@@ -115,28 +97,12 @@ impl Cluster {
     /// members must have caught up.
     pub(super) fn finish(&mut self) -> Result<Outcome, Failure> {
         for id in self.lab.ids() {
-            attempt(|board| board.show_state(id)).map_err(|what| self.failure(what))?;
+            attempt(|board| board.show_state(id)).map_err(|what| self.lab.failure(what))?;
             with(|board| retire(board, id));
         }
         let mut outcome = self.lab.run(|_| Ok(()))?.outcome;
         outcome.add(&with(|board| board.counts));
         Ok(outcome)
-    }
-
-    pub(super) fn failure(&self, what: String) -> Failure {
-        self.lab.failure(what)
-    }
-
-    pub(super) fn record_ladder(&mut self, rows: usize) {
-        self.lab.record_ladder(rows);
-    }
-
-    pub(super) fn note(&mut self, words: String) {
-        self.lab.note(words);
-    }
-
-    pub(super) fn ladder(&self, rows: usize) -> Ladder {
-        self.lab.ladder(rows)
     }
 
     /// The proxies catch the errors and panics of the user's code. So all others in the lab are
@@ -145,8 +111,8 @@ impl Cluster {
         &mut self,
         act: impl FnOnce(&mut Lab<Members>) -> Result<R, Failure>,
     ) -> Result<R, Failure> {
-        let result = panic::catch_unwind(AssertUnwindSafe(|| act(&mut self.lab)));
-        let result = result.unwrap_or_else(|payload| Err(self.failure(panicked(&*payload))));
-        result.map_err(|failure| self.failure(own_fault(&failure.what)))
+        let result = catch_panic(|| act(&mut self.lab));
+        let result = result.unwrap_or_else(|what| Err(self.lab.failure(what)));
+        result.map_err(|failure| self.lab.failure(own_fault(&failure.what)))
     }
 }

@@ -6,14 +6,15 @@ use core::time::Duration;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_node::env::{Env, Limits};
 use quorate_raft_node::{
-    Config, Durable, Log, LogOptions, Message, Node, NodeOptions, Replicated, StartError,
+    Config, Durable, Log, LogOptions, Message, Node, NodeOptions, NodeStatus, ProposeFailed,
+    ReadLevel, Replicated, StartError,
 };
 
-use super::board::{Board, News, tell, with};
-use super::handle::Started;
+use super::board::{Board, Handle, News, tell, with};
 use super::instance::Response;
 use super::proxy::{COMPARE_EVERY, Proxy};
 use crate::label;
@@ -152,5 +153,49 @@ pub(super) fn retire(board: &mut Board, id: NodeId) {
         let counters = node.status().counters;
         board.counts.elections += counters.elections_won;
         board.counts.restored += counters.snapshots_restored;
+    }
+}
+
+struct Started<S: Replicated> {
+    node: Node<S>,
+    computer: Computer,
+}
+
+impl<S: Replicated<Response = Response>> Handle for Started<S> {
+    fn runs_with(&self, predicate: &dyn Fn(&NodeStatus) -> bool) -> bool {
+        !self.computer.is_dead() && predicate(&self.node.subscribe().borrow())
+    }
+
+    fn status(&self) -> NodeStatus {
+        self.node.status()
+    }
+
+    fn send(&self, request: usize, command: Option<Bytes>, _: &Computer) {
+        if let Some(command) = command {
+            let answer = self.node.propose(command);
+            self.computer.spawn(async move {
+                match answer.await {
+                    Ok(applied) => tell(News::Applied(request, applied.response)),
+                    Err(error @ ProposeFailed::TooLarge { .. }) => {
+                        tell(News::Failed(format!("command: {error}")));
+                    }
+                    // The outcome is unknown. Report nothing, so that the client times out.
+                    Err(error) if error.may_have_happened() => {}
+                    Err(_) => tell(News::Refused(request)),
+                }
+            });
+        } else {
+            // An input of the model need not be `'static`, so it cannot be in this closure. The run
+            // reads the state after this step instead. The state only gets newer, and the client
+            // gets its answer later still, so the read is linearizable.
+            let answer = self.node.read(ReadLevel::Anywhere, |_, _| ());
+            let id = self.computer.id();
+            self.computer.spawn(async move {
+                tell(match answer.await {
+                    Ok(()) => News::Readable(request, id),
+                    Err(_) => News::Refused(request),
+                });
+            });
+        }
     }
 }

@@ -6,7 +6,6 @@ mod clients;
 mod cluster;
 mod examine;
 mod files;
-mod handle;
 mod instance;
 mod kills;
 mod members;
@@ -30,7 +29,7 @@ use quorate_raft_core::Position;
 use quorate_raft_node::{Durable, DurableStateMachine, Replicated, StateMachine, StoreError};
 use quorate_sim::Draws;
 
-use self::app::Application;
+use self::board::Application;
 use self::files::Files;
 use self::instance::{InMemory, Machine, Response};
 use self::on_disk::{OnDisk, Open};

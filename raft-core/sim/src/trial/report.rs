@@ -14,7 +14,7 @@ use super::script::Script;
 use super::{Specification, Trial};
 use crate::shrink::shrink_run;
 use crate::simulation::PANIC;
-use crate::{Outcome, Plan, Plant, Shrunk};
+use crate::{Outcome, Plan, Shrunk};
 
 /// The number of inputs without a cluster.
 pub(super) const STEPS: u64 = 40;
@@ -30,15 +30,11 @@ pub(super) fn run<S: Replicated, M: Specification>(
     let script = Script::new(trial, seed, STEPS);
     let played = script.play_all();
     let plan = Plan {
-        nodes: 3,
         faults: Faults::swarm(seed),
-        plant: Plant::Nothing,
         operated: false,
-        operations: (0, u64::MAX),
-        only: None,
         // Short runs try many mixes of faults in little time. Long runs reach large states.
         safety: Duration::from_secs(if seed.is_multiple_of(4) { 5 } else { 1 }),
-        liveness: Duration::from_secs(30),
+        ..Plan::swarm(seed, 3)
     };
     let snapshot_bytes = played.end.as_ref().map_or(0, |end| end.snapshot.len());
     let begin = |plan: &Plan| Run::new(trial, seed, plan, snapshot_bytes);

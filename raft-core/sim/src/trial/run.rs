@@ -2,7 +2,6 @@
 
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::panic::{self, AssertUnwindSafe};
 
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
@@ -11,13 +10,13 @@ use quorate_raft_core::Index;
 use quorate_raft_node::Replicated;
 use quorate_sim::{Draws, Failure, Knob, Ladder};
 
-use super::board::{self, News};
+use super::board::{self, Installed, News};
 use super::clients::Clients;
 use super::cluster::Cluster;
 use super::members::own_fault;
 use super::state::{State, has_same_bytes};
 use super::{Specification, Trial};
-use crate::simulation::panicked;
+use crate::simulation::catch_panic;
 use crate::{Outcome, Plan};
 
 const CLIENT: Knob = Knob::named("client");
@@ -50,17 +49,10 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
         plan: &Plan,
         snapshot_bytes: usize,
     ) -> Self {
-        let (create, reopen) = (trial.create.clone(), trial.reopen.clone());
+        let board = Installed::new(seed, trial);
         Self {
             trial,
-            cluster: Cluster::new(
-                seed,
-                plan,
-                create,
-                reopen,
-                trial.app.clone(),
-                snapshot_bytes,
-            ),
+            cluster: Cluster::new(seed, plan, board, snapshot_bytes),
             clients: Clients::new(),
             states: BTreeMap::new(),
             responses: BTreeMap::new(),
@@ -86,20 +78,19 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
     /// Runs through this time, and returns the last events.
     pub(super) fn draw(&mut self, through: Instant, rows: usize) -> Ladder {
         let until = through + Duration::from_nanos(1);
-        self.cluster.record_ladder(rows);
+        self.cluster.lab.record_ladder(rows);
         self.clients.notes = Some(Vec::new());
         // It fails as before.
         let _ = self.guard(|run| {
             while run.turn(until)? {}
             Ok(())
         });
-        self.cluster.ladder(rows)
+        self.cluster.lab.ladder(rows)
     }
 
     /// Turns a panic into a failure. Afterwards the cluster is only used for what happened before.
     fn guard(&mut self, act: impl FnOnce(&mut Self) -> Result<(), Failure>) -> Result<(), Failure> {
-        panic::catch_unwind(AssertUnwindSafe(|| act(self)))
-            .unwrap_or_else(|payload| Err(self.cluster.failure(panicked(&*payload))))
+        catch_panic(|| act(self)).unwrap_or_else(|what| Err(self.cluster.lab.failure(what)))
     }
 
     /// Lets some time pass, then a client acts. Returns `false` at the end of the run, or at the
@@ -109,7 +100,7 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
         // Half of the requests follow another one at once.
         let wait = self.draws.below(CLIENT, 0, 0, self.turns, 2 * MAX_WAIT);
         let wait = Duration::from_millis(wait.saturating_sub(MAX_WAIT));
-        let now = until.min(self.cluster.now() + wait);
+        let now = until.min(self.cluster.lab.now() + wait);
         self.pass(now)?;
         if now >= until {
             return Ok(false);
@@ -127,14 +118,12 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
             return Ok(true);
         }
         self.act()?;
-        let Plan {
-            safety, liveness, ..
-        } = self.plan;
+        let (safety, liveness) = (self.plan.safety, self.plan.liveness);
         if now >= Instant::ORIGIN + safety + liveness {
             let what = format!(
                 "{liveness:?} after all faults ended, clients still wait for answers, or a member is behind."
             );
-            return Err(self.cluster.failure(own_fault(&what)));
+            return Err(self.cluster.lab.failure(own_fault(&what)));
         }
         Ok(!(self.clients.are_done() && self.cluster.has_caught_up()))
     }
@@ -145,7 +134,7 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
             let passed = self.cluster.pass(until);
             self.take_news()?;
             passed?;
-            if self.cluster.now() >= until {
+            if self.cluster.lab.now() >= until {
                 return Ok(());
             }
         }
@@ -155,14 +144,15 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
     fn take_news(&mut self) -> Result<(), Failure> {
         self.take_notes();
         while let Some(news) = board::with(|board| board.news.pop_front()) {
-            self.take(news).map_err(|what| self.cluster.failure(what))?;
+            self.take(news)
+                .map_err(|what| self.cluster.lab.failure(what))?;
             self.take_notes();
         }
         Ok(())
     }
 
     fn take(&mut self, news: News) -> Result<(), String> {
-        let (trial, now) = (self.trial, self.cluster.now());
+        let (trial, now) = (self.trial, self.cluster.lab.now());
         match news {
             News::Applied(request, response) => {
                 let output = trial.output_of(response, &self.history().operations[request].input);
@@ -199,7 +189,7 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
     fn take_notes(&mut self) {
         let notes = self.clients.notes.as_mut();
         for note in notes.map(core::mem::take).unwrap_or_default() {
-            self.cluster.note(note);
+            self.cluster.lab.note(note);
         }
     }
 
@@ -221,7 +211,7 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
     /// A client sends its request, if it has one.
     fn act(&mut self) -> Result<(), Failure> {
         let draw = |number| self.trial.step(self.draws, number);
-        let Some((request, command)) = self.clients.next(self.turns, self.cluster.now(), draw)
+        let Some((request, command)) = self.clients.next(self.turns, self.cluster.lab.now(), draw)
         else {
             return Ok(());
         };
@@ -252,14 +242,14 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
             Verdict::Holds(_) => Ok(()),
             Verdict::Unknown(reason) => {
                 let what = format!("undecided: let `Trial::input` draw more keys. {reason}");
-                Err(self.cluster.failure(what))
+                Err(self.cluster.lab.failure(what))
             }
             Verdict::Violated(violation) => {
                 let what = format!("linearizability: {}", violation.explain(history));
                 // The last events before the answer that violates linearizability.
                 let answers = violation.core.kept.iter();
                 let at = answers.map(|kept| history.operations[*kept].ret).max();
-                let mut failure = self.cluster.failure(what);
+                let mut failure = self.cluster.lab.failure(what);
                 failure.at = at.map_or(failure.at, Instant::from_nanos);
                 Err(failure)
             }

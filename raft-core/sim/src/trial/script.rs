@@ -1,7 +1,5 @@
 //! Runs a state machine alone, in several ways.
 
-use std::panic::{self, AssertUnwindSafe};
-
 use quorate_raft_core::{Entry, Index, Payload, Position, Term};
 use quorate_raft_node::{Batch, Replicated};
 use quorate_sim::{Draws, Knob};
@@ -9,7 +7,7 @@ use quorate_sim::{Draws, Knob};
 use super::instance::{Machine, apply};
 use super::state::{State, cannot_write};
 use super::{Specification, Step, Trial};
-use crate::simulation::panicked;
+use crate::simulation::catch_panic;
 
 const SCRIPT: Knob = Knob::named("script");
 
@@ -79,8 +77,7 @@ impl<'a, S: Replicated, M: Specification> Script<'a, S, M> {
     /// The answers of a new instance to these steps.
     pub(super) fn play(&self, way: Way, steps: &[usize]) -> Played<M::Output> {
         let mut outputs = Vec::new();
-        let play = AssertUnwindSafe(|| self.play_to_end(way, steps, &mut outputs));
-        let end = panic::catch_unwind(play).unwrap_or_else(|payload| Err(panicked(&*payload)));
+        let end = catch_panic(|| self.play_to_end(way, steps, &mut outputs)).unwrap_or_else(Err);
         Played { outputs, end }
     }
 

@@ -180,14 +180,10 @@ impl Faults {
 /// Lists the [`kinds`](Faults::kinds), or `none`.
 impl fmt::Display for Faults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kinds = self.kinds();
-        if kinds.is_empty() {
+        let names: Vec<&str> = self.kinds().into_iter().map(Fault::name).collect();
+        if names.is_empty() {
             return f.write_str("none");
         }
-        for (at, kind) in kinds.iter().enumerate() {
-            let comma = if at > 0 { ", " } else { "" };
-            write!(f, "{comma}{kind}")?;
-        }
-        Ok(())
+        f.write_str(&names.join(", "))
     }
 }

@@ -10,7 +10,7 @@ use core::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 
-use super::story::{Loss, Moment, Story};
+use super::story::{Loss, Moment, Story, Told};
 use super::{Ladder, Lane, Mark, Row};
 use crate::trace::Happening;
 
@@ -38,10 +38,10 @@ impl Ladder {
             rows: Vec::new(),
             sent: BTreeMap::new(),
             kinds: Vec::new(),
-            label,
+            label: &label,
         };
         for told in &story.moments {
-            builder.moment(told.at, told.step, &told.moment);
+            builder.moment(told);
             if let (Some(clock), Some(row)) = (told.clock, builder.rows.last_mut()) {
                 row.clock = Some(clock);
             }
@@ -58,16 +58,16 @@ impl Ladder {
     }
 }
 
-struct Builder<L> {
+struct Builder<'a, M> {
     ids: Vec<NodeId>,
     rows: Vec<Row>,
     /// The row in which each message was sent, and when.
     sent: BTreeMap<(NodeId, NodeId, u64), (usize, Instant)>,
     kinds: Vec<String>,
-    label: L,
+    label: &'a dyn Fn(&M) -> String,
 }
 
-impl<L> Builder<L> {
+impl<M: core::fmt::Debug> Builder<'_, M> {
     fn lane(&self, id: NodeId) -> Option<usize> {
         self.ids.iter().position(|lane| *lane == id)
     }
@@ -98,11 +98,9 @@ impl<L> Builder<L> {
         }
     }
 
-    fn moment<M: core::fmt::Debug>(&mut self, at: Instant, step: u64, moment: &Moment<M>)
-    where
-        L: Fn(&M) -> String,
-    {
-        match moment {
+    fn moment(&mut self, told: &Told<M>) {
+        let (at, step) = (told.at, told.step);
+        match &told.moment {
             Moment::Happened(happening) => {
                 let on = |id: &NodeId| self.lane(*id);
                 let mark = match happening {
@@ -154,12 +152,8 @@ impl<L> Builder<L> {
             } => {
                 let (what, why) = (self.short(message), reason(*why, *to));
                 let (arrow, since) = self.arrow(*from, *to, *number, at, false, &what);
-                self.row(
-                    at,
-                    step,
-                    format!("{from} -> {to} {what} lost: {why}{since}"),
-                    arrow,
-                );
+                let words = format!("{from} -> {to} {what} lost: {why}{since}");
+                self.row(at, step, words, arrow);
             }
             Moment::Lost {
                 from,
@@ -171,12 +165,8 @@ impl<L> Builder<L> {
                 let ends = self.lane(*from).zip(self.lane(*to));
                 let kind = self.kind(&what);
                 let mark = ends.map(|(from, to)| Mark::Stub { from, to, kind });
-                self.add(
-                    at,
-                    step,
-                    Some(format!("{from} -> {to} {what} lost: {why}")),
-                    mark,
-                );
+                let words = format!("{from} -> {to} {what} lost: {why}");
+                self.add(at, step, Some(words), mark);
             }
             Moment::Noted(words) => self.add(at, step, Some(words.clone()), None),
             Moment::Became(id, state) => {
@@ -230,10 +220,7 @@ impl<L> Builder<L> {
         (arrow, since)
     }
 
-    fn short<M>(&self, message: &M) -> String
-    where
-        L: Fn(&M) -> String,
-    {
+    fn short(&self, message: &M) -> String {
         let mut text = (self.label)(message);
         if let Some((end, _)) = text.char_indices().nth(LABEL_CHARS) {
             text.truncate(end);

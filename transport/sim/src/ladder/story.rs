@@ -119,17 +119,14 @@ pub(crate) struct Story<M> {
 impl<M> Story<M> {
     /// Starts with the current state of the nodes.
     pub(crate) fn new(most: usize, nodes: impl IntoIterator<Item = (NodeId, Before)>) -> Self {
-        let mut story = Self {
+        let before: BTreeMap<NodeId, Before> = nodes.into_iter().collect();
+        let states = before.iter().map(|(id, it)| (*id, it.state.clone()));
+        Self {
             most,
             moments: VecDeque::new(),
-            before: BTreeMap::new(),
-            states: BTreeMap::new(),
-        };
-        for (id, before) in nodes {
-            story.states.insert(id, before.state.clone());
-            story.before.insert(id, before);
+            states: states.collect(),
+            before,
         }
-        story
     }
 
     pub(crate) fn push(&mut self, at: Instant, step: u64, moment: Moment<M>) {

@@ -107,15 +107,14 @@ impl fmt::Display for Ladder {
                 match mark {
                     Mark::Arrow {
                         from, to, arrives, ..
-                    } => line.arrow(
-                        *from,
-                        *to,
-                        if *arrives { End::Arrives } else { End::Missed },
-                    ),
+                    } => {
+                        let end = if *arrives { End::Arrives } else { End::Missed };
+                        line.arrow(*from, *to, end);
+                    }
                     Mark::Stub { from, to, .. } => line.arrow(*from, *to, End::Lost),
                     Mark::Point(lane) => line.put(*lane, '*'),
                     Mark::Fault(lane) => line.put(*lane, '!'),
-                    Mark::Up(lane) => {
+                    Mark::Up(lane) | Mark::Awake(lane) => {
                         letters[*lane] = '|';
                         line.put(*lane, '^');
                     }
@@ -126,10 +125,6 @@ impl fmt::Display for Ladder {
                     Mark::Asleep(lane) => {
                         letters[*lane] = 'z';
                         line.put(*lane, 'z');
-                    }
-                    Mark::Awake(lane) => {
-                        letters[*lane] = '|';
-                        line.put(*lane, '^');
                     }
                     Mark::Became(..) => {}
                     Mark::Across => {

@@ -15,15 +15,6 @@ const MAX_SCHEDULED: usize = 1 << 20;
 /// Orders messages among the events of one instant.
 pub(crate) const DELIVER: Knob = Knob::named("tie: deliver");
 
-const TIE: [Knob; 6] = [
-    DELIVER,
-    Knob::named("tie: timer"),
-    Knob::named("tie: synced"),
-    Knob::named("tie: written"),
-    Knob::named("tie: unreachable"),
-    Knob::named("tie: nemesis"),
-];
-
 /// A message in flight. `from` and `to` are indices into `World::nodes`.
 #[derive(Clone, Debug)]
 pub(crate) struct Parcel<M> {
@@ -122,13 +113,13 @@ impl<M> Action<M> {
     /// actions, so an additional action does not reorder the rest.
     pub(crate) fn tie(&self, draws: Draws, at: Instant, place: (u64, u64), count: u64) -> u64 {
         let (knob, count) = match self {
-            Self::Deliver { .. } => (TIE[0], count),
+            Self::Deliver { .. } => (DELIVER, count),
             // A node has at most one timer.
-            Self::Timer { .. } => (TIE[1], at.as_nanos()),
-            Self::Synced { .. } => (TIE[2], count),
-            Self::Written { .. } => (TIE[3], count),
-            Self::Unreachable { .. } => (TIE[4], count),
-            Self::Nemesis { .. } => (TIE[5], count),
+            Self::Timer { .. } => (const { Knob::named("tie: timer") }, at.as_nanos()),
+            Self::Synced { .. } => (const { Knob::named("tie: synced") }, count),
+            Self::Written { .. } => (const { Knob::named("tie: written") }, count),
+            Self::Unreachable { .. } => (const { Knob::named("tie: unreachable") }, count),
+            Self::Nemesis { .. } => (const { Knob::named("tie: nemesis") }, count),
         };
         draws.bits(knob, place.0, place.1, count)
     }

@@ -54,17 +54,12 @@ impl<P: Process> World<P> {
         if self.sync_fails(at) {
             return self.fail_sync(at);
         }
-        let Fabric {
-            draws,
-            faults,
-            stats,
-            ..
-        } = &mut self.fabric;
+        let Fabric { draws, faults, .. } = &self.fabric;
         let node = &mut self.nodes[at];
         let id = node.id.0;
         let lies = draws.chance(LIE, id, id, node.syncs, faults.lying_sync_ppm);
-        stats.syncs += 1;
-        stats.lying_syncs += u64::from(lies);
+        self.fabric.stats.syncs += 1;
+        self.fabric.stats.lying_syncs += u64::from(lies);
         if let Some(receipt) = node.synced(&mut self.process, !lies) {
             self.written(at, incarnation, receipt);
         }
@@ -82,24 +77,18 @@ impl<P: Process> World<P> {
     }
 
     fn fail_sync(&mut self, at: usize) {
-        let (id, incarnation, syncs) = {
-            let node = &self.nodes[at];
-            (node.id, node.incarnation, node.syncs)
-        };
+        let node = &self.nodes[at];
+        let (id, incarnation, syncs) = (node.id, node.incarnation, node.syncs);
         self.fabric.stats.failed_syncs += 1;
         self.fabric.happened(Happening::SyncFailed(id));
         self.crash(id);
         let draws = self.fabric.draws;
         let wait = draws.within(AGAIN, id.0, id.0, syncs, RESTART_DELAY);
-        self.schedule_op(
-            wait,
-            RESTARTS.wrapping_add(id.0),
-            syncs,
-            Op::Restart {
-                node: at,
-                incarnation,
-            },
-        );
+        let restart = Op::Restart {
+            node: at,
+            incarnation,
+        };
+        self.schedule_op(wait, RESTARTS.wrapping_add(id.0), syncs, restart);
     }
 
     /// Tells a node that its writes are durable. A paused node is told when it resumes.
@@ -130,8 +119,7 @@ impl<P: Process> World<P> {
         let Some(at) = self.find(id).filter(|at| self.nodes[*at].machine.is_some()) else {
             return;
         };
-        let Fabric { draws, faults, .. } = &self.fabric;
-        let (draws, faults) = (*draws, *faults);
+        let Fabric { draws, faults, .. } = self.fabric;
         let node = &mut self.nodes[at];
         let incarnation = node.incarnation;
         let happens = |knob, ppm| draws.chance(knob, id.0, id.0, incarnation, ppm);

@@ -195,13 +195,12 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
         let sender = self.ids[from];
         let (draws, now) = (self.draws, self.now);
         let (a, b) = (sender.0, to.0);
+        let hint_ppm = self.faults.hint_ppm;
+        let hint = |number| draws.chance(HINT, a, b, number, hint_ppm).then_some(number);
         let Some(place) = place else {
             self.strays += 1;
-            let number = self.strays;
             self.lose(sender, to, Loss::Down, message);
-            return draws
-                .chance(HINT, a, b, number, self.faults.hint_ppm)
-                .then_some(number);
+            return hint(self.strays);
         };
         let state = state(&mut self.links, from, place);
         state.sent += 1;
@@ -213,9 +212,7 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
                 Loss::Down
             };
             self.lose(sender, to, why, message);
-            return draws
-                .chance(HINT, a, b, number, self.faults.hint_ppm)
-                .then_some(number);
+            return hint(number);
         }
         let drawn = *state
             .draws
@@ -233,16 +230,15 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
         }
         // The burst ends early if bursts are switched off.
         let in_burst = link.burst_ppm > 0 && number <= state.burst_ends;
-        let why = match queued {
-            None => Some(Loss::Queue),
-            Some(_) if in_burst => Some(Loss::Burst),
-            Some(_) if drawn.loss.chance(number, link.loss_ppm) => Some(Loss::Chance),
-            Some(_) => None,
-        };
-        let (Some(queued), None) = (queued, why) else {
-            self.lose(sender, to, why.unwrap_or(Loss::Queue), message);
+        let Some(queued) = queued else {
+            self.lose(sender, to, Loss::Queue, message);
             return None;
         };
+        if in_burst || drawn.loss.chance(number, link.loss_ppm) {
+            let why = if in_burst { Loss::Burst } else { Loss::Chance };
+            self.lose(sender, to, why, message);
+            return None;
+        }
         let astray = drawn.misdeliver.chance(number, link.misdeliver_ppm);
         let (place, flaw) = if astray {
             (self.elsewhere(from, place, number), Flaw::Astray(place))

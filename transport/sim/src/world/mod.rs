@@ -195,49 +195,26 @@ impl<P: Process> World<P> {
         }
         let ids = &self.fabric.ids;
         let (sender, receiver) = (ids[from], ids[to]);
-        let count = parcel.count();
-        // Keep the message for the ladder, in case the receiver rejects it.
-        let (flaw, is_told) = (parcel.flaw, self.fabric.story.is_some());
-        let original = |message: &MessageOf<P>| is_told.then(|| message.clone());
-        let Parcel {
-            number,
-            copy,
-            message,
-            ..
-        } = parcel;
-        let (message, original, why) = match flaw {
-            Flaw::None => (Some(message), None, Loss::Chance),
+        let (number, copy, count) = (parcel.number, parcel.copy, parcel.count());
+        let message = match parcel.flaw {
+            Flaw::None => parcel.message,
             Flaw::Corrupt => {
                 self.fabric.stats.corrupt += 1;
-                let draws = self.fabric.draws;
-                let damage = Damage::new(draws.bits(CORRUPT, sender.0, receiver.0, count));
-                let original = original(&message);
-                (
-                    self.process.damaged(message, damage),
-                    original,
-                    Loss::Corrupt,
-                )
+                let seed = self.fabric.draws.bits(CORRUPT, sender.0, receiver.0, count);
+                let (message, damage) = (parcel.message.clone(), Damage::new(seed));
+                match self.process.damaged(message, damage) {
+                    Some(accepted) => accepted,
+                    None => return self.miss(parcel, Loss::Corrupt),
+                }
             }
             Flaw::Astray(meant) => {
                 self.fabric.stats.misdelivered += 1;
-                let meant = self.fabric.ids[meant];
-                let original = original(&message);
-                let taken = self.process.misdelivered(sender, meant, receiver, message);
-                (taken, original, Loss::Astray)
+                let (message, meant) = (parcel.message.clone(), self.fabric.ids[meant]);
+                match self.process.misdelivered(sender, meant, receiver, message) {
+                    Some(accepted) => accepted,
+                    None => return self.miss(parcel, Loss::Astray),
+                }
             }
-        };
-        let Some(message) = message else {
-            self.fabric.count_loss(why);
-            if let Some(message) = original {
-                self.fabric.tell(|| Moment::Missed {
-                    from: sender,
-                    to: receiver,
-                    number,
-                    why,
-                    message,
-                });
-            }
-            return;
         };
         self.fabric.count_delivery(from, to, number, copy);
         self.fabric.tell(|| Moment::Delivered {

@@ -56,19 +56,10 @@ impl<P: Process> World<P> {
 
 /// Isolates the first node. With `one_way` it can either still send or still receive.
 fn alone(order: &[usize], draws: Draws, count: u64, one_way: bool) -> Links {
-    let Some(alone) = order.first() else {
-        return Links::new();
-    };
     let hears = draws.chance(ONE_WAY, 1, 1, count, 500_000);
-    let is_cut = |(from, to): &(usize, usize)| {
-        let (sends, receives) = (from == alone, to == alone);
-        if one_way {
-            if hears { sends } else { receives }
-        } else {
-            sends || receives
-        }
-    };
-    pairs(order).filter(is_cut).collect()
+    // A one-way cut stops the messages from the left side.
+    let left = |at| (Some(&at) == order.first()) == hears;
+    between(order, left, one_way)
 }
 
 /// Separates two sides. With `one_way`, only messages from the left side are lost.

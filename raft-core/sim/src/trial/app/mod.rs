@@ -4,7 +4,6 @@
 mod member;
 mod on_files;
 
-use core::any::Any;
 use core::fmt::Debug;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -12,15 +11,13 @@ use std::rc::Rc;
 use quorate_consistency::Model;
 use quorate_raft::Stored;
 use quorate_raft::seam::Alone;
-use quorate_raft_node::Message;
-use quorate_raft_node::env::Task;
 
 use self::on_files::OnFiles;
+use super::board::Application;
 use super::instance::{InMemory, Machine};
 use super::proxy::Proxy;
 use super::{Draw, Random, Read, Trial};
 use crate::Outcome;
-use crate::real::{Computer, Network, Ports};
 
 /// A trial of an [`App`](quorate_raft::App), from [`Trial::app`].
 pub struct AppTrial<A: Stored, M: Model> {
@@ -30,18 +27,6 @@ pub struct AppTrial<A: Stored, M: Model> {
 }
 
 type SharedRead<A, I, O> = Rc<Read<A, I, O>>;
-
-/// What a cluster needs of the user's types.
-#[derive(Clone)]
-pub(super) struct Application {
-    /// The process of a member, given the number of members.
-    pub(super) serve: fn(Computer, Network<Message>, Ports, u64) -> Task,
-    /// `None` if the trial has no reads.
-    pub(super) look: Option<Rc<Look>>,
-}
-
-/// Draws the input of a read again, and returns its output in a state.
-type Look = dyn Fn(&dyn Any, &mut Random) -> Box<dyn Any>;
 
 impl<M> Trial<Proxy, M>
 where
