@@ -494,6 +494,7 @@ fn a_planted_bug_is_found() {
             writes: 2,
             ..BOUNDS
         });
-        assert!(found.is_err(), "{planted:?} is not found: {found:?}");
+        let is_found = found.as_ref().is_err_and(|why| !why.contains("panics"));
+        assert!(is_found, "{planted:?} is not found: {found:?}");
     }
 }

@@ -315,9 +315,10 @@ impl Paxos {
 
     /// Phase 1 is complete: chooses what to propose ("Paxos Made Simple", §2.2, phase 2a).
     ///
-    /// Any chosen change is on a member of the quorum that has promised, and no lower ballot can be
-    /// chosen any more. So the answer with the highest ballot is the state to build on: every
-    /// proposal is either that change again, or its direct successor.
+    /// Any chosen change is on a member of the quorum that has promised, and a lower ballot can
+    /// still be chosen only if one of these members has accepted it. So the answer with the highest
+    /// ballot is the state to build on: every proposal is either that change again, or its direct
+    /// successor.
     fn prepared(&mut self, key: &Bytes) {
         let Some(task) = self.tasks.get_mut(key) else {
             return;

@@ -103,11 +103,8 @@ impl Raft {
         // is remembered before the log names any member.
         let has_admitted =
             self.hard_state.vote == Some(peer) || self.membership().members().is_empty();
-        let trusted = if has_admitted {
-            self.known_disk(peer).0
-        } else {
-            self.recorded_disk(peer)
-        };
+        let remembered = self.known_disk(peer).0.filter(|_| has_admitted);
+        let trusted = self.recorded_disk(peer).or(remembered);
         if trusted == Some(disk) {
             self.adopt(first_id, Some(peer));
         }

@@ -162,11 +162,12 @@ impl Raft {
         let Some(since) = said.admitted_since.filter(|since| *since > at) else {
             return false;
         };
-        // A leader has all committed entries of the terms before its own (Raft, §5.4).
-        let has_all = self.role == Role::Leader
-            && said.term <= self.hard_state.term
-            && self.membership_index() == at;
-        at == Index::ZERO || since > self.commit && !has_all
+        // Only a current leader can be sure: it has all committed entries (Raft, §5.4). A follower
+        // may lack a later admission of the same disk, after which the node still names the lost
+        // entry.
+        let is_current = self.role == Role::Leader && said.term <= self.hard_state.term;
+        let is_sure = is_current && (self.membership_index() == at || since <= self.commit);
+        at == Index::ZERO || !is_sure
     }
 
     fn report_conflict(&mut self, peer: NodeId, conflict: Conflict) {
@@ -278,13 +279,11 @@ impl Raft {
                 if let Some(lineage) = credentials.and_then(|theirs| theirs.cluster) {
                     self.adopt(Some(lineage), Some(peer));
                 }
-                if credentials.and_then(Credentials::claim).is_none() {
-                    // No id is committed yet. If this leader's entries are lost, only its disk
-                    // identifies the cluster.
-                    self.note(|record| {
-                        record.others.entry(peer).or_insert(said.disk);
-                    });
-                }
+                // If this leader's entries are lost with the id, only its disk identifies the
+                // cluster.
+                self.note(|record| {
+                    record.others.entry(peer).or_insert(said.disk);
+                });
                 // This id may have voted in this term on its earlier disk. Use up the vote, so that
                 // it cannot elect a second leader.
                 self.note_vote(said.term, peer);

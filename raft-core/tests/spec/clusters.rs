@@ -469,13 +469,6 @@ fn a_disk_that_a_lost_entry_admitted_does_not_replace_its_successor() {
         assert_eq!(cluster.log_terms(4), [0; 0], "it must acknowledge nothing");
         let is_other = |conflict: &Conflict| matches!(conflict, Conflict::OtherDisk { .. });
         assert!(conflicts(&mut cluster, second).iter().any(is_other));
-
-        // A follower can tell only once it has committed as far as the lost entry.
-        let follower = others(second)[0];
-        cluster.restart(follower);
-        cluster.run(TIMEOUT * 3);
-        let has_noticed = conflicts(&mut cluster, follower).iter().any(is_other);
-        assert_eq!(has_noticed, later_entries > 0);
     }
 }
 
@@ -503,4 +496,29 @@ fn a_member_that_was_admitted_with_a_lost_id_can_be_added_again() {
         assert_eq!(id(&mut cluster, 4), drawn);
         assert_healthy(&mut cluster, &[1, 2, 3, 4]);
     }
+}
+
+/// After a restart, a member does not know yet that the id in its log is committed.
+#[test]
+fn a_restarted_member_does_not_adopt_the_id_of_a_disk_that_its_log_contradicts() {
+    let mut ours = three();
+    let first = leader(&ours);
+    ours.boot(4, Disk::default());
+    add(&mut ours, 4);
+    let drawn = id(&mut ours, 4);
+    let mut theirs = founded(&[1, 2, 3], 200);
+    let stranger = theirs.raft(first).disk_record().unwrap().disk;
+    // That node has greeted this member while its disk was new.
+    let record = ours.node(4).disk.record.as_mut().unwrap();
+    record.others.insert(NodeId(first), stranger);
+    for member in 1..=3 {
+        ours.crash(member);
+    }
+    ours.restart(4);
+
+    cross(&mut ours, first);
+    cross(&mut theirs, 4);
+    run_both(&mut ours, &mut theirs, TIMEOUT * 5);
+    assert_eq!(id(&mut ours, 4), drawn);
+    assert!(!conflicts(&mut ours, 4).is_empty());
 }

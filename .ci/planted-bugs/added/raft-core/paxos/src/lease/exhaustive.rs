@@ -9,6 +9,7 @@ fn planted_bugs_of_the_lease_are_found() {
     for bug in bugs {
         let search = |(name, bounds): &(&'static str, Bounds)| {
             let wrong = planted::with(bug.name, || explore(bounds)).err()?;
+            assert!(!wrong.contains("panics"), "{}: {wrong}", bug.name);
             Some((*name, wrong))
         };
         let found = ALL.iter().find_map(search);
