@@ -3,6 +3,7 @@
 mod crashes;
 mod doubts;
 mod events;
+mod formats;
 mod million;
 mod runs;
 mod transactions;

@@ -14,6 +14,8 @@
     reason = "the tests use files"
 )]
 
+mod release_0_1_0;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -108,19 +110,18 @@ fn copy_of(name: &str) -> TempDir {
                 fs::create_dir(&to).unwrap();
                 copy(&entry.path(), &to);
             } else {
-                fs::copy(entry.path(), to).unwrap();
+                fs::copy(entry.path(), &to).unwrap();
+            }
+            // The repository has the segments without the zeros at their ends.
+            if to.ends_with("segment-00000000000000000001.log") {
+                let segment = fs::File::options().write(true).open(to);
+                segment.unwrap().set_len(256 << 10).unwrap();
             }
         }
     }
     let directory = tempfile::tempdir().unwrap();
-    let written = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format-1");
+    let written = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
     copy(&written.join(name), directory.path());
-    // The repository has the segment without the zeros at its end.
-    let segment = directory
-        .path()
-        .join("data/segment-00000000000000000001.log");
-    let segment = fs::File::options().write(true).open(segment);
-    segment.unwrap().set_len(256 << 10).unwrap();
     directory
 }
 
@@ -164,7 +165,7 @@ async fn check<A: Stored<Command = Add, Response = u64>>(
 
 #[tokio::test]
 async fn a_member_keeps_its_state_members_and_sessions() {
-    let directory = copy_of("member");
+    let directory = copy_of("format-1/member");
     // The second start reads what the first has written.
     for _ in 0..2 {
         let settings = settings(directory.path());
@@ -177,7 +178,7 @@ async fn a_member_keeps_its_state_members_and_sessions() {
 /// The group was created on n1 and n2, with the sum 10,000. The host has deleted its group 8.
 #[tokio::test]
 async fn a_host_keeps_its_groups_with_their_states_members_and_sessions() {
-    let directory = copy_of("groups");
+    let directory = copy_of("format-1/groups");
     for _ in 0..2 {
         let settings = settings(directory.path());
         let host = Groups::<OnDisk>::open(settings.clone()).await.unwrap();

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells, Swap};
+use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells, Swap, Swapped};
 use quorate_leases::{FencingToken, LeaseTable, Limits, Mode};
 use tokio::time::{Instant, sleep};
 
@@ -23,10 +23,11 @@ async fn store_with(value: Vec<u8>) -> Arc<FaultyCells<MemoryCells>> {
     let now = store.load(b"any").await.unwrap().time.unwrap();
     store.move_clock_forward(EPOCH.since(now));
     store.move_clock_back(now.since(EPOCH));
-    store
+    let swapped = store
         .swap(&Swap::new("lease/job", None, value))
         .await
         .unwrap();
+    assert!(matches!(swapped, Swapped::Done { .. }));
     Arc::new(store)
 }
 
@@ -116,4 +117,32 @@ async fn a_holder_of_the_release_can_be_revoked_and_respects_named_owners() {
     assert!(is_shut_out().await);
     let _lease = leases.acquire("job").await.unwrap();
     assert!(is_shut_out().await);
+}
+
+/// The release 0.1.0 (commit 616a96d9) wrote the cells in `format-0.1.0` at [`EPOCH`], as the owner
+/// `ann`. It called `acquire`, `release`, and then `acquire` and `revoke`.
+#[tokio::test(start_paused = true)]
+async fn cells_of_0_1_0_keep_their_holders_and_tokens() {
+    let held = &include_bytes!("format-0.1.0/held.bin")[..];
+    let released = include_bytes!("format-0.1.0/released.bin");
+    let revoked = include_bytes!("format-0.1.0/revoked.bin");
+    for (value, owner, token) in [
+        (held, Some("ann"), FencingToken(TOKEN.0 - 1)),
+        (released, None, FencingToken(TOKEN.0 - 1)),
+        (revoked, Some("(revoked)"), FencingToken(TOKEN.0 + 1)),
+    ] {
+        let leases = Leases::on_this_runtime(store_with(value.into()).await);
+        let holder = leases.holder("job").await.unwrap();
+        assert_eq!(
+            holder.map(|holder| (holder.owner, holder.token, holder.remaining)),
+            owner.map(|owner| (owner.to_owned(), token, TTL))
+        );
+        let repeated = leases.revoke("job", TOKEN).await;
+        assert_eq!(repeated.unwrap(), value == revoked);
+        if owner.is_some() {
+            assert!(leases.try_acquire("job").await.unwrap().is_none());
+            sleep(TTL).await;
+        }
+        assert!(leases.try_acquire("job").await.unwrap().unwrap().token() > token);
+    }
 }

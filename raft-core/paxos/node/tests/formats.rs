@@ -2,6 +2,8 @@
 //! gets a test of its own.
 #![allow(clippy::disallowed_methods, reason = "writes a file")]
 
+mod release_0_1_0;
+
 use std::fs;
 use std::path::Path;
 

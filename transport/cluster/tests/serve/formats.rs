@@ -1,5 +1,7 @@
 //! Data directories and backups of older versions.
 
+mod release_0_1_0;
+
 use std::fs::{self, File};
 use std::path::Path;
 

@@ -3,5 +3,6 @@
 mod cells;
 mod fence;
 mod file;
+mod formats;
 mod once;
 mod transactions;

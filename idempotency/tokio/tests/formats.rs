@@ -1,0 +1,110 @@
+//! The release 0.1.0 (commit 616a96d9) wrote the cells in `format-0.1.0/cells.txt`, which never
+//! changes. Each line has a name, `=` and a value in hex. All calls began at [`EPOCH`].
+//!
+//! | key | calls |
+//! |---|---|
+//! | `answered` | `run` with the fingerprint 7 |
+//! | `committed` | `run` with `record_in` |
+//! | `large` | `run` with an answer that was too large for the store |
+//! | [`SLOT`] | `run` with a key from `next_slot` |
+//! | `failed` | `run` with work that failed |
+//! | `repeated` | the same, and then a `repeatable` run |
+//! | `done`, `not-done` | the same failure, and then `resolve` |
+//! | `running`, `slow` | `run`, dropped before and after the first heartbeat |
+//! | `marked` | `mark_in` |
+
+use quorate_cells::{CellStore as _, Faults, FaultyCells, Swap, Swapped};
+use quorate_clocks::WallTime;
+use quorate_idempotency_tokio::{AttemptToken, Fingerprint, Key, Once, Outcome, Resolution, Run};
+use tokio::time::sleep;
+
+use crate::world::{ANY, Database, SECOND, Transaction, key, listed, ran, replayed, succeed};
+
+const EPOCH: WallTime = WallTime::from_millis(1_700_000_000_000);
+const SLOT: &str = "report@1798453320";
+/// The first attempt of each key.
+const TOKEN: AttemptToken = AttemptToken(1_700_000_000_000_000);
+
+/// The cells, and a `Once` whose store's clock shows [`EPOCH`].
+async fn open() -> (Database, Once) {
+    let database = Database::default();
+    for line in include_str!("format-0.1.0/cells.txt").lines() {
+        let (name, hex) = line.split_once('=').unwrap();
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        let value: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
+        let created = database.swap(&Swap::new(name, None, value)).await;
+        assert!(matches!(created, Ok(Swapped::Done { .. })));
+    }
+    let store = FaultyCells::new(database.clone(), Faults::NONE, 0);
+    let now = store.load(b"any").await.unwrap().time.unwrap();
+    store.move_clock_back(now.since(EPOCH));
+    (database, Once::new(store))
+}
+
+#[tokio::test(start_paused = true)]
+async fn answers_of_0_1_0_are_replayed_for_a_day() {
+    let (_, once) = open().await;
+    sleep(86_399 * SECOND).await;
+    for (key, fingerprint, outcome) in [
+        (key("answered"), Fingerprint(7), replayed("paid")),
+        (key("answered"), ANY, Outcome::Mismatch),
+        (key("committed"), ANY, replayed("shipped")),
+        (key("repeated"), ANY, replayed("again")),
+        (key("large"), ANY, Outcome::Replayed(None)),
+        (key("done"), ANY, Outcome::Replayed(None)),
+        (Key::new("#slot", SLOT).unwrap(), ANY, replayed("sent")),
+    ] {
+        let retry = once.run(&key, fingerprint, async |_| panic!("ran again"));
+        assert_eq!(retry.await.unwrap(), outcome, "{key:?}");
+    }
+    sleep(SECOND).await;
+    assert_eq!(succeed(&once, "answered").await, ran("first"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_attempt_of_0_1_0_is_busy_until_its_lease_and_its_heartbeat_have_ended() {
+    for (name, seconds) in [("running", 30), ("slow", 40)] {
+        let (_, once) = open().await;
+        sleep((seconds - 1) * SECOND).await;
+        assert_eq!(succeed(&once, name).await, Outcome::Busy);
+        sleep(SECOND).await;
+        assert_eq!(succeed(&once, name).await, Outcome::InDoubt);
+        assert_eq!(succeed(&once.repeatable(), name).await, ran("again"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_in_doubt_of_0_1_0_are_listed_and_resolved() {
+    let (database, once) = open().await;
+    assert_eq!(succeed(&once, "failed").await, Outcome::InDoubt);
+    sleep(40 * SECOND).await;
+    let doubts = ["failed", "running", "slow"].map(|name| (name.to_owned(), TOKEN));
+    assert_eq!(listed(&once, &database).await, doubts);
+    for (name, token) in doubts {
+        once.resolve(&key(&name), token, Resolution::Done)
+            .await
+            .unwrap();
+        assert_eq!(succeed(&once, &name).await, Outcome::Replayed(None));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_that_0_1_0_has_freed_runs_with_a_larger_token() {
+    let (_, once) = open().await;
+    let work = async |run: Run| {
+        assert!(run.token() > TOKEN && !run.in_doubt());
+        Ok("new".into())
+    };
+    let outcome = once.run(&key("not-done"), ANY, work).await;
+    assert_eq!(outcome.unwrap(), ran("new"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mark_of_0_1_0_stops_a_duplicate() {
+    let (database, once) = open().await;
+    for (name, is_new) in [("marked", false), ("answered", true)] {
+        let transaction = &mut Transaction::default();
+        let marked = once.mark_in(&database, transaction, &key(name)).await;
+        assert_eq!(marked.unwrap(), is_new);
+    }
+}
