@@ -2,6 +2,8 @@
 
 mod keys;
 mod leases;
+#[cfg(feature = "since-0-1-0")]
+mod once;
 mod postgres;
 
 use std::sync::Arc;

@@ -55,3 +55,36 @@ async fn each_version_fences_off_the_other_in_the_tables_of_both() {
         }
     }
 }
+
+#[cfg(feature = "since-0-1-0")]
+#[tokio::test]
+async fn each_version_respects_the_marks_and_grants_of_the_other() {
+    let server = Postgres::start().expect("PostgreSQL is installed");
+    let pool = PgPoolOptions::new().connect(&server.url()).await.unwrap();
+    let old = old_sqlx::PgCells::new(pool.clone());
+    let new = new_sqlx::PgCells::new(pool.clone());
+    old.create_tables().await.unwrap();
+    new.create_tables().await.unwrap();
+
+    macro_rules! mark {
+        ($version:ident, $cells:ident, $name:expr) => {{
+            let once = $version::Once::new($cells.clone());
+            let key = $version::Key::new("jobs", $name).unwrap();
+            let mut transaction = pool.begin().await.unwrap();
+            let is_new = once.mark_in(&$cells, &mut *transaction, &key).await;
+            transaction.commit().await.unwrap();
+            is_new.unwrap()
+        }};
+    }
+    assert!(mark!(old_once, old, "a") && !mark!(new_once, new, "a"));
+    assert!(mark!(new_once, new, "b") && !mark!(old_once, old, "b"));
+
+    old.raise_fence_for("job", 1, 10).await.unwrap();
+    new.raise_fence_for("job", 1, 10).await.unwrap();
+    let other = new.raise_fence_for("job", 1, 11).await;
+    assert!(matches!(other, Err(new_sqlx::FenceError::Stale { .. })));
+    new.raise_fence_for("job", 2, 20).await.unwrap();
+    old.raise_fence_for("job", 2, 20).await.unwrap();
+    let other = old.raise_fence_for("job", 2, 21).await;
+    assert!(matches!(other, Err(old_sqlx::FenceError::Stale { .. })));
+}

@@ -1,4 +1,4 @@
-//! Follows `UPGRADING.md` with two programs: that of the last release, and this one.
+//! Follows `UPGRADING.md` with two programs: that of a release, and this one.
 //! `.ci/long upgrade` runs these tests.
 
 mod load;
@@ -14,6 +14,14 @@ use self::nodes::Nodes;
 use self::nodes::Program::{New, Old};
 use super::support::{Http, fresh_key};
 
+/// Whether the old program is 0.1.0 or later. That of commit 30c7e66 has no cluster ids, no queues
+/// for leases, and no renewals beside a full table of idempotency keys.
+fn old_has_todays_formats() -> bool {
+    let commit = std::env::var("QUORATE_OLD_COMMIT");
+    let commit = commit.expect("QUORATE_OLD_COMMIT must name the commit of the old program");
+    !commit.starts_with("30c7e66")
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
 async fn a_cluster_is_upgraded_under_load() {
@@ -21,6 +29,12 @@ async fn a_cluster_is_upgraded_under_load() {
     let options = &["--max-idempotency-keys", "3000", "--snapshot-every", "500"];
     let mut nodes = Nodes::found_old(options).await;
     Old.done(&["status", "--server", &nodes.servers()]);
+    let has_todays_formats = old_has_todays_formats();
+    let mut first_id = None;
+    if has_todays_formats {
+        first_id = Some(common_cluster_id(&nodes).await);
+        await_todays_rules(&nodes).await;
+    }
     let mut load = Load::start(&nodes.servers());
     load.progresses().await;
 
@@ -29,7 +43,7 @@ async fn a_cluster_is_upgraded_under_load() {
         for leader in [New, Old] {
             nodes.elect(leader).await;
             load.progresses().await;
-            assert!(!has_queues(nodes.leader().await).await);
+            assert_eq!(has_queues(nodes.leader().await).await, has_todays_formats);
         }
     }
 
@@ -44,29 +58,30 @@ async fn a_cluster_is_upgraded_under_load() {
     nodes.restart(1, New).await;
     nodes.restart(2, New).await;
 
-    // The old `lease run` renews with idempotency keys, so it loses its lease beside a full table.
-    load.end_old_holder();
+    if !has_todays_formats {
+        // This `lease run` renews with idempotency keys, so it loses its lease beside a full table.
+        load.end_old_holder();
+    }
     fill_table(nodes.leader().await).await;
     load.advance_watchers(nodes.leader().await).await;
     for leader in [Old, New] {
         nodes.elect(leader).await;
         write_many(nodes.leader().await, 512).await;
         load.advance_watchers(nodes.leader().await).await;
-        assert!(!renews_with_key(nodes.leader().await).await);
+        let renews = renews_with_key(nodes.leader().await).await;
+        assert_eq!(renews, has_todays_formats);
         for node in nodes.all() {
-            assert_eq!(cluster_id(node).await, None);
+            assert_eq!(cluster_id(node).await, first_id);
         }
     }
 
     nodes.restart(3, New).await;
-    for node in nodes.all() {
-        eventually("the id of the cluster", async || cluster_id(node).await).await;
+    let last_id = common_cluster_id(&nodes).await;
+    await_todays_rules(&nodes).await;
+    if has_todays_formats {
+        assert_eq!(Some(last_id), first_id);
+        load.end_old_holder();
     }
-    eventually("the new rules", async || {
-        let leader = nodes.leader().await;
-        (has_queues(leader).await && renews_with_key(leader).await).then_some(())
-    })
-    .await;
     assert!(is_table_full(nodes.leader().await).await);
     load.finish(nodes.leader().await).await;
 
@@ -91,9 +106,7 @@ async fn a_backup_leads_back_after_the_last_node() {
     for id in 1..=3 {
         nodes.restart(id, New).await;
     }
-    for node in nodes.all() {
-        eventually("the id of the cluster", async || cluster_id(node).await).await;
-    }
+    common_cluster_id(&nodes).await;
     New.done(&["kv", "put", "a", "red", "--server", &nodes.servers()]);
     let mut token = acquire(nodes.leader().await, "job").await.token;
 
@@ -102,8 +115,16 @@ async fn a_backup_leads_back_after_the_last_node() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let backup = file.path().to_str().unwrap();
         from.done(&["backup", backup, "--server", &nodes.servers()]);
+        if to == Old && old_has_todays_formats() {
+            // This release needs no backup: it opens the directories.
+            for id in 1..=3 {
+                nodes.restart(id, Old).await;
+            }
+            let value = Old.done(&["kv", "get", "a", "--server", &nodes.servers()]);
+            assert_eq!(value, "red");
+        }
         nodes.stop();
-        if to == Old {
+        if to == Old && !old_has_todays_formats() {
             let refused = Process::start(&mut nodes.command(1, Old)).wait();
             assert_eq!(refused.code(), Some(4));
         }
@@ -119,6 +140,24 @@ async fn a_backup_leads_back_after_the_last_node() {
 
 async fn cluster_id(node: &Http) -> Option<String> {
     node.get("/v1/members").await.json::<Members>().cluster_id
+}
+
+/// Waits until all nodes know the id of the cluster.
+async fn common_cluster_id(nodes: &Nodes) -> String {
+    let mut ids = Vec::new();
+    for node in nodes.all() {
+        ids.push(eventually("the id of the cluster", async || cluster_id(node).await).await);
+    }
+    assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
+    ids.remove(0)
+}
+
+async fn await_todays_rules(nodes: &Nodes) {
+    eventually("the rules of version 4", async || {
+        let leader = nodes.leader().await;
+        (has_queues(leader).await && renews_with_key(leader).await).then_some(())
+    })
+    .await;
 }
 
 async fn metric(node: &Http, name: &str) -> u64 {
