@@ -41,7 +41,7 @@
 //! | run simulated clusters with random faults | `quorate sim`, see [`sim`] |
 //! | simulate this service with its files, and cut the power inside any file operation | `quorate sim --real`, see [`sim`] |
 //! | repeat the last steps of a node that failed | `quorate replay`, see [`replay`] |
-//! | replicate a state machine of your own | the crate `quorate-raft-node` |
+//! | replicate a state machine of your own | the crate `quorate-raft` |
 //!
 //! The example `late_write` shows a worker that is paused for longer than its lease.
 //!

@@ -138,9 +138,11 @@ pub(super) const SECTIONS: &[Section] = &[
         name: "raft-nodes",
         title: "Raft node with log files",
         about: "The time of an entry of 256 bytes, until all three members have applied it. Members and callers share a tokio runtime of \
-                one thread. Each log has a thread, and its files are on a memory file system. openraft's log only appends to one file, \
-                without checksums. By default, each of Quorate's state machines has a thread, so that a slow one delays no heartbeats. \
-                With `apply_on_runtime` they run on the runtime, as openraft's do.",
+                one thread. Each log has a thread, and its files are on a memory file system. So a sync is free, and there is no TCP: \
+                the rows compare the overhead of the nodes, not the latency of a real cluster. The callers move in lockstep, and a real \
+                caller does not wait for all three members. openraft's log only appends to one file, without checksums. By default, each \
+                of Quorate's state machines has a thread, so that a slow one delays no heartbeats. With `apply_on_runtime` they run on \
+                the runtime, as openraft's do.",
         obstacle: "By default, each of Quorate's state machines has a thread, and openraft's have none. An entry alone then wakes \
                    six threads instead of three, and the wake-ups take most of its time.",
         program: Program::LargeRivals,
@@ -150,9 +152,10 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "raft-nodes-in-memory",
         title: "Raft node with a log in memory",
-        about: "The same work with logs that encode nothing: Quorate's `MemoryLog`, and a `VecDeque` for openraft. A batch is one call \
-                of `propose_many` or `client_write_many`. In one floor, a task answers the same callers at once. The other floor has \
-                only Quorate's cores, without a runtime.",
+        about: "The same work with logs that encode nothing: Quorate's `MemoryLog`, and a `VecDeque` for openraft. There is no disk and \
+                no TCP, and Quorate uses `apply_on_runtime`, which is not its default. A batch is one call of `propose_many` or \
+                `client_write_many`. In one floor, a task answers the same callers at once. The other floor has only Quorate's cores, \
+                without a runtime.",
         program: Program::LargeRivals,
         arguments: "openraft --only memory --millis 200",
         ..USUAL
@@ -162,8 +165,11 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Service",
         about: "Clients write values of 256 bytes under 1,000 keys to three nodes of `quorate serve` and of etcd. All nodes run on this \
                 machine and sync every write. Clients use the fastest protocol of each service: HTTP/1.1 for Quorate, gRPC for etcd. \
-                In `report.html`, the range of a latency is p50 to p99. The memory is the sum of the resident peaks of the three nodes since their start. It \
-                includes the pages of the program, but not files that only the kernel caches.",
+                Each client has its own connection, so these factors overstate the lead: etcd is faster if its clients share a \
+                connection. Against etcd 3.5.16 with a shared connection, Quorate did 1.5 to 2 times as many writes, in separate runs on \
+                an AMD EPYC. etcd also does more: it stores every revision in a B-tree on disk. In `report.html`, the range of a latency \
+                is p50 to p99. The memory is the sum of the resident peaks of the three nodes since their start. It includes the pages \
+                of the program, but not files that only the kernel caches.",
         program: Program::Services,
         arguments: "services --keys 1000 --runs 5 --seconds 1",
         quick: "--runs 1",
@@ -194,8 +200,10 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "hybrid-clocks",
         title: "Hybrid clocks",
-        about: "The wall clock stands still, so that only the hybrid clock is measured. The clocks of uhlc and hlc-gen can always be shared \
-                by threads. Quorate has `HybridClock` for one owner, `AtomicHybridClock` to share, and a `HybridHandle` for each thread.",
+        about: "The wall clock stands still, so that only the hybrid clock is measured. The clocks of uhlc and hlc-gen can always be \
+                shared by threads. Quorate has `HybridClock` for one owner, `AtomicHybridClock` to share, and a `HybridHandle` for each \
+                thread. Only the rows that say shared compare like with like. The other rows set `HybridClock` against clocks that pay \
+                for sharing.",
         obstacle: "A shared clock needs one atomic instruction for each stamp, in every crate.",
         arguments: "clocks --only hybrid --millis 60",
         builds: BOTH_PROFILES,
@@ -246,8 +254,10 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "checkers",
         title: "Linearizability checkers",
-        about: "The time for each operation of a history of a register with four concurrent clients. Quorate also returns a valid order or \
-                a minimal violation. stateright and lincheck need exponential time, so they get only the smallest histories.",
+        about: "The time for each operation of a history of a register with four concurrent clients. Quorate also returns a valid order \
+                or a minimal violation. stateright and lincheck need exponential time, so they get only the smallest histories. These \
+                Rust crates are weak rivals. Against Porcupine, which is written in Go, the factor is 0.3× to 2.6× on Porcupine's own \
+                histories: see `benches/DETAILS.md`.",
         obstacle: "Quorate also shrinks a violation to the few operations that cause it.",
         arguments: "histories --runs 5 --millis 40",
         builds: BOTH_PROFILES,
@@ -275,7 +285,7 @@ pub(super) struct Headline {
     pub(super) row: &'static str,
 }
 
-pub(super) const HEADLINES: [Headline; 9] = [
+pub(super) const HEADLINES: [Headline; 7] = [
     Headline {
         label: "Raft core, an entry alone",
         section: "raft-batches",
@@ -292,33 +302,23 @@ pub(super) const HEADLINES: [Headline; 9] = [
         row: "one read per round of heartbeats",
     },
     Headline {
-        label: "Raft node with log files, an entry alone",
+        label: "Raft node without TCP, log files in memory, an entry alone",
         section: "raft-nodes",
         row: "files, 1 caller",
     },
     Headline {
-        label: "Raft node with a log in memory, an entry alone",
+        label: "Raft node without TCP or files, apply_on_runtime, an entry alone",
         section: "raft-nodes-in-memory",
         row: "memory, 1 caller",
     },
     Headline {
-        label: "service, writes of 64 clients",
-        section: "services",
-        row: "64 clients, 1000 keys: writes",
-    },
-    Headline {
-        label: "a stamp of a hybrid clock",
+        label: "a stamp of a shared hybrid clock, on one thread",
         section: "hybrid-clocks",
-        row: "hybrid clock: next stamp",
+        row: "hybrid clock: shared, next stamp on one thread",
     },
     Headline {
         label: "a new idempotency key in Redis",
         section: "databases",
         row: "Redis, a new key",
-    },
-    Headline {
-        label: "linearizability check, each of 1,000 operations",
-        section: "checkers",
-        row: "linearizable: 1000 operations, 3 values",
     },
 ];
