@@ -39,7 +39,7 @@
 //! |---|---|
 //! | protect the routes of an HTTP or gRPC server | the tower layer of `quorate-idempotency-http` |
 //! | recognise retries by a key, in memory or in a row of a database | [`KeyStore`] |
-//! | do that on several threads, and let a duplicate wait for the answer | [`SharedStore`] (feature `shared`) |
+//! | do that on several threads, and let a duplicate wait for the answer | `SharedStore` (feature `shared`) |
 //! | recognise retries of clients that number their requests | [`ClientSessions`] |
 //! | drop duplicates among the messages of a peer | [`SequenceWindow`] |
 //! | read the header `Idempotency-Key` | [`Key::parse_headers`] |
@@ -65,12 +65,6 @@
 //!   7, do not have this limit: see [`Request::aged`].
 //!
 //! Without the default feature `std` the crate is `no_std`.
-//!
-#![cfg_attr(feature = "shared", doc = "[`SharedStore`]: SharedStore")]
-#![cfg_attr(
-    not(feature = "shared"),
-    doc = "[`SharedStore`]: https://docs.rs/quorate-idempotency/latest/quorate_idempotency/struct.SharedStore.html"
-)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 

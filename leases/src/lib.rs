@@ -29,7 +29,7 @@
 //!
 //! | to | use |
 //! |---|---|
-//! | lock something in the database that you already run | [`quorate-leases-tokio`](https://docs.rs/quorate-leases-tokio) |
+//! | lock something in the database that you already run | `quorate-leases-tokio` |
 //! | grant leases, with queues, sharing and sessions | [`LeaseTable`] |
 //! | replicate the lock service | [`LeaseTable`] and [`LeaseClock`] |
 //! | keep a lease, and know until when you may act | [`LeaseHolder`], configured by [`HolderConfig`] |
@@ -50,7 +50,7 @@
 //! - Fences need no clock. Leases need clocks whose speed is wrong by at most a known bound:
 //!   [`Drift`] says how to choose it. The clocks need not show the same time.
 //! - Every call takes the time as an [`Instant`]. Use a clock that never jumps and that counts the
-//!   time in which the machine sleeps, such as [`SystemClock`] of `quorate-clocks`.
+//!   time in which the machine sleeps, such as `SystemClock` of `quorate-clocks`.
 //! - The crate does no I/O, reads no clock, starts no thread, and is `no_std`. Atomic types need
 //!   64-bit atomics.
 //!
@@ -59,8 +59,6 @@
 //! - `std` (default): names are hashed with a secret from the operating system. Without it, set a
 //!   secret with [`LeaseTable::with_hash_secret`].
 //! - `serde`: `Serialize` and `Deserialize` for [`FencingToken`].
-//!
-//! [`SystemClock`]: https://docs.rs/quorate-clocks/latest/quorate_clocks/struct.SystemClock.html
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 

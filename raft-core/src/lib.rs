@@ -50,10 +50,8 @@
 //! ```
 //!
 //! After each call, drain `poll_write`, `poll_transmit` and `poll_event` until all three are empty,
-//! in any order. You may write, send and apply at your own pace. The example [`driver`] adds a slow
+//! in any order. You may write, send and apply at your own pace. The example `driver` adds a slow
 //! disk, a restart and a new member. `quorate-raft-node` is a complete driver on tokio.
-//!
-//! [`driver`]: https://github.com/quorate/quorate/blob/main/raft-core/examples/driver.rs
 //!
 //! | To | use |
 //! |---|---|

@@ -1,8 +1,5 @@
 // The README links to files. These definitions come first, so the documentation links to items
 // instead.
-//! [`quorate-tcp`]: https://docs.rs/quorate-tcp
-//! [`quorate-sim`]: https://docs.rs/quorate-sim
-//! [`send_file`]: https://docs.rs/crate/quorate-transport/latest/source/examples/send_file.rs
 //! [`Machine`]: Machine
 //! [`Transport`]: Transport
 //! [`contract`]: mod@contract

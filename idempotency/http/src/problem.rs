@@ -12,8 +12,9 @@ use crate::{IDEMPOTENT_PROBLEM, IdempotencyLayer, Retry, grpc};
 
 /// Why the layer answered in place of the handler.
 ///
-/// The client gets it as a problem document (RFC 9457), whose `type` is the address of the variant
-/// below. Clients of gRPC get a status. Each answer [says whether to
+/// The client gets it as a problem document (RFC 9457). Its `type` is a stable identifier that ends
+/// with the variant's name, as in `#variant.Missing`. It has the form of a URL, but is no page to
+/// open. Clients of gRPC get a status. Each answer [says whether to
 /// retry](crate#whether-and-when-to-retry).
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
@@ -90,7 +91,8 @@ pub enum Problem {
     GrpcWeb,
 }
 
-const DOCUMENTATION: &str =
+/// Clients may compare the `type` of a problem, so this identifier must never change.
+const TYPE_PREFIX: &str =
     "https://docs.rs/quorate-idempotency-http/latest/quorate_idempotency_http/enum.Problem.html";
 
 impl Problem {
@@ -158,7 +160,7 @@ impl Problem {
             grpc::status(code, &self.to_string())
         } else {
             let document = serde_json::json!({
-                "type": format!("{DOCUMENTATION}#variant.{name}"),
+                "type": format!("{TYPE_PREFIX}#variant.{name}"),
                 "title": title,
                 "status": self.status().as_u16(),
                 "detail": self.to_string(),

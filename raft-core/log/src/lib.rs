@@ -5,8 +5,7 @@
 //! takes most of a cluster's time. And disks fail in more ways than losing the last write: writes
 //! are torn, a failed sync seems to succeed the next time, bits flip.
 //!
-//! [`quorate-raft-node`](https://docs.rs/quorate-raft-node) uses this crate. Use it directly if you
-//! drive the Raft core yourself.
+//! `quorate-raft-node` uses this crate. Use it directly if you drive the Raft core yourself.
 //!
 //! # Example
 //!
@@ -67,9 +66,7 @@
 //!
 //! To keep the log in a database that you already operate, implement [`LogStore`]. Its docs list
 //! the rules that Raft relies on, and [`contract`] tests them: it makes random calls, and kills a
-//! process that writes. The package
-//! [`quorate-redb-log`](https://github.com/quorate/quorate/tree/main/raft-core/log/redb) is a
-//! complete example in one file.
+//! process that writes. The package in `raft-core/log/redb` is a complete example in one file.
 //!
 //! # Limits
 //!

@@ -91,9 +91,7 @@
 //! # Ok::<(), quorate_sim::Failure>(())
 //! ```
 //!
-//! The example
-//! [`primary_backup`](https://github.com/quorate/quorate/blob/main/transport/sim/examples/primary_backup.rs)
-//! finds a bug in a replicated register, and draws the failure.
+//! The example `primary_backup` finds a bug in a replicated register, and draws the failure.
 //!
 //! # What to use
 //!

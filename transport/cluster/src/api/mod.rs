@@ -1,8 +1,7 @@
 //! The HTTP API: paths, header names, JSON bodies and errors. Server and client share these types.
 //!
-//! [`API.md`](https://github.com/quorate/quorate/blob/main/transport/cluster/API.md) lists every
-//! route with its token, query, headers, statuses and an example. These are the types of the
-//! bodies:
+//! `transport/cluster/API.md` lists every route with its token, query, headers, statuses and an
+//! example. These are the types of the bodies:
 //!
 //! | request | body | answer |
 //! |---|---|---|

@@ -28,8 +28,7 @@
 //! The data directory has the `log`, and an `identity` file with the name of the cluster. A node
 //! does not start if its log was deleted: it would forget its vote and the writes that it has
 //! acknowledged. With two such nodes of three, the cluster would lose acknowledged writes.
-//! [`RECOVERY.md`](https://github.com/quorate/quorate/blob/main/transport/cluster/RECOVERY.md) says
-//! how to replace such a node.
+//! `transport/cluster/RECOVERY.md` says how to replace such a node.
 
 mod access;
 mod addresses;
