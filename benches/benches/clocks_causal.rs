@@ -70,7 +70,7 @@ fn messages(members: u64, rounds: usize) -> Vec<BroadcastMessage<&'static [u8]>>
             for (other, machine) in machines.iter_mut().enumerate() {
                 if other != sender {
                     machine.receive(message.clone()).expect("a member");
-                    machine.poll_deliver().expect("in order");
+                    drop(machine.poll_deliver().expect("in order"));
                 }
             }
             messages.push(message);
@@ -83,7 +83,7 @@ fn deliver(mut machine: Machine, messages: Vec<BroadcastMessage<&'static [u8]>>)
     for message in messages {
         machine.receive(message).expect("there is room");
         while let Some(message) = machine.poll_deliver() {
-            black_box(message);
+            drop(black_box(message));
         }
     }
     machine

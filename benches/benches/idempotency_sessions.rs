@@ -34,7 +34,7 @@ fn open(count: u64) -> ClientSessions {
 fn run(sessions: &mut ClientSessions, session: u64, sequence: u64) {
     let now = Instant::from_nanos(sequence);
     let begun = sessions.begin(now, &request(session, sequence, sequence));
-    begun.expect("an open session");
+    let _ = begun.expect("an open session");
     let response = Bytes::from_static(b"done");
     let completed = sessions.complete(now, SessionId(session), sequence, response);
     completed.expect("the request runs");
@@ -79,7 +79,7 @@ fn sessions(criterion: &mut Criterion) {
             bencher.iter(|| {
                 for sequence in base..base + 512 {
                     let begun = sessions.begin(Instant::ORIGIN, &request(1, sequence, base));
-                    begun.expect("within the window");
+                    let _ = begun.expect("within the window");
                 }
                 for sequence in (base..base + 512).rev() {
                     let response = Bytes::from_static(b"done");
@@ -134,7 +134,7 @@ fn windows(criterion: &mut Criterion) {
         }
         group.bench_function(format!("{width} wide, a duplicate"), |bencher| {
             let mut window = SequenceWindow::<WORDS>::new();
-            window.observe(7);
+            let _ = window.observe(7);
             bencher.iter(|| window.observe(std::hint::black_box(7)));
         });
     }

@@ -15,7 +15,7 @@ use criterion::{
     BatchSize, BenchmarkGroup, Criterion, Throughput, criterion_group, criterion_main,
 };
 use quorate_clocks::{Instant, SplitMix64};
-use quorate_leases::{Acquire, FencingToken, LeaseClock, LeaseTable, Limits, SessionId};
+use quorate_leases::{Acquire, Acquired, FencingToken, LeaseClock, LeaseTable, Limits, SessionId};
 
 const TTL: Duration = Duration::from_secs(30);
 const MILLION: u64 = 1_000_000;
@@ -60,7 +60,10 @@ fn in_sessions(names: &[String]) -> (LeaseTable, Vec<SessionId>) {
         let owner = format!("owner {}", number / 1_000);
         let request = Acquire::in_session(name, &owner, session).request(u128::from(number));
         let granted = table.acquire_with(Instant::ORIGIN, &request);
-        granted.expect("there is room");
+        assert!(matches!(
+            granted.expect("there is room"),
+            Acquired::Granted(_)
+        ));
     }
     (table, sessions)
 }

@@ -12,7 +12,7 @@ use quorate_clocks::{
 use quorate_consistency::{
     Checker, Fuel, History, Operation, Register, RegisterInput, RegisterOutput,
 };
-use quorate_leases::{Acquire, FencingToken, LeaseTable, Limits};
+use quorate_leases::{Acquire, Acquired, FencingToken, LeaseTable, Limits};
 
 /// Counts the allocations of all members while they commit one batch.
 fn allocations(cluster: &mut RaftCluster, batch: usize) -> u64 {
@@ -45,7 +45,7 @@ fn heartbeats_and_reads_allocate_nothing() {
         for _ in 0..1_000 {
             cluster.heartbeat();
             cluster.read(64);
-            cluster.lease_read();
+            let _ = cluster.lease_read();
         }
     });
     assert_eq!(measured.count_total, 0);
@@ -197,7 +197,10 @@ fn a_lease_of_a_session_takes_100_bytes_with_its_name() {
             let name = format!("lease {number:010}");
             let request = Acquire::in_session(&name, "owner", session).request(u128::from(number));
             let granted = table.acquire_with(Instant::ORIGIN, &request);
-            granted.expect("there is room");
+            assert!(matches!(
+                granted.expect("there is room"),
+                Acquired::Granted(_)
+            ));
         }
         kept = Some(table);
     });

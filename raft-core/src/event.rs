@@ -317,6 +317,7 @@ pub struct ProposeTicket(pub(crate) u64);
 /// assert!(applied >= permit.index && now < permit.until, "otherwise use `Raft::read`");
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[must_use = "the read is safe only after `index` is applied, and before `until`"]
 pub struct LeasePermit {
     /// The entry that must be applied first.
     pub index: Index,

@@ -14,6 +14,7 @@ impl Raft {
     ///
     /// Proposals and reads since the last call share one message for each peer.
     #[inline]
+    #[must_use = "the message is lost unless the caller sends it"]
     pub fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
         if self.admission.is_some() {
             let may_send = self.next_peer.0 != ALL_SENT || self.gate.has_transmit();
@@ -47,6 +48,7 @@ impl Raft {
 
     /// The next data to make durable. Confirm it with [`handle_written`](Self::handle_written).
     #[inline]
+    #[must_use = "the write is lost unless the caller stores it"]
     pub fn poll_write(&mut self) -> Option<Write<Persist>> {
         if self.has_write() {
             self.next_write()
@@ -81,6 +83,7 @@ impl Raft {
     /// # Ok::<(), quorate_raft_core::StartError>(())
     /// ```
     #[inline]
+    #[must_use = "the write is lost unless the caller stores it"]
     pub fn poll_write_ref(&mut self) -> Option<Write<PersistRef<'_>>> {
         if !self.has_write() {
             self.lent.0.release();
@@ -117,6 +120,7 @@ impl Raft {
 
     /// The next thing for the application or the driver to do or to know.
     #[inline]
+    #[must_use = "the event is returned only once"]
     pub fn poll_event(&mut self) -> Option<Event> {
         if self.has_event() {
             self.next_event()
@@ -143,6 +147,7 @@ impl Raft {
     /// assert!(matches!(raft.poll_event(), Some(Event::Committed { .. })));
     /// # Ok::<(), quorate_raft_core::StartError>(())
     /// ```
+    #[must_use = "the event is returned only once"]
     pub fn poll_notice(&mut self) -> Option<Event> {
         if let Some(event) = self.events.front()
             && !matches!(event, Event::Restore { .. })
@@ -184,6 +189,7 @@ impl Raft {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     #[inline]
+    #[must_use = "the event is returned only once"]
     pub fn poll_event_ref(&mut self) -> Option<EventRef<'_>> {
         if !self.has_event() {
             self.lent.0.release();

@@ -52,12 +52,15 @@ pub trait Machine {
     }
 
     /// Returns the next message to send. Any other call may produce more of them.
+    #[must_use = "the message is lost unless the caller sends it"]
     fn poll_transmit(&mut self) -> Option<Transmit<Self::Message>>;
 
     /// Returns the next write, in order. Any other call may produce more of them.
+    #[must_use = "the write is lost unless the caller stores it"]
     fn poll_write(&mut self) -> Option<Write<Self::Write>>;
 
     /// Returns the next event for the application.
+    #[must_use = "the event is returned only once"]
     fn poll_event(&mut self) -> Option<Self::Event>;
 
     /// Returns when to call [`handle_timeout`](Self::handle_timeout) next. Changes only after

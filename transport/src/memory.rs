@@ -75,6 +75,7 @@ impl<M> Memory<M> {
     }
 
     /// Returns the next message that has arrived. Does not wait.
+    #[must_use = "the message is returned only once"]
     pub fn try_recv(&mut self) -> Option<Received<M>> {
         if self.closed {
             return None;

@@ -107,7 +107,7 @@ fn sessions(paths: &mut Paths) {
             first_unacknowledged: step,
             fingerprint: None,
         };
-        sessions.begin(now, &request).expect("an open session");
+        let _ = sessions.begin(now, &request).expect("an open session");
         sessions.complete(now, session, step, Bytes::from_static(b"done"))
     });
 }

@@ -45,6 +45,7 @@ use crate::{Actor, Causality, Dot, Relation, VersionVector};
         )
     )
 )]
+#[must_use = "the caller must send or deliver the message"]
 pub struct BroadcastMessage<P> {
     // The counter is the vector's entry for the actor.
     dot: Dot,

@@ -430,7 +430,7 @@ fn the_senders_entry_is_the_next_and_no_other_is_ahead() {
     assert_eq!(a.receive(caused), Ok(WAITING));
     assert_eq!(a.poll_deliver(), None);
     // The first message of `b`. It does not matter that `a` is ahead of what `b` knew.
-    say(&mut a, "own");
+    drop(say(&mut a, "own"));
     assert_eq!(a.receive(message(vector([(B, 1)]), B)), Ok(READY));
     let order: Vec<_> = std::iter::from_fn(|| a.poll_deliver())
         .map(|m| m.dot())

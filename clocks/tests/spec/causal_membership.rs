@@ -67,7 +67,7 @@ fn two_messages_of_one_name_are_told_apart() {
 #[test]
 fn false_claims_about_our_messages_are_refused() {
     let [mut a, ..] = group(BroadcastLimits::default());
-    a.broadcast([].into()).expect("there is room");
+    drop(a.broadcast([].into()).expect("there is room"));
     a.receive(message(B, [(B, 1)])).expect("a member");
     let refused = |from, seen, known| {
         let amnesia = BroadcastAcknowledgeError::Amnesia { from, seen, known };

@@ -22,12 +22,13 @@ use history::History;
 ///
 /// ```
 /// use std::time::Duration;
-/// use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells, Swap};
+/// use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells, Swap, Swapped};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), quorate_cells::CellError> {
 /// let cells = FaultyCells::new(MemoryCells::new(), Faults::NONE, 42).with_history(100);
-/// cells.swap(&Swap::new("greeting", None, "hello")).await?;
+/// let swapped = cells.swap(&Swap::new("greeting", None, "hello")).await?;
+/// assert!(matches!(swapped, Swapped::Done { .. }));
 ///
 /// cells.lose_last_writes(1).await;
 /// cells.move_clock_back(Duration::from_secs(60));
@@ -232,7 +233,7 @@ impl<S: CellStore> CellStore for FaultyCells<S> {
                     return Err(CellError::NotDone("the connection was refused".into()));
                 }
                 Fate::AnswerLost => {
-                    self.swap_now(swap).await?;
+                    let _ = self.swap_now(swap).await?;
                 }
                 Fate::Late => self.state().late.push_back(swap.clone()),
             }

@@ -228,10 +228,12 @@ mod tests {
         for number in 0..10_000 {
             let key = format!("request {number}");
             let claim = Swap::new(key.clone(), None, "claimed").keep_for(Duration::from_secs(30));
-            cells.swap(&claim).await.unwrap();
+            let swapped = cells.swap(&claim).await.unwrap();
+            assert!(matches!(swapped, Swapped::Done { .. }));
             let claimed = Some(Version(claim.write.0));
             let done = Swap::new(key, claimed, "done").keep_for(Duration::from_secs(100));
-            cells.swap(&done).await.unwrap();
+            let swapped = cells.swap(&done).await.unwrap();
+            assert!(matches!(swapped, Swapped::Done { .. }));
             tokio::time::advance(Duration::from_secs(1)).await;
             let cells = cells.lock();
             most = most.max(cells.by_key.len()).max(cells.by_end.len());

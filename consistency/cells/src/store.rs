@@ -195,6 +195,7 @@ impl Swap {
 
 /// The answer to a [`CellStore::swap`].
 #[derive(Clone, Debug, Eq, PartialEq)]
+#[must_use = "nothing was written if this is a `Conflict`"]
 pub enum Swapped {
     /// The write is done.
     Done {

@@ -22,6 +22,7 @@ use super::ConsistencyModel;
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[allow(missing_docs)]
+#[must_use = "the replica may answer only if this is `Serve`"]
 pub enum Decision<R = u64> {
     /// Answer from the state of this replica.
     Serve {

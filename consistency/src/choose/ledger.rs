@@ -47,7 +47,9 @@ impl fmt::Display for Ending {
 /// ```
 /// use core::time::Duration;
 /// use quorate_clocks::Instant;
-/// use quorate_consistency::choose::{ConsistencyModel::*, Ledger, Models, Policy, View, types};
+/// use quorate_consistency::choose::{
+///     ConsistencyModel::*, Decision, Ledger, Models, Policy, View, types,
+/// };
 ///
 /// let policy = Policy::<types::Linearizable>::new().degrade_to::<types::Eventual>();
 /// let mut ledger = Ledger::new();
@@ -56,9 +58,11 @@ impl fmt::Display for Ending {
 /// let partitioned = View::<u64>::new(Models::of(&[Eventual])).cut_off();
 /// let now = Instant::from_millis(10);
 /// for _ in 0..9 {
-///     ledger.decide(policy.rules(), &healthy, now, now);
+///     let decision = ledger.decide(policy.rules(), &healthy, now, now);
+///     assert!(matches!(decision, Decision::Serve { .. }));
 /// }
-/// ledger.decide(policy.rules(), &partitioned, now, now);
+/// let decision = ledger.decide(policy.rules(), &partitioned, now, now);
+/// assert!(matches!(decision, Decision::Serve { .. }));
 ///
 /// let pacelc = ledger.pacelc(Linearizable);
 /// assert_eq!((pacelc.partition.lowered, pacelc.otherwise.kept), (1, 9));

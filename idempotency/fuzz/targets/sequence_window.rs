@@ -28,7 +28,7 @@ pub fn run(bytes: &[u8]) {
     let (calls, damage) = bytes.split_at(bytes.len() / 2);
     let mut window = SequenceWindow::<2>::new();
     for number in numbers(calls) {
-        window.observe(number);
+        let _ = window.observe(number);
     }
     let mut damaged = window.to_bytes();
     for change in damage.chunks_exact(2).take(2) {

@@ -76,6 +76,7 @@ pub struct SessionRequest {
 /// assert_eq!(answer(SessionBegin::Run, || Bytes::new()), Some(Ok(Bytes::new())));
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[must_use = "the request may run only if this is `Run`"]
 pub enum SessionBegin {
     /// Run the request, then call [`complete`](crate::ClientSessions::complete). Returned at most
     /// once for each number of a session.
@@ -99,7 +100,9 @@ pub enum SessionBegin {
 /// ```
 /// use bytes::Bytes;
 /// use quorate_clocks::Instant;
-/// use quorate_idempotency::{ClientSessions, SessionCompleted, SessionLimits, SessionRequest};
+/// use quorate_idempotency::{
+///     ClientSessions, SessionBegin, SessionCompleted, SessionLimits, SessionRequest,
+/// };
 ///
 /// let limits = SessionLimits { response_bytes_per_session: 4, ..SessionLimits::default() };
 /// let mut sessions = ClientSessions::new(limits);
@@ -108,7 +111,8 @@ pub enum SessionBegin {
 /// for sequence in [0, 1] {
 ///     let request =
 ///         SessionRequest { session, sequence, first_unacknowledged: 0, fingerprint: None };
-///     sessions.begin(now, &request)?;
+///     let begin = sessions.begin(now, &request)?;
+///     assert_eq!(begin, SessionBegin::Run);
 /// }
 /// sessions.complete(now, session, 0, Bytes::from_static(b"abc"))?;
 /// let completed = sessions.complete(now, session, 1, Bytes::from_static(b"xyz"))?;

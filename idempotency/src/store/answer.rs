@@ -26,6 +26,7 @@ use crate::Fingerprint;
 /// # let _ = http_status;
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[must_use = "the request may run only if this is `Run` or `TakeOver`"]
 pub enum Claim {
     /// Run the request, then call [`complete`](crate::KeyStore::complete) with the attempt's token.
     Run(Attempt),

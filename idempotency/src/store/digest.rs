@@ -11,14 +11,16 @@ use crate::fingerprint::first_half;
 ///
 /// ```
 /// use quorate_clocks::Instant;
-/// use quorate_idempotency::{Fingerprint, Key, KeyStore, Limits, Request};
+/// use quorate_idempotency::{Claim, Fingerprint, Key, KeyStore, Limits, Request};
 ///
 /// let mut one = KeyStore::new(Limits::default());
 /// let mut other = one.clone();
 /// let key = Key::new("tenant-7", "order-4711")?;
-/// one.claim(Instant::from_millis(1), Request::new(&key, Fingerprint(7)))?;
+/// let claim = one.claim(Instant::from_millis(1), Request::new(&key, Fingerprint(7)))?;
+/// assert!(matches!(claim, Claim::Run(_)));
 /// assert_ne!(one.digest(), other.digest());
-/// other.claim(Instant::from_millis(1), Request::new(&key, Fingerprint(7)))?;
+/// let claim = other.claim(Instant::from_millis(1), Request::new(&key, Fingerprint(7)))?;
+/// assert!(matches!(claim, Claim::Run(_)));
 /// assert_eq!(one.digest(), other.digest());
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```

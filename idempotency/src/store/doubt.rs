@@ -16,11 +16,12 @@ impl KeyStore {
     ///
     /// ```
     /// use quorate_clocks::Instant;
-    /// use quorate_idempotency::{AttemptToken, Fingerprint, Key, KeyStore, Limits, Request};
+    /// use quorate_idempotency::{AttemptToken, Claim, Fingerprint, Key, KeyStore, Limits, Request};
     ///
     /// let mut store = KeyStore::new(Limits::default());
     /// let key = Key::new("tenant-7", "order-4711")?;
-    /// store.claim(Instant::ORIGIN, Request::new(&key, Fingerprint(7)))?;
+    /// let claim = store.claim(Instant::ORIGIN, Request::new(&key, Fingerprint(7)))?;
+    /// assert!(matches!(claim, Claim::Run(_)));
     ///
     /// // The attempt crashes, and its lease expires after 30 seconds.
     /// assert_eq!(store.in_doubt(Instant::from_millis(29_999)), []);

@@ -177,7 +177,8 @@ impl Records {
         let next = next_due(&entry.record, bookkeeping.reserves_room, self.key_age, time);
         if next != bookkeeping.due {
             bookkeeping.due = next;
-            self.timers.reschedule(bookkeeping.timer, next);
+            // A record lacks its timer only at `Instant::MAX`, after which nothing is due.
+            let _ = self.timers.reschedule(bookkeeping.timer, next);
         }
         if let Some(listed) = was_listed {
             self.unlink(at, listed);
@@ -403,7 +404,8 @@ impl Records {
             // A timer that is too early is set again when it is due.
             Some(timer) => {
                 if self.timers.get(timer).is_some_and(|(at, _)| next < at) {
-                    self.timers.reschedule(timer, next);
+                    let is_set = self.timers.reschedule(timer, next);
+                    debug_assert!(is_set, "the timer has not expired");
                 }
             }
         }

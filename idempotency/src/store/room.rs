@@ -127,12 +127,14 @@ impl KeyStore {
     /// ```
     /// use core::time::Duration;
     /// use quorate_clocks::Instant;
-    /// use quorate_idempotency::{Fingerprint, Key, KeyStore, Limits, Request};
+    /// use quorate_idempotency::{Claim, Fingerprint, Key, KeyStore, Limits, Request};
     ///
     /// let mut store = KeyStore::new(Limits::default());
     /// let key = Key::new("tenant-7", "order-4711")?;
     /// let now = Instant::from_millis(1_700_000_000_000);
-    /// store.claim(now, Request::new(&key, Fingerprint(7)).lease(Duration::from_secs(30)))?;
+    /// let request = Request::new(&key, Fingerprint(7)).lease(Duration::from_secs(30));
+    /// let claim = store.claim(now, request)?;
+    /// assert!(matches!(claim, Claim::Run(_)));
     /// // If the attempt crashes, the store knows for 24 hours that the request is in doubt.
     /// assert_eq!(store.keep_until(), now + Duration::from_secs(30 + 24 * 60 * 60));
     /// # Ok::<(), Box<dyn std::error::Error>>(())

@@ -53,13 +53,15 @@ pub(super) const CLASSES: [Class; 4] = [
 /// ```
 /// use bytes::Bytes;
 /// use quorate_clocks::Instant;
-/// use quorate_idempotency::{Class, Fingerprint, Key, KeyStore, Limits, Request};
+/// use quorate_idempotency::{Claim, Class, Fingerprint, Key, KeyStore, Limits, Request};
 ///
 /// let mut store = KeyStore::new(Limits::default());
 /// let before = store.snapshot();
 /// let frozen = store.freeze();
 /// let key = Key::new("tenant-7", "pay-rent")?;
-/// store.claim(Instant::ORIGIN, Request::new(&key, Fingerprint::of([("body", &b"1"[..])])))?;
+/// let request = Request::new(&key, Fingerprint::of([("body", &b"1"[..])]));
+/// let claim = store.claim(Instant::ORIGIN, request)?;
+/// assert!(matches!(claim, Claim::Run(_)));
 /// assert_eq!(frozen.snapshot(), before);
 /// assert_ne!(store.snapshot(), before);
 /// # Ok::<(), Box<dyn std::error::Error>>(())

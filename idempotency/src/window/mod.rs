@@ -84,6 +84,7 @@ pub struct SequenceWindow<const WORDS: usize = 2> {
 /// assert!(deliver(&mut window, 7) && !deliver(&mut window, 7));
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[must_use = "the number may be a duplicate"]
 pub enum Observed {
     /// The number has not arrived before.
     New {
@@ -142,11 +143,12 @@ impl<const WORDS: usize> SequenceWindow<WORDS> {
     /// ask the sender for them.
     ///
     /// ```
-    /// use quorate_idempotency::SequenceWindow;
+    /// use quorate_idempotency::{Observed, SequenceWindow};
     ///
     /// let mut window = SequenceWindow::<1>::new();
     /// for number in [1, 5, 6] {
-    ///     window.observe(number);
+    ///     let observed = window.observe(number);
+    ///     assert!(matches!(observed, Observed::New { .. }));
     /// }
     /// assert_eq!(window.missing().collect::<Vec<_>>(), [0..=0, 2..=4]);
     /// ```

@@ -10,10 +10,11 @@ use super::ring::View;
 /// [`SequenceWindow::losing`](crate::SequenceWindow::losing).
 ///
 /// ```
-/// use quorate_idempotency::SequenceWindow;
+/// use quorate_idempotency::{Observed, SequenceWindow};
 ///
 /// let mut window = SequenceWindow::<1>::new();
-/// window.observe(0);
+/// let observed = window.observe(0);
+/// assert!(matches!(observed, Observed::New { .. }));
 /// let mut lost = window.losing(u64::MAX);
 /// assert_eq!(lost.next(), Some(1..=u64::MAX - 64));
 /// assert_eq!(lost.next(), None);

@@ -100,7 +100,7 @@ fn slide_by_the_width_and_more() {
 #[test]
 fn a_check_changes_nothing() {
     let mut window = SequenceWindow::<2>::new();
-    window.observe(9);
+    assert!(matches!(window.observe(9), Observed::New { .. }));
     let before = window.clone();
     for number in [0, 9, 127, 128, u64::MAX] {
         let checked = window.check(number);
@@ -115,7 +115,7 @@ fn a_check_changes_nothing() {
 fn version_1_is_pinned() {
     let mut window = SequenceWindow::<1>::new();
     for number in [0, 63, 66] {
-        window.observe(number);
+        assert!(matches!(window.observe(number), Observed::New { .. }));
     }
     let hex: String = window
         .to_bytes()
@@ -133,7 +133,7 @@ fn version_1_is_pinned() {
 fn damaged_bytes() {
     type Window = SequenceWindow<2>;
     let mut window = Window::new();
-    window.observe(1_000);
+    assert!(matches!(window.observe(1_000), Observed::New { .. }));
     let bytes = window.to_bytes();
     assert_eq!(Window::from_bytes(&bytes), Ok(window));
     for len in 0..bytes.len() {
@@ -171,7 +171,7 @@ proptest! {
         words.iter().for_each(|word| bytes.extend_from_slice(&word.to_le_bytes()));
         if let Ok(mut window) = SequenceWindow::<2>::from_bytes(&bytes) {
             prop_assert_eq!(window.to_bytes(), bytes);
-            window.observe(next);
+            let _ = window.observe(next);
             prop_assert_eq!(SequenceWindow::from_bytes(&window.to_bytes()), Ok(window));
         }
     }

@@ -57,6 +57,12 @@ pub enum OnceError {
     ZeroPeriod,
     #[error("the name of the schedule does not fit into a key: {0}")]
     ScheduleName(#[source] KeyError),
+    #[error("another attempt holds the key, so this call did not run the work. Retry later")]
+    Busy,
+    #[error("an earlier attempt may have taken effect. Check that, and call `Once::resolve`")]
+    InDoubt,
+    #[error("the key was used with another fingerprint. Use a new key for other content")]
+    Mismatch,
 }
 
 impl OnceError {

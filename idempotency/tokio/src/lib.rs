@@ -17,7 +17,7 @@ pub use attempt::Run;
 pub use bytes::Bytes;
 pub use doubts::{Doubts, Resolution};
 pub use error::{BoxError, OnceError};
-pub use once::{Once, Outcome};
+pub use once::{Mark, Once, Outcome};
 #[doc(no_inline)]
 pub use quorate_idempotency::{AttemptToken, Fingerprint, Key, Policy, PolicyError, Remember};
 pub use slot::next_slot;

@@ -38,6 +38,7 @@ pub struct Once {
 /// The result of [`Once::run`]. The work was called only for [`Ran`](Self::Ran).
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
+#[must_use = "the work may not have run: match on the outcome, or call `into_answer`"]
 pub enum Outcome {
     /// This call ran the work, and its answer is recorded.
     Ran(Bytes),
@@ -51,6 +52,16 @@ pub enum Outcome {
     InDoubt,
     /// The key was used with another fingerprint.
     Mismatch,
+}
+
+/// The result of [`Once::admit_in`].
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[must_use = "the work runs twice unless a `Duplicate` is skipped"]
+pub enum Mark {
+    /// The transaction has marked the key. Do the work in it, and commit.
+    New,
+    /// The key is already marked. Skip the work, and roll the transaction back.
+    Duplicate,
 }
 
 impl Once {
@@ -176,13 +187,12 @@ impl Once {
         renewing(&run, attempt).await
     }
 
-    /// Marks `key` as done in a transaction of the caller. Returns `false` for a duplicate: roll
-    /// the transaction back then.
+    /// Marks `key` as done in a transaction of the caller. Returns whether the key is new.
     ///
     /// Call this first, do the work in the same transaction, and commit. The mark and the work
     /// become durable together, so nothing is ever in doubt. Of two open transactions that mark one
     /// key, at most one commits. The SQL stores let the second one wait for the first. It then gets
-    /// `false`, or an error of the database at a strict isolation level.
+    /// [`Mark::Duplicate`], or an error of the database at a strict isolation level.
     ///
     /// A mark is kept at least as long as [`Policy::success`] says, by default 24 hours from the
     /// first call. A duplicate that comes later may count as new. Marks are separate from the keys
@@ -191,6 +201,24 @@ impl Once {
     /// # Errors
     ///
     /// [`Store`](OnceError::Store). Roll the transaction back, and retry it.
+    pub async fn admit_in<C: ?Sized>(
+        &self,
+        store: &impl SwapIn<C>,
+        connection: &mut C,
+        key: &Key,
+    ) -> Result<Mark, OnceError> {
+        let is_new = self.mark_in(store, connection, key).await?;
+        Ok(if is_new { Mark::New } else { Mark::Duplicate })
+    }
+
+    /// Like [`admit_in`](Self::admit_in), with the same marks, but returns `false` for a duplicate.
+    ///
+    /// Prefer `admit_in`. The compiler does not warn about an ignored `bool`, and the work then
+    /// runs twice.
+    ///
+    /// # Errors
+    ///
+    /// As `admit_in`.
     pub async fn mark_in<C: ?Sized>(
         &self,
         store: &impl SwapIn<C>,
@@ -218,6 +246,25 @@ impl Once {
 }
 
 impl Outcome {
+    /// Returns the answer if the work is done, by this call or by an earlier one. The answer is
+    /// `None` if it [was not kept](Self::Replayed).
+    ///
+    /// A consumer can acknowledge its message after `once.run(..).await?.into_answer()?`.
+    ///
+    /// # Errors
+    ///
+    /// [`Busy`](OnceError::Busy), [`InDoubt`](OnceError::InDoubt) or
+    /// [`Mismatch`](OnceError::Mismatch), for the outcome of the same name.
+    pub fn into_answer(self) -> Result<Option<Bytes>, OnceError> {
+        match self {
+            Self::Ran(answer) => Ok(Some(answer)),
+            Self::Replayed(answer) => Ok(answer),
+            Self::Busy => Err(OnceError::Busy),
+            Self::InDoubt => Err(OnceError::InDoubt),
+            Self::Mismatch => Err(OnceError::Mismatch),
+        }
+    }
+
     fn without_running(claim: Claim) -> Self {
         match claim {
             Claim::Replay(answer) => Self::Replayed(Some(answer)),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_cells::{CellStore as _, Swap};
+use quorate_cells::{CellStore as _, Swap, Swapped};
 use quorate_idempotency_tokio::{AttemptToken, Once, OnceError, Outcome, Resolution, Run};
 use tokio::time::{sleep, timeout};
 
@@ -12,7 +12,7 @@ use crate::world::{ANY, Database, LEASE, SECOND, fail, hang, key, listed, ran, s
 async fn a_new_process_lists_and_resolves_failed_and_crashed_attempts_only() {
     for database in Database::with_and_without_clock() {
         let (once, tool) = (Once::new(database.clone()), || Once::new(database.clone()));
-        succeed(&once, "done").await;
+        assert!(matches!(succeed(&once, "done").await, Outcome::Ran(_)));
         let _alive = hang(&once, "alive").await;
         hang(&once, "crashed early").await.abort();
         let late = hang(&once, "crashed late").await;
@@ -105,7 +105,8 @@ async fn errors_and_cancellations_skip_no_key_and_a_damaged_cell_is_passed() {
     let once = Once::new(database.clone());
     fail(&once, "a").await;
     let damaged = Swap::new("idempotency/4/jobs/b", None, "damaged");
-    database.swap(&damaged).await.unwrap();
+    let swapped = database.swap(&damaged).await.unwrap();
+    assert!(matches!(swapped, Swapped::Done { .. }));
     fail(&once, "c").await;
 
     let mut doubts = once.in_doubt(&database);

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use quorate_idempotency_tokio::{Fingerprint, Once, Resolution};
+use quorate_idempotency_tokio::{Fingerprint, Once, Outcome, Resolution};
 use tracing::Level;
 
 use crate::world::{ANY, Database, Transaction, fail, hang, key, listed, succeed};
@@ -27,21 +27,23 @@ const EVENTS: [(&str, &str); 12] = [
 async fn cause_each_outcome() {
     let database = Database::default();
     let once = Once::new(database.clone());
-    succeed(&once, "a").await;
-    succeed(&once, "a").await;
-    once.run(&key("a"), Fingerprint(1), async |_| unreachable!())
+    assert!(matches!(succeed(&once, "a").await, Outcome::Ran(_)));
+    assert!(matches!(succeed(&once, "a").await, Outcome::Replayed(_)));
+    let outcome = once
+        .run(&key("a"), Fingerprint(1), async |_| unreachable!())
         .await
         .unwrap();
+    assert!(matches!(outcome, Outcome::Mismatch));
     fail(&once, "b").await;
-    succeed(&once, "b").await;
+    assert!(matches!(succeed(&once, "b").await, Outcome::InDoubt));
     fail(&once.clone().repeatable(), "b").await;
     let token = listed(&once, &database).await[0].1;
     once.resolve(&key("b"), token, Resolution::Done)
         .await
         .unwrap();
-    succeed(&once, "b").await;
+    assert!(matches!(succeed(&once, "b").await, Outcome::Replayed(_)));
     hang(&once, "c").await.abort();
-    succeed(&once, "c").await;
+    assert!(matches!(succeed(&once, "c").await, Outcome::Busy));
     for _ in 0..2 {
         let mut transaction = Transaction::default();
         once.mark_in(&database, &mut transaction, &key("d"))

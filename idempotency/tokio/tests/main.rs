@@ -5,6 +5,7 @@ mod doubts;
 mod events;
 mod formats;
 mod million;
+mod must_use;
 mod runs;
 mod transactions;
 mod world;

@@ -130,7 +130,8 @@ async fn three_replicas_run_a_job_once_in_each_slot() {
             for _ in 0..8 {
                 let slot = next_slot("report", 2 * LEASE).await.unwrap();
                 let work = async |run| database.work(run, "done").await;
-                once.run(&slot, ANY, work).await.unwrap();
+                let outcome = once.run(&slot, ANY, work).await.unwrap();
+                assert!(matches!(outcome, Outcome::Ran(_) | Outcome::Replayed(_)));
                 slots.push(slot);
             }
             slots

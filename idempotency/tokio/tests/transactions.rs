@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_cells::CellStore as _;
-use quorate_idempotency_tokio::{Once, OnceError, Outcome, Policy, Remember, Run};
+use quorate_idempotency_tokio::{Mark, Once, OnceError, Outcome, Policy, Remember, Run};
 use tokio::time::sleep;
 
 use crate::world::{ANY, Database, Transaction, key, ran, replayed, succeed};
@@ -52,8 +52,8 @@ async fn the_committed_answer_counts_whatever_the_work_returns() {
 
 async fn mark(once: &Once, database: &Database) -> Option<Transaction> {
     let mut transaction = Transaction::default();
-    let is_new = once.mark_in(database, &mut transaction, &key("a")).await;
-    is_new.unwrap().then_some(transaction)
+    let mark = once.admit_in(database, &mut transaction, &key("a")).await;
+    (mark.unwrap() == Mark::New).then_some(transaction)
 }
 
 #[tokio::test(start_paused = true)]

@@ -372,6 +372,7 @@ impl Candidate {
     }
 
     /// Like [`LeaseHolder::poll_transmit`].
+    #[must_use = "the message is lost unless the caller sends it"]
     pub fn poll_transmit(&mut self, now: Instant) -> Option<HolderRequest> {
         self.handle_timeout(now);
         let request = self.holder.poll_transmit(now)?;

@@ -8,6 +8,7 @@ use crate::{EndReason, FencingToken, HolderEvent, Standing};
 
 impl Candidate {
     /// The next event. Poll again after every other call. Returns at most four events in a row.
+    #[must_use = "the event is returned only once"]
     pub fn poll_event(&mut self) -> Option<ElectionEvent> {
         if let Some((term, why)) = self.deposed.take() {
             return Some(ElectionEvent::Deposed { term, why });

@@ -157,6 +157,7 @@ impl LeaderView {
     }
 
     /// The latest change since the last call.
+    #[must_use = "the event is returned only once"]
     pub fn poll_event(&mut self) -> Option<LeaderEvent> {
         if !core::mem::take(&mut self.changed) {
             return None;

@@ -121,12 +121,14 @@ impl LeaseFlag {
     ///
     /// For work that may outlast a stretch, use a [`pass`](Self::pass).
     #[inline]
+    #[must_use = "the work must stop if this is `false`"]
     pub fn may_act(&self, now: Instant) -> bool {
         now.as_nanos() < self.cell.until.load(Ordering::Acquire)
     }
 
     /// The permission to start something at `now`, if the lease is held.
     #[inline]
+    #[must_use = "the lease may be lost: act only with a `Pass`"]
     pub fn pass(&self, now: Instant) -> Option<Pass> {
         let cell = &*self.cell;
         let number = cell.number.load(Ordering::Acquire);
@@ -145,12 +147,14 @@ impl LeaseFlag {
 
     /// Like [`pass`](Self::pass), for an operation that takes up to `op_margin` longer than the
     /// margin of the lease. See [`SafeUntil::guarded`](crate::SafeUntil::guarded).
+    #[must_use = "the work must not start if this is `None`"]
     pub fn guarded(&self, now: Instant, op_margin: Duration) -> Option<Pass> {
         self.pass(now.saturating_add(op_margin))
     }
 
     /// Whether work that was started with this pass may continue at `now`. Two atomic loads.
     #[inline]
+    #[must_use = "the work must stop if this is `false`"]
     pub fn allows(&self, pass: &Pass, now: Instant) -> bool {
         // The order matters: see `Cell`.
         let until = self.cell.until.load(Ordering::Acquire);

@@ -14,6 +14,7 @@ impl LeaseHolder {
     ///
     /// Poll again after every other call, and when [`poll_timeout`](Self::poll_timeout) has come.
     /// Returns at most two requests in a row.
+    #[must_use = "the message is lost unless the caller sends it"]
     pub fn poll_transmit(&mut self, now: Instant) -> Option<HolderRequest> {
         self.advance(now);
         if let Some(request) = self.poll_release() {
@@ -41,6 +42,7 @@ impl LeaseHolder {
     }
 
     /// The next event. Poll again after every other call. Returns at most two events in a row.
+    #[must_use = "the event is returned only once"]
     pub fn poll_event(&mut self) -> Option<HolderEvent> {
         if let Some(reported) = self.reported {
             let why = reported.ended?;

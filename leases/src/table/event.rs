@@ -16,12 +16,13 @@ use crate::{FencingToken, Mode};
 /// ```
 /// use core::time::Duration;
 /// use quorate_clocks::Instant;
-/// use quorate_leases::{Acquire, LeaseEvent, LeaseTable, Limits};
+/// use quorate_leases::{Acquire, Acquired, LeaseEvent, LeaseTable, Limits};
 ///
 /// let mut table = LeaseTable::new(Limits::default());
 /// let (at, ttl) = (Instant::from_millis, Duration::from_secs(10));
 /// let ann = table.acquire(at(0), "disk", "ann", ttl)?;
-/// table.acquire_with(at(1), &Acquire::new("disk", "bob", ttl).wait(ttl))?;
+/// let acquired = table.acquire_with(at(1), &Acquire::new("disk", "bob", ttl).wait(ttl))?;
+/// assert!(matches!(acquired, Acquired::Queued(_)));
 /// table.release(at(2), "disk", ann.token)?;
 ///
 /// let events: Vec<_> = core::iter::from_fn(|| table.poll_event()).collect();

@@ -279,6 +279,7 @@ impl LeaseTable {
     /// At most [`Limits::max_events`] wait to be polled. Further events are dropped and reported as
     /// one [`LeaseEvent::Missed`]. Events are not part of a snapshot and change no answer, so each
     /// replica may poll them or not.
+    #[must_use = "the event is returned only once"]
     pub fn poll_event(&mut self) -> Option<LeaseEvent> {
         self.events.pop()
     }

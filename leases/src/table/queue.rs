@@ -22,12 +22,14 @@ impl LeaseTable {
     ///
     /// ```
     /// use core::time::Duration;
-    /// use quorate_leases::{Acquire, Instant, LeaseTable, Limits};
+    /// use quorate_leases::{Acquire, Acquired, Instant, LeaseTable, Limits};
     ///
     /// let mut table = LeaseTable::new(Limits::default());
     /// let ttl = Duration::from_secs(10);
     /// for owner in ["ann", "bob", "eve"] {
-    ///     table.acquire_with(Instant::ORIGIN, &Acquire::new("disk", owner, ttl).wait(ttl))?;
+    ///     let request = Acquire::new("disk", owner, ttl).wait(ttl);
+    ///     let acquired = table.acquire_with(Instant::ORIGIN, &request)?;
+    ///     assert_eq!(matches!(acquired, Acquired::Granted(_)), owner == "ann");
     /// }
     /// let queue = table.waiters().map(|(_, owner, place)| (owner, place.ahead));
     /// assert!(queue.eq([("bob", 0), ("eve", 1)]));

@@ -134,6 +134,7 @@ impl<'a> Acquire<'a> {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[must_use = "the lease is not held if this is `Queued`"]
 pub enum Acquired {
     Granted(Grant),
     Queued(Place),

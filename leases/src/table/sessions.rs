@@ -24,13 +24,14 @@ impl LeaseTable {
     /// ```
     /// use core::time::Duration;
     /// use quorate_clocks::Instant;
-    /// use quorate_leases::{Acquire, LeaseTable, Limits};
+    /// use quorate_leases::{Acquire, Acquired, LeaseTable, Limits};
     ///
     /// let mut table = LeaseTable::new(Limits::default());
     /// let at = Instant::from_millis;
     /// let session = table.open_session(at(0), Duration::from_secs(10))?.session;
     /// for name in ["disk", "tape", "drum"] {
-    ///     table.acquire_with(at(1), &Acquire::in_session(name, "ann", session))?;
+    ///     let acquired = table.acquire_with(at(1), &Acquire::in_session(name, "ann", session))?;
+    ///     assert!(matches!(acquired, Acquired::Granted(_)));
     /// }
     /// table.keep_alive(at(9_000), session)?;
     /// assert_eq!(table.leases(at(18_999)).count(), 3);

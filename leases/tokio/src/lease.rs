@@ -102,6 +102,7 @@ impl Term {
     ///
     /// The process can be paused right after this check. Only a fence refuses a write that comes
     /// too late.
+    #[must_use = "the work must stop if this is `false`"]
     pub fn is_held(&self) -> bool {
         self.flag.allows(&self.pass, self.clock.now())
     }

@@ -84,6 +84,7 @@ impl SnapshotWriter {
 ///
 /// Dropping it removes the file. So does opening the log after a crash.
 #[derive(Debug)]
+#[must_use = "dropping the snapshot removes its file; pass it to `save_prepared`"]
 pub struct PreparedSnapshot {
     pub(crate) disk: Arc<LockedDirectory>,
     pub(crate) unfinished: String,

@@ -121,6 +121,7 @@ impl MultiRaft {
     /// [`lend`](Self::lend).
     ///
     /// The group is named again after its next input or loan, if something is left.
+    #[must_use = "the group's writes and events wait until the caller takes them"]
     pub fn poll_busy(&mut self) -> Option<GroupId> {
         loop {
             let (place, queue) = match self.to_write.pop_front() {

@@ -119,6 +119,7 @@ impl MultiRaft {
 
     /// The next message to send. Heartbeats come last, so that one message has those of as many
     /// groups as possible.
+    #[must_use = "the message is lost unless the caller sends it"]
     pub fn poll_transmit(&mut self) -> Option<Transmit<Parcel>> {
         loop {
             if let Some(transmit) = self.outbox.pop_front() {
@@ -206,6 +207,7 @@ impl MultiRaft {
 
     /// The next write to make durable. The receipts count the writes of all groups in one sequence,
     /// as a shared log needs it.
+    #[must_use = "the write is lost unless the caller stores it"]
     pub fn poll_write(&mut self) -> Option<Write<GroupPersist>> {
         while let Some(&place) = self.to_write.front() {
             let slot = self.groups.slot(place);
@@ -231,6 +233,7 @@ impl MultiRaft {
     }
 
     /// The next event for the application.
+    #[must_use = "the event is returned only once"]
     pub fn poll_event(&mut self) -> Option<MultiEvent> {
         if let Some((group, from)) = self.unknown.pop_front() {
             self.unknown_groups.remove(&group);

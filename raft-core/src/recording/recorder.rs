@@ -220,36 +220,42 @@ impl RecordedRaft {
     }
 
     /// [`Raft::poll_transmit`], recorded.
+    #[must_use = "the message is lost unless the caller sends it"]
     pub fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
         self.note(Instant::ORIGIN, || Call::PollTransmit);
         self.raft.poll_transmit()
     }
 
     /// [`Raft::poll_write`], recorded.
+    #[must_use = "the write is lost unless the caller stores it"]
     pub fn poll_write(&mut self) -> Option<Write<Persist>> {
         self.note(Instant::ORIGIN, || Call::PollWrite);
         self.raft.poll_write()
     }
 
     /// [`Raft::poll_write_ref`], recorded as [`Raft::poll_write`].
+    #[must_use = "the write is lost unless the caller stores it"]
     pub fn poll_write_ref(&mut self) -> Option<Write<PersistRef<'_>>> {
         self.note(Instant::ORIGIN, || Call::PollWrite);
         self.raft.poll_write_ref()
     }
 
     /// [`Raft::poll_event`], recorded.
+    #[must_use = "the event is returned only once"]
     pub fn poll_event(&mut self) -> Option<Event> {
         self.note(Instant::ORIGIN, || Call::PollEvent);
         self.raft.poll_event()
     }
 
     /// [`Raft::poll_notice`], recorded.
+    #[must_use = "the event is returned only once"]
     pub fn poll_notice(&mut self) -> Option<Event> {
         self.note(Instant::ORIGIN, || Call::PollNotice);
         self.raft.poll_notice()
     }
 
     /// [`Raft::poll_event_ref`], recorded as [`Raft::poll_event`].
+    #[must_use = "the event is returned only once"]
     pub fn poll_event_ref(&mut self) -> Option<EventRef<'_>> {
         self.note(Instant::ORIGIN, || Call::PollEvent);
         self.raft.poll_event_ref()

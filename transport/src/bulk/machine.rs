@@ -284,6 +284,7 @@ impl Bulk {
     pub const fn handle_unreachable(&mut self, _to: NodeId, _now: Instant) {}
 
     /// Returns the next message to send. Any other call may produce more of them.
+    #[must_use = "the message is lost unless the caller sends it"]
     pub fn poll_transmit(&mut self) -> Option<Transmit<BulkMessage>> {
         if let Some((to, id, attempt)) = self.refusals.pop_front() {
             return Some(Transmit {
@@ -324,6 +325,7 @@ impl Bulk {
     }
 
     /// Returns the next write, in order.
+    #[must_use = "the write is lost unless the caller stores it"]
     pub fn poll_write(&mut self) -> Option<Write<BulkWrite>> {
         let ((from, id), generation, (chunk, offset, bytes)) =
             self.incoming.iter_mut().find_map(|(key, incoming)| {
@@ -349,6 +351,7 @@ impl Bulk {
     }
 
     /// Returns the next event for the application.
+    #[must_use = "the event is returned only once"]
     pub fn poll_event(&mut self) -> Option<BulkEvent> {
         self.poll_incoming_event()
             .or_else(|| self.poll_outgoing_event())

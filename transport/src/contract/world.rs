@@ -121,9 +121,9 @@ where
         original.handle_timeout(self.now.saturating_add(PATIENCE));
         original.handle_unreachable(NodeId(1), self.now);
         for _ in 0..random.below(4) {
-            original.poll_transmit();
-            original.poll_write();
-            original.poll_event();
+            let _ = original.poll_transmit();
+            let _ = original.poll_write();
+            let _ = original.poll_event();
         }
     }
 

@@ -98,6 +98,7 @@ fn select(holder: &Holder) -> String {
 /// Dropping it closes its connection, which rolls it back. [`rollback`](Self::rollback) keeps the
 /// connection.
 #[derive(Debug)]
+#[must_use = "dropping the transaction rolls it back, and the fence protects nothing outside it"]
 pub struct FencedTransaction(Lent);
 
 impl FencedTransaction {

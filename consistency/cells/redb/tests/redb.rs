@@ -38,7 +38,8 @@ async fn a_listing_keeps_the_contract_and_hides_expired_cells() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let cells = RedbCells::open(directory.path().join("cells")).expect("a new file");
     let brief = Swap::new("brief", None, "").keep_for(Duration::from_millis(1));
-    cells.swap(&brief).await.expect("the disk works");
+    let swapped = cells.swap(&brief).await.expect("the disk works");
+    assert!(matches!(swapped, Swapped::Done { .. }));
     while cells
         .load(b"brief")
         .await
@@ -125,7 +126,10 @@ async fn a_changed_bit_is_refused_or_harmless() {
     let path = directory.path().join("cells");
     let cells = RedbCells::open(&path).unwrap();
     let swap = Swap::new("key", None, "the value");
-    cells.swap(&swap).await.unwrap();
+    assert!(matches!(
+        cells.swap(&swap).await.unwrap(),
+        Swapped::Done { .. }
+    ));
     let written = cells.load(b"key").await.unwrap().entry;
     drop(cells);
     let good = fs::read(&path).unwrap();
@@ -158,7 +162,10 @@ async fn fill_the_disk() {
     let cells = RedbCells::open(&path).unwrap();
     let write = async |key, bytes| cells.swap(&Swap::new(key, None, vec![7; bytes])).await;
     let has = async |key| cells.load(key).await.unwrap().entry.is_some();
-    write("before", 1).await.unwrap();
+    assert!(matches!(
+        write("before", 1).await.unwrap(),
+        Swapped::Done { .. }
+    ));
 
     // A write comes first after one failure, and a load after the other.
     let too_large = RedbCells::MAX_VALUE_BYTES;

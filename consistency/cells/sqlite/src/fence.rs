@@ -87,6 +87,7 @@ async fn select(
 /// Drop it after an error. SQLite may have rolled it back, and then commits each further statement
 /// without the fence.
 #[derive(Debug)]
+#[must_use = "dropping the transaction rolls it back, and the fence protects nothing outside it"]
 pub struct FencedTransaction(Transaction<'static, Sqlite>);
 
 impl FencedTransaction {

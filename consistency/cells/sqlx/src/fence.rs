@@ -244,6 +244,7 @@ impl PgFence {
 /// A transaction that only the newest lease holder can have. Use it like a [`PgConnection`].
 /// Dropping it rolls it back.
 #[derive(Debug)]
+#[must_use = "dropping the transaction rolls it back, and the fence protects nothing outside it"]
 pub struct FencedTransaction {
     /// A `sqlx::Transaction` would keep its place in the pool for as long as the server is silent.
     connection: Pooled,

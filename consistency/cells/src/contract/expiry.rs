@@ -44,9 +44,9 @@ pub(super) async fn check(kit: &Kit, delete_expired: &impl AsyncFn()) -> Result<
     for (name, keep) in LONG {
         let cell = create(kit, kit.key(name), Some(SHORT)).await?;
         let cell = replace(kit, cell, keep).await?;
-        // A refused write must leave the time alone.
+        // A refused write must leave the time alone. Other checks test that it is refused.
         let refused = Swap::new(cell.key.clone(), None, "value").keep_for(SHORT);
-        kit.swap(WHAT, &refused).await?;
+        let _ = kit.swap(WHAT, &refused).await?;
         kept.push((name, cell.key));
     }
 

@@ -76,7 +76,8 @@ async fn create(kit: &Kit, cells: &BTreeMap<Bytes, Bytes>) -> Result<(), Violati
         let (kit, swaps) = (kit.clone(), swaps.to_vec());
         writers.spawn(async move {
             for swap in &swaps {
-                kit.swap("cells to list", swap).await?;
+                // A refused write shows as a cell that the listing lacks.
+                let _ = kit.swap("cells to list", swap).await?;
             }
             Ok(())
         });

@@ -109,7 +109,8 @@ fn a_request_that_waits_is_counted_once() {
         panic!("the request can wait for 10 ms");
     };
     assert_eq!(ledger.rows().count(), 0);
-    ledger.decide(policy.rules(), &view, asked, until);
+    let decision = ledger.decide(policy.rules(), &view, asked, until);
+    assert!(matches!(decision, Decision::Refuse(_)));
     let row = ledger.rows().next().unwrap();
     assert_eq!(
         (row.count(), row.waited.max()),

@@ -8,7 +8,7 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::post as route_post;
 use bytes::Bytes;
-use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells, Swap};
+use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells, Swap, Swapped};
 use quorate_clocks::WallTime;
 use quorate_idempotency::{AttemptToken, KeyStore, Limits};
 use quorate_idempotency_http::Attempt;
@@ -34,10 +34,11 @@ async fn store_with(cells: &[(&'static str, &[u8])]) -> Cells {
     store.move_clock_forward(EPOCH.since(now));
     store.move_clock_back(now.since(EPOCH));
     for (key, value) in cells {
-        store
+        let swapped = store
             .swap(&Swap::new(*key, None, value.to_vec()))
             .await
             .unwrap();
+        assert!(matches!(swapped, Swapped::Done { .. }));
     }
     Arc::new(store)
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_leases::{
-    Acquire, AcquireError, LeaseEvent, LeaseTable, Limits, StealError, StealPolicy,
+    Acquire, AcquireError, Acquired, LeaseEvent, LeaseTable, Limits, StealError, StealPolicy,
 };
 
 const TTL: Duration = Duration::from_secs(10);
@@ -35,7 +35,7 @@ fn delayed(table: &mut LeaseTable, seconds: u64, owner: &str) -> Option<Instant>
             Some(until)
         }
         other => {
-            other.unwrap();
+            let _ = other.unwrap();
             None
         }
     }
@@ -47,7 +47,8 @@ fn the_lock_delay_applies_if_the_lease_was_not_released() {
     for is_noticed in [false, true] {
         let mut table = LeaseTable::new(Limits::default());
         let asked = request("ann", 1).lock_delay(DELAY);
-        table.acquire_with(at(0), &asked).unwrap();
+        let acquired = table.acquire_with(at(0), &asked).unwrap();
+        assert!(matches!(acquired, Acquired::Granted(_)));
         if is_noticed {
             assert_eq!(table.expire(at(10)).len(), 1);
         }
@@ -79,7 +80,8 @@ fn a_lock_delay_survives_a_snapshot_and_applies_to_the_queue() {
     let asked = request("ann", 1).lock_delay(DELAY);
     let ann = table.acquire_with(at(0), &asked).unwrap().grant().unwrap();
     let waits = request("bob", 1).wait(Duration::from_secs(100));
-    table.acquire_with(at(1), &waits).unwrap();
+    let acquired = table.acquire_with(at(1), &waits).unwrap();
+    assert!(matches!(acquired, Acquired::Queued(_)));
     let mut table = LeaseTable::restore(Limits::default(), &table.snapshot()).unwrap();
     assert_eq!(table.expire(at(10)).len(), 1);
     let mut table = LeaseTable::restore(Limits::default(), &table.snapshot()).unwrap();
@@ -96,7 +98,8 @@ fn a_lock_delay_survives_a_snapshot_and_applies_to_the_queue() {
 fn a_reader_that_crashed_delays_the_writer() {
     let mut table = LeaseTable::new(Limits::default());
     let asked = request("ann", 1).shared().lock_delay(DELAY);
-    table.acquire_with(at(0), &asked).unwrap();
+    let acquired = table.acquire_with(at(0), &asked).unwrap();
+    assert!(matches!(acquired, Acquired::Granted(_)));
     let bob = table.acquire_with(at(1), &request("bob", 1).shared().lock_delay(DELAY));
     table
         .release(at(2), NAME, bob.unwrap().grant().unwrap().token)
@@ -116,7 +119,8 @@ fn the_lock_delay_of_a_crashed_reader_starts_after_the_last_reader() {
         let bob = request("bob", 1).shared();
         let bob = table.acquire_with(at(0), &bob).unwrap().grant().unwrap();
         let cid = request("cid", 1).shared().lock_delay(4 * DELAY);
-        table.acquire_with(at(0), &cid).unwrap();
+        let acquired = table.acquire_with(at(0), &cid).unwrap();
+        assert!(matches!(acquired, Acquired::Granted(_)));
         for grant in [ann, bob] {
             table.renew(at(9), NAME, grant.token, TTL).unwrap();
         }
@@ -217,7 +221,8 @@ fn a_steal_by_a_request_that_was_just_granted_clears_the_yield_request() {
     let mut table = LeaseTable::new(limits);
     let ann = table.acquire_once(at(0), NAME, "ann", TTL, 1).unwrap();
     let bob = request("bob", 1).wait(2 * TTL);
-    table.acquire_with(at(1), &bob).unwrap();
+    let acquired = table.acquire_with(at(1), &bob).unwrap();
+    assert!(matches!(acquired, Acquired::Queued(_)));
     table.request_yield(at(1), NAME);
     assert!(table.steal(at(10), ann.token, &bob).is_ok());
     assert_eq!(LeaseTable::restore(limits, &table.snapshot()), Ok(table));
@@ -232,11 +237,13 @@ fn a_reader_in_a_reused_entry_is_not_taken_for_the_oldest() {
     });
     let reader = |owner| request(owner, 1).shared();
     let ann = table.acquire_with(at(0), &reader("ann")).unwrap();
-    table.acquire_with(at(0), &reader("bob")).unwrap();
+    let acquired = table.acquire_with(at(0), &reader("bob")).unwrap();
+    assert!(matches!(acquired, Acquired::Granted(_)));
     table.request_yield(at(1), NAME);
     let ann = ann.grant().unwrap().token;
     table.release(at(1), NAME, ann).unwrap();
-    table.acquire_with(at(1), &reader("cid")).unwrap();
+    let acquired = table.acquire_with(at(1), &reader("cid")).unwrap();
+    assert!(matches!(acquired, Acquired::Granted(_)));
     let holders = table.holders(at(1), NAME);
     let holders: Vec<_> = holders.map(|it| (it.owner, it.asked_to_yield)).collect();
     assert_eq!(holders, [("bob", true), ("cid", false)]);

@@ -266,10 +266,12 @@ fn queues_are_bounded_by_name_and_in_all() {
     let mut table = LeaseTable::new(limits);
     let on = |name, owner| Acquire::new(name, owner, TTL).request(1).wait(WAIT);
     for name in ["a", "b"] {
-        table.acquire_with(at(0), &on(name, "ann")).unwrap();
+        let acquired = table.acquire_with(at(0), &on(name, "ann")).unwrap();
+        assert!(matches!(acquired, Acquired::Granted(_)));
     }
     for owner in ["bob", "cid"] {
-        table.acquire_with(at(0), &on("a", owner)).unwrap();
+        let acquired = table.acquire_with(at(0), &on("a", owner)).unwrap();
+        assert!(matches!(acquired, Acquired::Queued(_)));
     }
     let refused = table.acquire_with(at(0), &on("a", "dan"));
     assert!(matches!(
@@ -280,7 +282,8 @@ fn queues_are_bounded_by_name_and_in_all() {
             ..
         })
     ));
-    table.acquire_with(at(0), &on("b", "dan")).unwrap();
+    let acquired = table.acquire_with(at(0), &on("b", "dan")).unwrap();
+    assert!(matches!(acquired, Acquired::Queued(_)));
     let refused = table.acquire_with(at(0), &on("b", "eve"));
     assert!(matches!(
         refused,

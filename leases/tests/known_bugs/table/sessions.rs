@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_leases::{
-    Acquire, AcquireError, LeaseEvent, LeaseTable, Limits, RenewError, SessionError, SessionId,
-    WatchError,
+    Acquire, AcquireError, Acquired, LeaseEvent, LeaseTable, Limits, RenewError, SessionError,
+    SessionId, WatchError,
 };
 
 const TTL: Duration = Duration::from_secs(10);
@@ -70,7 +70,8 @@ fn slices_are_the_same_on_a_replica_that_was_restored_between_them() {
     for (request, name) in (0..).zip(["a", "b", "c"]) {
         let session = table.open_session(at(0), TTL).unwrap().session;
         let bound = Acquire::in_session(name, "ann", session).request(request);
-        table.acquire_with(at(0), &bound).unwrap();
+        let acquired = table.acquire_with(at(0), &bound).unwrap();
+        assert!(matches!(acquired, Acquired::Granted(_)));
     }
     let first = table.expire_some(at(10), 1);
     assert_eq!(first[0].name, "a");
@@ -120,7 +121,8 @@ fn closing_a_session_releases_its_leases() {
     let delayed = Acquire::in_session("disk", "ann", session)
         .request(9)
         .lock_delay(TTL);
-    table.acquire_with(at(1), &delayed).unwrap();
+    let acquired = table.acquire_with(at(1), &delayed).unwrap();
+    assert!(matches!(acquired, Acquired::Granted(_)));
     table.close_session(at(2), session).unwrap();
     assert!(table.get(at(2), "disk").is_none());
     assert!(table.acquire_once(at(2), "disk", "bob", TTL, 1).is_ok());
@@ -139,7 +141,8 @@ fn closing_a_session_releases_its_leases() {
     let delayed = Acquire::in_session("disk", "ann", session)
         .request(9)
         .lock_delay(TTL);
-    table.acquire_with(at(1), &delayed).unwrap();
+    let acquired = table.acquire_with(at(1), &delayed).unwrap();
+    assert!(matches!(acquired, Acquired::Granted(_)));
     let refused = table.acquire_once(at(11), "disk", "bob", TTL, 1);
     assert!(matches!(refused, Err(AcquireError::Delayed { until, .. }) if until == at(20)));
 }
@@ -153,13 +156,15 @@ fn the_end_of_a_session_removes_its_waiting_requests() {
     let gone = Acquire::in_session("disk", "gone", session)
         .request(1)
         .wait(wait);
-    table.acquire_with(at(1), &gone).unwrap();
-    table
+    let acquired = table.acquire_with(at(1), &gone).unwrap();
+    assert!(matches!(acquired, Acquired::Queued(_)));
+    let acquired = table
         .acquire_with(
             at(1),
             &Acquire::new("disk", "bob", TTL).request(1).wait(wait),
         )
         .unwrap();
+    assert!(matches!(acquired, Acquired::Queued(_)));
     for is_noticed in [true, false] {
         let mut table = table.clone();
         if is_noticed {

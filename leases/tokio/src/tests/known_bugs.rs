@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_cells::{CellStore, MemoryCells, Swap};
+use quorate_cells::{CellStore, MemoryCells, Swap, Swapped};
 use quorate_leases::{AcquireError, EndReason, FencingToken};
 use quorate_test_kit::block_until;
 use tokio::time::{Instant, sleep, timeout};
@@ -350,10 +350,11 @@ async fn one_release_is_enough_and_cancelled_requests_leave_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_record_of_a_newer_release_is_an_error_and_not_a_free_lease() {
     let cells = MemoryCells::new();
-    cells
+    let swapped = cells
         .swap(&Swap::new("lease/job", None, vec![200, 1, 2, 3]))
         .await
         .unwrap();
+    assert!(matches!(swapped, Swapped::Done { .. }));
     let refused = Leases::on_this_runtime(cells)
         .acquire("job")
         .await

@@ -45,6 +45,7 @@ impl RefUnwindSafe for Node {}
 
 /// The result of a change.
 #[derive(Clone, Debug, Eq, PartialEq)]
+#[must_use = "nothing was changed if this is `Differs`"]
 pub enum Changed {
     /// The key was changed, and now has this version.
     Applied(Version),
@@ -249,8 +250,7 @@ impl Node {
     /// Replaces the voters, while the cluster goes on reading and writing.
     ///
     /// Before, start the new nodes with [`Config::joining`], and tell the transports of all nodes
-    /// where they are: with TCP by
-    /// [`TcpPeers::set`](https://docs.rs/quorate-tcp/latest/quorate_tcp/struct.TcpPeers.html).
+    /// where they are: with TCP by `TcpPeers::set` of `quorate-tcp`.
     /// Afterwards, stop the nodes that are no voters any more.
     ///
     /// # Errors

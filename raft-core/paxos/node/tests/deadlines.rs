@@ -106,7 +106,8 @@ async fn fill_the_disk() {
             .await
     };
     let node = open();
-    write(&node, "before", 1).await.unwrap();
+    let changed = write(&node, "before", 1).await.unwrap();
+    assert!(matches!(changed, Changed::Applied(_)));
     write(&node, "large", 4 << 20).await.unwrap_err();
     let fault = node.failed().await.unwrap().to_string();
     assert!(fault.ends_with("open the node again"), "{fault}");

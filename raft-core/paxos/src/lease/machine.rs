@@ -155,6 +155,7 @@ impl PaxosLease {
     }
 
     /// Whether this node holds the lease.
+    #[must_use = "the work must stop if this is `false`"]
     pub fn is_held(&self, now: Instant) -> bool {
         self.held_until()
             .is_some_and(|until| now.max(self.now) < until)
@@ -217,6 +218,7 @@ impl PaxosLease {
     }
 
     /// Returns the next message to send.
+    #[must_use = "the message is lost unless the caller sends it"]
     pub fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
         let (to, message) = self.outbox.pop_front()?;
         let lane = Lane::Urgent;
@@ -224,6 +226,7 @@ impl PaxosLease {
     }
 
     /// Returns what the application must know next.
+    #[must_use = "the event is returned only once"]
     pub fn poll_event(&mut self) -> Option<Event> {
         let (event, reported) = match (self.reported, self.held) {
             (reported, held) if reported == held => return None,

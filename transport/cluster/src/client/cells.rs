@@ -18,7 +18,7 @@ const WRITE_ID_BYTES: usize = 16;
 const IMPOSSIBLE: u64 = 0;
 
 /// Cells in a cluster of `quorate serve`, for the locks and elections of
-/// [`quorate-leases-tokio`](https://docs.rs/quorate-leases-tokio).
+/// `quorate-leases-tokio`.
 ///
 /// The service never deletes a cell, also if the time in [`Swap::keep`] is over. So do not use it
 /// for idempotency keys, which would fill its memory. Requests to the service itself can have an
@@ -26,13 +26,14 @@ const IMPOSSIBLE: u64 = 0;
 ///
 /// ```no_run
 /// use quorate::client::{Client, QuorateCells};
-/// use quorate_cells::{CellStore, Swap};
+/// use quorate_cells::{CellStore, Swap, Swapped};
 /// use std::time::Duration;
 ///
 /// # async fn example() -> Result<(), quorate_cells::CellError> {
 /// let client = Client::new(["127.0.0.1:8101", "127.0.0.1:8102"], Duration::from_secs(1));
 /// let cells = QuorateCells::new(client, "cells/");
-/// cells.swap(&Swap::new("greeting", None, "hello")).await?;
+/// let swapped = cells.swap(&Swap::new("greeting", None, "hello")).await?;
+/// assert!(matches!(swapped, Swapped::Done { .. }));
 /// # Ok(())
 /// # }
 /// ```

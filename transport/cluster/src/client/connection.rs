@@ -119,6 +119,7 @@ impl Client {
 
     /// Also follows redirects to nodes that are not in the list, and adds them to it. Use this if
     /// nodes can join the cluster.
+    #[must_use = "this returns the changed client"]
     pub fn discovering_nodes(mut self) -> Self {
         self.discovers_nodes = true;
         self

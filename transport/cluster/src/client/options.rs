@@ -17,6 +17,7 @@ use crate::service::{Condition, Guard};
 /// assert_eq!(options.guard.unwrap().token, 3);
 /// ```
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[must_use = "the options apply only to a write that they are passed to"]
 pub struct WriteOptions {
     /// Write only if this holds.
     pub condition: Condition,

@@ -1,6 +1,6 @@
 //! Ships each order once, however often its id arrives on standard input: `consumer DATABASE_URL`.
 #![allow(clippy::disallowed_methods, reason = "reads its input")]
-use quorate_idempotency_tokio::{Key, Once};
+use quorate_idempotency_tokio::{Key, Mark, Once};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -13,7 +13,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let key = Key::new("#orders", &id?)?;
         let mut tx = pool.begin().await?;
         // The mark and the shipment commit together, or not at all.
-        if once.mark_in(&cells, &mut *tx, &key).await? {
+        if once.admit_in(&cells, &mut *tx, &key).await? == Mark::New {
             let ship = sqlx::query("insert into shipment values ($1)").bind(key.name());
             ship.execute(&mut *tx).await?;
         }

@@ -179,7 +179,8 @@ async fn a_write_is_unknown_if_the_connection_may_have_sent_it_twice() {
             let swap = Swap::new(key.clone(), version, value);
             // The server must know the script.
             let other = Swap::new("other", Some(Version(1)), "");
-            direct.swap(&other).await.expect("the server is up");
+            let swapped = direct.swap(&other).await.expect("the server is up");
+            assert!(matches!(swapped, Swapped::Conflict(_)));
             fails.store(true, SeqCst);
             let answer = cells.swap(&swap).await;
             let seen = direct.load(&swap.key).await.expect("the server is up");

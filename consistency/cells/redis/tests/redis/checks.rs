@@ -1,6 +1,6 @@
 //! Servers whose settings would lose cells.
 
-use quorate_cells::{CellError, CellStore, Swap, WriteId};
+use quorate_cells::{CellError, CellStore, Swap, Swapped, WriteId};
 use quorate_cells_redis::{RedisCells, SetupError};
 use quorate_test_kit::eventually;
 use quorate_test_servers::Redis;
@@ -121,7 +121,8 @@ async fn the_commands_in_the_readme_are_enough() -> RedisResult<()> {
     let version = done(cells.swap(&Swap::new("key", None, "one")).await);
     done(cells.swap(&Swap::new("key", Some(version), "two")).await);
     let late = Swap::new("key", Some(version), "three");
-    cells.swap(&late).await.expect("a conflict");
+    let swapped = cells.swap(&late).await.expect("a conflict");
+    assert!(matches!(swapped, Swapped::Conflict(_)));
     cells.load(b"key").await.expect("it may read");
 
     command(&admin, "ACL SETUSER app -@dangerous").await?;

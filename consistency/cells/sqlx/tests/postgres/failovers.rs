@@ -47,7 +47,7 @@ impl Holder {
         raw_sql(AssertSqlSafe(insert)).execute(&mut *tx).await?;
         let record = Swap::new(self.name.clone(), None, "written");
         let recorded = self.cells.swap_in(&mut *tx, &record).await;
-        recorded.expect("the server is up");
+        let _ = recorded.expect("the server is up");
         Ok(tx.commit().await?)
     }
 

@@ -25,7 +25,7 @@ async fn an_equal_token_of_another_grant_is_refused() -> Result<(), FenceError> 
     open.commit().await?;
     a.begin().await?.commit().await?;
 
-    cells.raise_fence_for("job", 8, C).await?.begin().await?;
+    drop(cells.raise_fence_for("job", 8, C).await?.begin().await?);
     let cause = stale(a.begin().await);
     assert!(
         cause.contains("newer lease holder has raised it to 8"),
