@@ -18,12 +18,16 @@ use crate::{Lease, LeaseError, Term};
 const DEFAULT_TTL: Duration = Duration::from_secs(10);
 
 /// Acquires leases whose records are in a store. Create one for the process, and clone it.
+///
+/// The thread that renews the leases runs until the process ends, because the program may still use
+/// connections that the store has opened there. A later `Leases` reuses the thread. A process has
+/// at most 16 such threads: further values share them, so a store must not block its thread.
 #[derive(Clone)]
 pub struct Leases {
     /// Remembers how long each cell has been unchanged. Without a store clock, that is how a dead
     /// holder's lease expires.
     pub(crate) driver: Driver,
-    renewals: Arc<Renewals>,
+    renewals: Renewals,
     pub(crate) ttl: Duration,
     pub(crate) owner: Arc<str>,
     fence: Option<Arc<RaiseFence>>,
@@ -33,7 +37,7 @@ type RaiseFence =
     dyn Fn(String, FencingToken) -> BoxFuture<'static, Result<(), Source>> + Send + Sync;
 
 impl Leases {
-    /// Leases in `store`, which a thread of their own renews.
+    /// Leases in `store`, which a separate thread renews.
     ///
     /// A connection that the program shares with other work can be busy when a lease must be
     /// renewed. Give the leases a connection or a small pool of their own, and open it with
@@ -85,7 +89,7 @@ impl Leases {
     ) -> Self {
         Self {
             driver: Driver::new(Arc::new(store), clock),
-            renewals: Arc::new(renewals),
+            renewals,
             ttl: DEFAULT_TTL,
             owner: this_process().into(),
             fence: None,
@@ -173,7 +177,8 @@ impl Leases {
         }
     }
 
-    /// Acquires a lease, or returns `None` if somebody else holds it.
+    /// Acquires a lease, or returns `None` if somebody else holds it. Do the work only for `Some`,
+    /// and keep the lease until the work ends.
     ///
     /// This can wait if the store has no clock, as etcd, or if its clock went back. If the wall
     /// clock of this process is then past the other holder's time, or far behind it, the call

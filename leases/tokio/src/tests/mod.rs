@@ -10,3 +10,4 @@ mod listing;
 mod losses;
 mod simulation;
 mod store;
+mod threads;

@@ -6,7 +6,9 @@ use std::task::Poll;
 
 use quorate_cells::{CellError, CellStore, Swap, SwapIn, settle};
 use quorate_cells_mysql::MySqlCells;
-use quorate_test_kit::{Cut, PATIENCE, Proxy};
+use quorate_leases_tokio::Leases;
+use quorate_test_kit::{Cut, PATIENCE, Proxy, until};
+use sqlx::MySqlPool;
 
 use crate::server::{Database, done, execute, number, refused};
 
@@ -122,4 +124,21 @@ async fn a_load_never_sees_an_uncommitted_write() {
     let mut tx = db.pool.begin().await.unwrap();
     done(cells.swap_in(&mut *tx, &Swap::new("key", None, "")).await);
     assert_eq!(cells.load(b"key").await.unwrap().entry, None);
+}
+
+#[tokio::test]
+async fn a_lock_on_the_pool_of_the_service_fails_none_of_its_statements() {
+    let Some(db) = Database::new().await else {
+        return;
+    };
+    // The pool is empty, so the renewing thread opens its first connection.
+    let pool = MySqlPool::connect_lazy_with((*db.pool.connect_options()).clone());
+    let cells = MySqlCells::new(pool.clone());
+    let lease = Leases::new(cells).acquire("report").await.unwrap();
+    until("an idle connection", || pool.num_idle() > 0).await;
+    let mut request = pool.begin().await.unwrap();
+    lease.release().await;
+    execute(&mut *request, "insert into effect select sleep(0.1)").await;
+    request.commit().await.unwrap();
+    assert_eq!(db.effects().await, 1);
 }

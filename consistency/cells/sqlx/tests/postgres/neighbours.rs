@@ -6,9 +6,10 @@ use std::time::Duration;
 use quorate_cells::{CellStore, Swap, SwapIn, Swapped};
 use quorate_cells_sqlx::PgCells;
 use quorate_clocks::WallTime;
-use quorate_test_kit::soon;
+use quorate_leases_tokio::Leases;
+use quorate_test_kit::{soon, until};
 use quorate_test_servers::{PgBouncer, Postgres};
-use sqlx::raw_sql;
+use sqlx::{PgPool, raw_sql};
 use tokio::task::JoinSet;
 
 use crate::server::{SERVER, create, done, empty_schema, execute, in_schema, number, pool, stale};
@@ -235,4 +236,21 @@ async fn a_serializable_pool_replaces_cells_without_predicate_locks() -> Result<
         where mode = 'SIReadLock' and relnamespace = 'predicates'::regnamespace";
     assert_eq!(number(&plain, locks).await, 0);
     Ok(())
+}
+
+#[tokio::test]
+async fn a_lock_on_the_pool_of_the_service_fails_none_of_its_statements() {
+    let Some((_, other)) = in_schema("shared_pool").await else {
+        return;
+    };
+    // The pool is empty, so the renewing thread opens its first connection.
+    let pool = PgPool::connect_lazy_with((*other.connect_options()).clone());
+    let cells = PgCells::new(pool.clone());
+    let lease = Leases::new(cells).acquire("report").await.unwrap();
+    until("an idle connection", || pool.num_idle() > 0).await;
+    let mut request = pool.begin().await.unwrap();
+    lease.release().await;
+    let slow = raw_sql("select pg_sleep(0.1)");
+    slow.execute(&mut *request).await.unwrap();
+    request.commit().await.unwrap();
 }
