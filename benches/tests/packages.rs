@@ -1,11 +1,11 @@
 //! Checks that each published package contains its licences, README and metadata, and what cargo
 //! builds in the workspace.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 
-use cargo_metadata::{MetadataCommand, Package};
+use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 
 #[test]
 fn every_published_package_is_complete() {
@@ -107,4 +107,40 @@ fn every_file_of_tests_is_compiled() {
         }
     }
     assert!(modules > 0);
+}
+
+/// Cargo refuses `--example NAME` if two packages have that name, and their files overwrite each
+/// other.
+#[test]
+fn no_two_programs_or_examples_have_one_name() {
+    let metadata = MetadataCommand::new().no_deps().exec().unwrap();
+    let mut owners = BTreeMap::new();
+    for package in &metadata.packages {
+        for target in &package.targets {
+            if target.is_bin() || target.is_example() {
+                let name = target.name.replace('-', "_");
+                let other = owners.insert(name, &package.name);
+                assert_eq!(other, None, "{} of {}", target.name, package.name);
+            }
+        }
+    }
+    assert!(owners.contains_key("bank"));
+}
+
+/// The crates share hidden modules, and `sqlx-core` does not follow semver.
+#[test]
+fn dependencies_without_a_stable_api_have_exact_versions() {
+    let metadata = MetadataCommand::new().no_deps().exec().unwrap();
+    let mut exact = 0;
+    for package in metadata.packages.iter().filter(|it| it.publish.is_none()) {
+        for dependency in &package.dependencies {
+            let (name, range) = (&dependency.name, dependency.req.to_string());
+            let is_unstable = dependency.path.is_some() || name == "sqlx-core";
+            if is_unstable && dependency.kind != DependencyKind::Development {
+                assert!(range.starts_with('='), "{}: {name} {range}", package.name);
+                exact += 1;
+            }
+        }
+    }
+    assert!(exact > 0);
 }

@@ -48,7 +48,7 @@
 //! | a lock, a lease with fencing tokens | [`Mutex`], [`FencedLease`] |
 //! | something else | your own [`Model`], or a [`Nondeterministic`] one |
 //!
-//! The folder `examples` has complete programs: `read_your_writes`, `choose_a_level`,
+//! The folder `examples` has complete programs: `session_token`, `choose_a_level`,
 //! `check_a_store`, `which_isolation` and `watch_a_store`.
 //!
 //! # Limits

@@ -35,8 +35,8 @@ impl Server {
         let request = Request::new(&key, Fingerprint::of([("body", body)])).aged();
         let attempt = match self.store.claim(self.now(), request) {
             Ok(Claim::Run(attempt)) => attempt,
-            // The first attempt may have charged the customer before it crashed. `examples/bank.rs`
-            // shows what to do.
+            // The first attempt may have charged the customer before it crashed.
+            // `examples/downstream.rs` shows what to do.
             Ok(Claim::TakeOver(_)) => return (500, "ask support whether you were charged".into()),
             Ok(Claim::Replay(response)) => return (201, response),
             Ok(Claim::AlreadyApplied) => return (204, Bytes::new()),

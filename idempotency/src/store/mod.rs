@@ -22,7 +22,7 @@
 //! * If the work calls another service that takes idempotency keys, send it
 //!   [`Key::downstream`](crate::Key::downstream). All attempts send the same key. Record each
 //!   finished call with [`KeyStore::step`], so that the next attempt continues after it.
-//!   `examples/bank.rs` in the repository shows this.
+//!   `examples/downstream.rs` in the repository shows this.
 //! * If the other service takes fencing tokens, send it the attempt's token. It then refuses the
 //!   slow attempt.
 //! * If it takes neither, but can be asked whether the work is done, ask it before you accept the

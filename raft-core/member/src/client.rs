@@ -59,7 +59,7 @@ pub struct ClientSettings {
     pub cluster: String,
     /// Required if the members use TLS. A certificate for the name `client.<domain>` allows
     /// commands, but no changes of the members.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     pub tls: Option<crate::TlsOptions>,
     /// How long a call retries. The default is 30 s.
     pub timeout: Duration,
@@ -71,7 +71,7 @@ impl ClientSettings {
         Self {
             addresses: Vec::from_iter(addresses.into_iter().map(|address| address.to_string())),
             cluster: CLUSTER.to_owned(),
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             tls: None,
             timeout: TIMEOUT,
         }
@@ -91,7 +91,7 @@ impl<A: App> Client<A> {
         }
         let cluster = cluster_number(&settings.cluster);
         let calls = TcpCalls::new(cluster);
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         let calls = match settings.tls {
             Some(tls) => {
                 TcpCalls::with_tls(cluster, tls).map_err(|why| refused(why.to_string()))?

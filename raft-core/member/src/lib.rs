@@ -72,11 +72,19 @@
 //!   crate did not write.
 //! * The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has
 //!   a record of each group, in format 1.
+//! * This version opens the directories of 0.1.0, with their sessions and numbered writers.
 //! * Never start a member on a copy of its directory. It has forgotten its newest votes, so the
 //!   cluster can lose commands.
 //!
-//! The feature `tls` is on by default, and needs a C compiler. The feature `metrics` reports each
-//! member's status through the `metrics` facade, as `quorate-raft-node` describes.
+//! # Features
+//!
+//! `tls`, `tls-aws-lc-rs` and `tls-no-provider` enable certificates, and
+//! [choose the provider of rustls](quorate_tcp#the-provider-of-rustls). The default is `tls`, which
+//! enables ring. **Beside a default `rustls`, turn the default features off, and enable
+//! `tls-aws-lc-rs`**: with two providers, the program's own calls of rustls panic.
+//!
+//! `metrics` reports each member's status through the `metrics` facade, as `quorate-raft-node`
+//! describes.
 #![cfg_attr(
     test,
     allow(clippy::disallowed_methods, reason = "tests use real files")
@@ -125,7 +133,7 @@ pub use quorate_raft_node::{
     Membership, NodeId, NodeOptions, NodeStatus, Pace, Position, ReadAt, ReadLevel, Recovery,
     Rejection, Rest, Role, Status, StoreError, Term, Times,
 };
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 pub use quorate_tcp::TlsOptions;
 pub use roster::Roster;
 pub use settings::Settings;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_raft_node::{NodeId, NodeOptions};
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use quorate_tcp::TlsOptions;
 
 use crate::Error;
@@ -62,7 +62,7 @@ pub struct Settings {
     pub replaces: Option<NodeId>,
     /// Certificates for members and clients, which are read at the start. Without TLS, every
     /// process that reaches the port can read and change the state.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     pub tls: Option<TlsOptions>,
     /// How long a write, a read or a change of the members retries. The default is 30 s.
     pub timeout: Duration,
@@ -90,7 +90,7 @@ impl Settings {
             founders: BTreeMap::new(),
             join: Vec::new(),
             replaces: None,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             tls: None,
             timeout: TIMEOUT,
             tune: Tune(Arc::new(|_| {})),
@@ -181,11 +181,13 @@ impl Settings {
         let listen = listen.ok_or("set QUORATE_LISTEN to the HOST:PORT of this member")?;
         let data = path("QUORATE_DATA").unwrap_or_else(|| format!("quorate-data/{id}").into());
         let files = ["QUORATE_TLS_CERT", "QUORATE_TLS_KEY", "QUORATE_TLS_CA"].map(path);
-        #[cfg(not(feature = "tls"))]
+        #[cfg(not(feature = "tls-no-provider"))]
         if files.iter().any(Option::is_some) {
-            Err("the variables QUORATE_TLS_* need the feature `tls` of quorate-raft")?;
+            Err(
+                "the variables QUORATE_TLS_* need the feature `tls`, `tls-aws-lc-rs` or `tls-no-provider` of quorate-raft",
+            )?;
         }
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         let tls = match (text("QUORATE_TLS_DOMAIN"), files) {
             (None, [None, None, None]) => None,
             (Some(domain), [Some(certificate), Some(key), Some(authorities)]) => Some(TlsOptions {
@@ -204,7 +206,7 @@ impl Settings {
             founders,
             join,
             replaces,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             tls,
             ..Self::new(id, data, listen)
         })

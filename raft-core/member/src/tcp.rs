@@ -35,12 +35,12 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(settings: &Settings) -> Resul
     let local = listener.local_addr().map_err(failed)?;
     let cluster = cluster_number(&settings.cluster);
     let mut options = TcpOptions::new(settings.id, cluster, local, settings.founders.clone());
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     let has_tls = {
         options.tls.clone_from(&settings.tls);
         options.tls.is_some()
     };
-    #[cfg(not(feature = "tls"))]
+    #[cfg(not(feature = "tls-no-provider"))]
     let has_tls = false;
     if !has_tls && !local.ip().is_loopback() {
         tracing::warn!(%local, "connections are not encrypted or authenticated. Set `Settings::tls`, or protect this port");

@@ -8,7 +8,8 @@
 //! | run a test on a disk that is nearly full | [`run_with_small_files`] |
 //! | cut a node off from the others | [`Cable`] |
 //! | cut a TCP connection at a certain request | [`Proxy`] |
-//! | let the caller choose the seeds of a simulation | [`seeds()`] |
+//! | let the caller choose the seeds of a simulation | [`seeds`] |
+//! | explore less in `cargo test` than in `cargo thorough` | [`bound`], [`scaled`], [`is_thorough`] |
 //! | check every state of a small system | [`search`] |
 //!
 //! Random numbers come from `quorate_clocks::SplitMix64`, and database servers from
@@ -19,17 +20,20 @@
     reason = "starts programs, opens sockets and waits"
 )]
 
+mod bounds;
 mod cable;
+// With loom, tokio has no sockets.
+#[cfg(not(loom))]
 mod ports;
 mod process;
 mod proxy;
 pub mod search;
-mod seeds;
 mod wait;
 
+pub use bounds::{bound, is_thorough, scaled, seeds};
 pub use cable::{Cable, Switch};
+#[cfg(not(loom))]
 pub use ports::{free_address, nowhere};
 pub use process::{Process, Signal, run_with_small_files, this_test};
 pub use proxy::{Cut, Proxy};
-pub use seeds::seeds;
 pub use wait::{PATIENCE, block_for, block_until, eventually, soon, until};

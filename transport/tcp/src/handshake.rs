@@ -120,15 +120,15 @@ pub(crate) enum HandshakeError {
         "the peer uses TLS, and this node does not; give certificates to all nodes, or to none"
     )]
     SpeaksTls,
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     #[error("{0}")]
     Tls(String),
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     #[error(
         "the peer closed the connection during the TLS handshake; see its log, or check that a node with TLS runs there"
     )]
     TlsClosed,
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     #[error("the peer claims to be {node}, but does not prove it: {reason}")]
     Impostor { node: NodeId, reason: String },
     #[error("no handshake within {0:?}; check the network, and whether the peer is overloaded")]
@@ -149,7 +149,7 @@ fn network_advice(error: &io::Error) -> &'static str {
 impl HandshakeError {
     /// Explains an error of a stream, which may come from the system or from TLS.
     pub(crate) fn of(error: io::Error) -> Self {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Some(fault) = crate::tls::fault(&error) {
             return Self::Tls(fault);
         }

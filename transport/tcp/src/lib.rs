@@ -10,7 +10,7 @@
 //! [`TcpPeers::set`]: TcpPeers::set
 //! [`TcpTransport::stats`]: TcpTransport::stats
 #![cfg_attr(
-    feature = "tls",
+    feature = "tls-no-provider",
     doc = "[`TcpOptions::tls`]: TcpOptions::tls\n[`TlsOptions`]: TlsOptions\n[`Certificates::reload`]: Certificates::reload\n"
 )]
 #![doc = include_str!("../README.md")]
@@ -26,7 +26,7 @@ mod counters;
 mod dial;
 mod handshake;
 mod inbox;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 mod names;
 mod options;
 mod outbox;
@@ -41,7 +41,7 @@ mod socket;
 mod stats;
 mod strangers;
 mod stream;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 mod tls;
 mod transport;
 mod twin;
@@ -52,6 +52,6 @@ pub use options::{BindError, TcpOptions};
 pub use peers::{PeerError, TcpPeers};
 pub use peers_file::PeersFileError;
 pub use stats::TcpStats;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 pub use tls::{Certificates, TlsError, TlsOptions};
 pub use transport::TcpTransport;

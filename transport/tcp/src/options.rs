@@ -106,7 +106,7 @@ pub struct TcpOptions {
     pub seed: u64,
     /// The certificates for encryption and authentication. `None` by default: then anybody who
     /// reaches the port can read all messages and can claim to be a peer.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     pub tls: Option<crate::TlsOptions>,
 }
 
@@ -137,7 +137,7 @@ impl TcpOptions {
             redial_cap: Duration::from_secs(1),
             close_timeout: Duration::from_secs(1),
             seed: id.0,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             tls: None,
         }
     }
@@ -191,7 +191,7 @@ pub enum BindError {
     #[error(transparent)]
     PeersFile(#[from] PeersFileError),
     /// The certificates cannot be used.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     #[error(transparent)]
     Tls(#[from] crate::TlsError),
     /// An option is zero or too large.

@@ -1,6 +1,6 @@
 //! Optional TLS between the socket and the first hello.
 
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use std::sync::Arc;
 
 use quorate_clocks::NodeId;
@@ -13,11 +13,11 @@ use crate::stream::Stream;
 /// Encrypts and authenticates connections, if TLS is enabled.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Security {
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     pub(crate) tls: Option<Arc<crate::tls::Current>>,
 }
 
-#[cfg_attr(not(feature = "tls"), allow(clippy::unused_async))] // why: only TLS needs to wait
+#[cfg_attr(not(feature = "tls-no-provider"), allow(clippy::unused_async))] // why: only TLS needs to wait
 impl Security {
     /// For the dialing side. Checks that `peer` answers.
     pub(crate) async fn dial(
@@ -25,7 +25,7 @@ impl Security {
         stream: TcpStream,
         peer: NodeId,
     ) -> Result<Stream, HandshakeError> {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Some(tls) = &self.tls {
             return tls.dial(stream, peer).await;
         }
@@ -35,7 +35,7 @@ impl Security {
 
     /// For a caller. Checks that some node of the domain answers.
     pub(crate) async fn dial_any(&self, stream: TcpStream) -> Result<Stream, HandshakeError> {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Some(tls) = &self.tls {
             return tls.dial_any(stream).await;
         }
@@ -45,7 +45,7 @@ impl Security {
     /// For the dialed side. Checks that a trusted authority has signed the certificate. Its name is
     /// checked after the hello.
     pub(crate) async fn accept(&self, stream: TcpStream) -> Result<Stream, HandshakeError> {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Some(tls) = &self.tls {
             return tls.accept(stream).await;
         }
@@ -54,7 +54,7 @@ impl Security {
 
     /// For the dialed side. Checks that the certificate is that of `node`.
     pub(crate) fn prove(&self, stream: &Stream, node: NodeId) -> Result<(), HandshakeError> {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Some(tls) = &self.tls {
             return tls.prove(stream, node);
         }
@@ -64,7 +64,7 @@ impl Security {
 
     /// For the dialed side. Returns what a caller has proved to be, or `None` without TLS.
     pub(crate) fn origin(&self, stream: &Stream) -> Result<Option<Origin>, HandshakeError> {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Some(tls) = &self.tls {
             return tls.origin(stream).map(Some);
         }

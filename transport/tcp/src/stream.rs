@@ -16,7 +16,7 @@ const SLICES: usize = 64;
 #[derive(Debug)]
 pub(crate) enum Stream {
     Plain(TcpStream),
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     Tls(Box<tokio_rustls::TlsStream<TcpStream>>),
 }
 
@@ -25,7 +25,7 @@ impl Stream {
     pub(crate) fn move_to_this_runtime(&mut self) -> io::Result<()> {
         let socket = match self {
             Self::Plain(socket) => socket,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Self::Tls(stream) => stream.get_mut().0,
         };
         // A TLS stream only lends its socket, so a duplicate replaces it.
@@ -38,7 +38,7 @@ impl Stream {
     pub(crate) fn plain_socket(&self) -> Option<std::net::TcpStream> {
         match self {
             Self::Plain(socket) => duplicate(socket).ok(),
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Self::Tls(_) => None,
         }
     }
@@ -78,7 +78,7 @@ macro_rules! either {
     ($stream:expr, $method:ident($($argument:expr),*)) => {
         match $stream.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).$method($($argument),*),
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Stream::Tls(stream) => Pin::new(stream).$method($($argument),*),
         }
     };

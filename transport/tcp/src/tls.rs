@@ -5,18 +5,16 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_clocks::NodeId;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
+use rustls::version::TLS13;
+use rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
-use tokio_rustls::rustls::client::danger::ServerCertVerifier;
-use tokio_rustls::rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use tokio_rustls::rustls::server::{
-    NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier,
-};
-use tokio_rustls::rustls::version::TLS13;
-use tokio_rustls::rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use tracing::warn;
 
@@ -129,6 +127,11 @@ pub enum TlsError {
         name: String,
         reason: String,
     },
+    /// The only TLS feature is `tls-no-provider`, and the program has installed no provider.
+    #[error(
+        "cannot use TLS: rustls has no provider. Call `CryptoProvider::install_default` first, or enable the feature `tls-aws-lc-rs`, or `tls` for ring"
+    )]
+    NoProvider,
 }
 
 /// Renews the certificates of a running transport.
@@ -297,7 +300,7 @@ impl Ends {
             })?;
         }
         let roots = Arc::new(roots);
-        let provider = provider();
+        let provider = provider()?;
 
         let unproved = |reason: String| TlsError::Certificate {
             certificate: certificate.clone(),
@@ -364,12 +367,20 @@ impl Ends {
     }
 }
 
-/// The default of the process, or else ring.
-#[allow(deprecated)] // why: ring has no post-quantum key exchange. A program that needs one sets the default.
-fn provider() -> Arc<CryptoProvider> {
+/// The provider that the program has installed, or else that of this crate's features. Installs
+/// nothing, because the default of the process belongs to the program.
+#[allow(deprecated)] // why: ring has no post-quantum key exchange, but the feature `tls` means ring.
+fn provider() -> Result<Arc<CryptoProvider>, TlsError> {
+    let enabled: &[fn() -> CryptoProvider] = &[
+        #[cfg(feature = "tls-aws-lc-rs")]
+        rustls::crypto::aws_lc_rs::default_provider,
+        #[cfg(feature = "tls")]
+        rustls::crypto::ring::default_provider,
+    ];
     CryptoProvider::get_default()
         .cloned()
-        .unwrap_or_else(|| Arc::new(ring::default_provider()))
+        .or_else(|| enabled.first().map(|new| Arc::new(new())))
+        .ok_or(TlsError::NoProvider)
 }
 
 fn certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {

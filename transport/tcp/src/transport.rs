@@ -27,7 +27,7 @@ use crate::peers_file::PeersFile;
 use crate::security::Security;
 use crate::setup::Setup;
 use crate::strangers::Strangers;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use crate::tls::{Certificates, Current};
 use crate::{BindError, PeerError, TcpCalls, TcpOptions, TcpPeers, TcpStats};
 
@@ -100,11 +100,11 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             redial_cap,
             close_timeout,
             seed,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             tls,
         } = options;
         let peers_file = peers_file.map(PeersFile::open).transpose()?;
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         let tls = match tls {
             Some(options) => Some(Arc::new(Current::read(Some(id), options)?)),
             None => None,
@@ -132,7 +132,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
                 incarnation,
             },
             security: Security {
-                #[cfg(feature = "tls")]
+                #[cfg(feature = "tls-no-provider")]
                 tls,
             },
             closing: watch_closing,
@@ -221,7 +221,7 @@ impl<M> TcpTransport<M> {
 
     /// Returns a handle to the certificates, or `None` without [`TcpOptions::tls`]. Keep it when
     /// the transport moves into its driver.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     pub fn certificates(&self) -> Option<Certificates> {
         self.setup.security.tls.clone().map(Certificates)
     }

@@ -1,6 +1,6 @@
 //! Looks for another process with the id of this node.
 
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use std::sync::Arc;
 
 use quorate_clocks::Incarnation;
@@ -25,13 +25,13 @@ impl TcpOptions {
             to: self.id,
             incarnation: self.incarnation,
         };
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         let tls = self
             .tls
             .clone()
             .map(|tls| crate::tls::Current::read(Some(self.id), tls).map(Arc::new));
         let security = Security {
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             tls: tls.transpose().ok()?,
         };
         // A node refuses a hello with its own id, but answers it first.

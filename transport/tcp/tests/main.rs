@@ -13,6 +13,6 @@ mod members;
 mod peers;
 mod peers_file;
 mod strangers;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 mod tls;
 mod versions;

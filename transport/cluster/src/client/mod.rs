@@ -15,6 +15,10 @@
 //! | reach a cluster that has a token or private certificates | [`Client::with_token`], [`Client::with_authorities`] |
 //! | follow the changes of keys | [`Client::watch`] |
 //! | keep locks and elections in the cluster | [`QuorateCells`] |
+//!
+//! This crate always enables ring in rustls. If your program also has aws-lc-rs, which is the
+//! default of rustls, call `CryptoProvider::install_default` at the start of `main`. Otherwise the
+//! program's own calls of rustls panic. The client uses the installed provider.
 
 mod address;
 mod answer;

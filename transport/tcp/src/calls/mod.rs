@@ -64,7 +64,7 @@ impl TcpCalls {
     /// # Errors
     ///
     /// A file cannot be used, or the nodes would refuse the certificate.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     pub fn with_tls(cluster: u128, tls: crate::TlsOptions) -> Result<Self, crate::TlsError> {
         let tls = Some(Arc::new(crate::tls::Current::read(None, tls)?));
         Ok(Self::client(cluster, Security { tls }, Limits::DEFAULT))

@@ -213,7 +213,7 @@ fn is_permanent(error: &HandshakeError) -> bool {
         HandshakeError::Io(error) => error.kind() == io::ErrorKind::InvalidInput,
         HandshakeError::Hello(error) => *error != quorate_transport::HelloError::Damaged,
         HandshakeError::SpeaksTls => true,
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         HandshakeError::Tls(_) => true,
         _ => false,
     }

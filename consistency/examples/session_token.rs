@@ -1,6 +1,6 @@
 //! Users read their own writes, although their reads go to replicas that lag.
 //!
-//! `cargo run -p quorate-consistency --example read_your_writes`
+//! `cargo run -p quorate-consistency --example session_token`
 
 use std::error::Error;
 
