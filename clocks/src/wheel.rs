@@ -81,6 +81,7 @@ pub struct TimerId {
 
 /// The result of [`TimingWheel::step`].
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[must_use = "an expired item is returned only once"]
 pub enum WheelStep<T> {
     /// A deadline has expired.
     Expired {
@@ -154,6 +155,7 @@ impl<T> TimingWheel<T> {
     }
 
     /// Moves a deadline. Returns false if it has expired.
+    #[must_use = "no deadline is set if this is `false`"]
     pub fn reschedule(&mut self, id: TimerId, at: Instant) -> bool {
         if self.named(id).is_none() {
             return false;
@@ -175,6 +177,7 @@ impl<T> TimingWheel<T> {
     /// Removes the earliest deadline that is not after `now`, and returns it with its item.
     ///
     /// In the worst case, this sorts every deadline once.
+    #[must_use = "an expired item is returned only once"]
     pub fn pop(&mut self, now: Instant) -> Option<(Instant, T)> {
         loop {
             match self.step(now) {
@@ -377,6 +380,7 @@ mod tests {
     use alloc::collections::BTreeMap;
 
     use proptest::prelude::*;
+    use quorate_test_kit::scaled;
 
     use super::*;
 
@@ -404,7 +408,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(500))]
+        #![proptest_config(ProptestConfig::with_cases(scaled(500)))]
 
         /// A sorted map, with the rule that time never goes back.
         #[test]

@@ -145,10 +145,13 @@ mod tests {
 
     use proptest::collection::vec;
     use proptest::prelude::*;
+    use quorate_test_kit::scaled;
 
     use super::*;
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(scaled(256)))]
+
         #[test]
         fn it_holds_what_a_set_holds(
             calls in vec((any::<bool>(), 0..40_u32, prop_oneof![0..8_u32, u32::MAX - 8..=u32::MAX]), 0..300)

@@ -5,6 +5,7 @@ use quorate_clocks::{
     Actor, BloomClock, BloomStamp, BloomVerdict, Incarnation, NodeId, Relation, SplitMix64,
     VectorClock, VersionVector,
 };
+use quorate_test_kit::{scaled, seeds};
 
 /// Events of processes that send each other messages, with their stamps and the true relations.
 fn history<const ROWS: usize, const WIDTH: usize>(
@@ -100,10 +101,10 @@ fn what_is_certain_is_so_and_the_rate_of_mistakes_is_within_the_claim() {
 /// continue from a common past, and one is ahead.
 #[test]
 fn the_claim_is_as_large_as_the_rate_and_not_larger() {
-    const TRIALS: u32 = 20_000;
+    let trials = scaled(20_000);
     for (ahead, expected) in [(1, 0.000_24), (10, 0.021), (30, 0.14), (100, 0.63)] {
         let (mut claimed, mut mistaken) = (0.0, 0.0);
-        for trial in 0..TRIALS {
+        for trial in 0..trials {
             let clock = |node| {
                 let actor = Actor::new(NodeId(node), Incarnation(u64::from(trial)));
                 BloomClock::<2, 64>::new(actor)
@@ -133,7 +134,7 @@ fn the_claim_is_as_large_as_the_rate_and_not_larger() {
                 other => panic!("{other:?}"),
             }
         }
-        let trials = f64::from(TRIALS);
+        let trials = f64::from(trials);
         let (rate, claim) = (mistaken / trials, claimed / f64::max(mistaken, 1.0));
         println!("{ahead} ahead: {rate} of {claim}");
         // Within three standard deviations of the table in the documentation.
@@ -166,7 +167,7 @@ fn a_relation_never_says_what_only_probably_is() {
         }
     }
 
-    for seed in 0..40 {
+    for seed in seeds(0..40) {
         let clocks = (0..4).map(|node| BloomClock::new(Actor::new(NodeId(node), Incarnation(1))));
         let report = check_histories(Plan::new(seed), Bloom(clocks.collect())).unwrap();
         assert!(report.known > 0 && report.unknown > 0 && report.concurrent > 0);

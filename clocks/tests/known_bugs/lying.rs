@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_clocks::{
     ClockFault, ClockMischief, DriftRate, HybridStamp, LyingClock, LyingClocks, NodeId, WallTime,
 };
+use quorate_test_kit::{is_thorough, seeds};
 
 use crate::lying_clocks::hybrid::{Event, HybridWorld};
 use crate::lying_clocks::network::Network;
@@ -45,7 +46,7 @@ fn lead(event: &Event) -> Duration {
 fn no_stamp_leads_by_more_than_the_clocks_are_apart() {
     let error = 20 * MILLI;
     let mut furthest = Duration::ZERO;
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let clocks = LyingClocks::seeded(NOON, nodes(), &disciplined(error), seed);
         let mut world = HybridWorld::new(clocks, error * 2, network(seed));
         world.run(300);
@@ -58,14 +59,16 @@ fn no_stamp_leads_by_more_than_the_clocks_are_apart() {
         assert_eq!(world.refused, 0, "seed {seed}");
         assert_eq!(world.clocks.worst_skew(), error * 2);
     }
-    // The worst allowed case does happen.
-    assert!(furthest > error * 19 / 10, "{furthest:?}");
+    if is_thorough() {
+        // The worst allowed case does happen.
+        assert!(furthest > error * 19 / 10, "{furthest:?}");
+    }
 }
 
 /// There is no time daemon here. The bound is the largest difference between the clocks.
 #[test]
 fn the_lead_is_bounded_by_the_skew_that_there_was() {
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let mischief = ClockMischief::new()
             .with_every(40 * MILLI)
             .with_skew(SECOND * (seed as u32 % 4))
@@ -85,7 +88,7 @@ fn the_lead_is_bounded_by_the_skew_that_there_was() {
 #[test]
 fn stamps_show_a_wall_clock_and_counters_count_causes() {
     let mut largest = 0;
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let clocks = LyingClocks::seeded(NOON, nodes(), &disciplined(10 * MILLI), seed);
         let mut world = HybridWorld::new(clocks, 20 * MILLI, network(seed));
         world.every = MILLI / 4;
@@ -101,7 +104,9 @@ fn stamps_show_a_wall_clock_and_counters_count_causes() {
             largest = largest.max(event.stamp.counter());
         }
     }
-    assert!(largest > 20, "counters were not at work: {largest}");
+    if is_thorough() {
+        assert!(largest > 20, "counters were not at work: {largest}");
+    }
 }
 
 /// If a node's wall clock ticks between any two of its events, no counter is above `N (ε + 1)`,
@@ -111,7 +116,7 @@ fn stamps_show_a_wall_clock_and_counters_count_causes() {
 fn the_counter_is_bounded_by_nodes_and_skew() {
     let error = 8 * MILLI;
     let mut largest = 0;
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let mischief = ClockMischief::new()
             .with_every(40 * MILLI)
             .with_skew(error * 2)
@@ -127,7 +132,9 @@ fn the_counter_is_bounded_by_nodes_and_skew() {
             largest = largest.max(event.stamp.counter());
         }
     }
-    assert!(largest >= 8, "counters were not at work: {largest}");
+    if is_thorough() {
+        assert!(largest >= 8, "counters were not at work: {largest}");
+    }
 }
 
 /// If every event takes `δ` of true time, no counter is above `(ε + 1 tick) / δ`, for any number of
@@ -138,7 +145,7 @@ fn the_counter_is_bounded_by_skew_and_delay() {
     let (error, delay) = (20 * MILLI, 2 * MILLI);
     let bound = ((2 * error + MILLI).as_nanos() / delay.as_nanos()) as u32;
     let mut largest = 0;
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let clocks = LyingClocks::seeded(NOON, nodes(), &disciplined(error), seed);
         let mut network = network(seed);
         network.fastest = delay;
@@ -150,7 +157,9 @@ fn the_counter_is_bounded_by_skew_and_delay() {
             largest = largest.max(event.stamp.counter());
         }
     }
-    assert!(largest > bound / 2, "{largest} of {bound}");
+    if is_thorough() {
+        assert!(largest > bound / 2, "{largest} of {bound}");
+    }
 }
 
 /// A node with a wrong clock cannot drag the others along: they refuse its stamps, and their own
@@ -160,7 +169,7 @@ fn one_clock_that_breaks_the_assumption_moves_the_others_by_no_more_than_they_al
     let error = 20 * MILLI;
     let broken = NodeId(3);
     let mut refused = 0;
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let mut clocks = LyingClocks::seeded(NOON, nodes(), &disciplined(error), seed);
         let ahead = SECOND * seed as u32 / 100;
         let mut clock = LyingClock::new(NOON);
@@ -177,5 +186,7 @@ fn one_clock_that_breaks_the_assumption_moves_the_others_by_no_more_than_they_al
         assert!(world.refused == 0 || ahead > error);
         assert!(world.refused > 0 || ahead <= error * 3, "seed {seed}");
     }
-    assert!(refused > 300, "{refused}");
+    if is_thorough() {
+        assert!(refused > 300, "{refused}");
+    }
 }

@@ -5,6 +5,7 @@ use quorate_clocks::{
     Actor, Causality, Dot, Incarnation, MatrixClock, NodeId, PruneError, PrunedVector,
     RestoreError, RetireError, Retired, VersionVector,
 };
+use quorate_test_kit::scaled;
 
 const STAYS: [Actor; 2] = [actor(1), actor(2)];
 const GONE: [Actor; 3] = [actor(7), actor(8), actor(9)];
@@ -46,7 +47,7 @@ fn vectors() -> impl Strategy<Value = VersionVector> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(400)))]
 
     /// Pruning must not change the relation. It may become unknown, and restoring the vectors then
     /// gives the answer.

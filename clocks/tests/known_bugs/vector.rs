@@ -9,6 +9,7 @@ use quorate_clocks::{
     Actor, Amnesia, Applied, CausalContext, Causality, DecodeError, Dot, Incarnation, NodeId,
     Relation, VectorClock, VectorReceiveError, VersionVector,
 };
+use quorate_test_kit::{scaled, seeds};
 
 fn actor(node: u64) -> Actor {
     Actor::new(NodeId(node), Incarnation(1))
@@ -78,7 +79,7 @@ fn slow_relation(a: &VersionVector, b: &VersionVector) -> Relation {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(500))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(500)))]
 
     #[test]
     fn laws_of_order_and_bounds(
@@ -160,7 +161,7 @@ impl Subject for Vectors {
 /// Vectors are ordered like their sets of causes, for few and for many processes.
 #[test]
 fn vectors_are_ordered_exactly_as_sets_of_causes_are() {
-    for seed in 0..40 {
+    for seed in seeds(0..40) {
         for processes in [2, 5, 8, 9, 20] {
             let plan = Plan {
                 processes,

@@ -9,6 +9,7 @@ use quorate_clocks::{
     HybridClock, Instant, IntervalClock, LyingClock, LyingClocks, NodeId, SplitMix64, TimeInterval,
     WallTime,
 };
+use quorate_test_kit::{is_thorough, seeds};
 
 use super::network::up_to;
 
@@ -88,7 +89,7 @@ impl World {
 
 #[test]
 fn the_true_time_is_inside_whatever_the_date_is() {
-    for seed in 0..40 {
+    for seed in seeds(0..40) {
         let mut world = World::new(&assumed(), seed);
         for _ in 0..400 {
             let rest = up_to(&mut world.random, SECOND);
@@ -113,7 +114,7 @@ fn the_true_time_is_inside_whatever_the_date_is() {
 #[test]
 fn violated_assumptions_are_reported_as_a_disagreement() {
     let (mut wrong, mut right) = (0, 0);
-    for seed in 0..40 {
+    for seed in seeds(0..40) {
         let mut world = World::new(&paused(), seed);
         for _ in 0..200 {
             let rest = up_to(&mut world.random, SECOND);
@@ -141,7 +142,9 @@ fn violated_assumptions_are_reported_as_a_disagreement() {
             assert!(world.now(node).intersect(told) == Some(world.now(node)));
         }
     }
-    assert!(wrong > 500 && right > 500, "{wrong} wrong, {right} right");
+    if is_thorough() {
+        assert!(wrong > 500 && right > 500, "{wrong} wrong, {right} right");
+    }
 }
 
 /// A clock that ticks every 15 ms can be 15 ms behind, so the source's intervals must be wider by
@@ -288,7 +291,7 @@ fn commit_wait_orders_as_an_observer_with_a_true_clock_does() {
         wait.poll(&world.intervals[&node], now) == CommitProgress::Past
     };
     let (mut commit_count, mut without_wait, mut by_date) = (0, 0, 0);
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let shown = commits(&assumed(), seed, latest, waited);
         assert_eq!(disordered(&shown), 0, "seed {seed}");
         commit_count += shown.len();
@@ -296,22 +299,24 @@ fn commit_wait_orders_as_an_observer_with_a_true_clock_does() {
         let wall = |world: &World, node| world.read(node).wall;
         by_date += disordered(&commits(&assumed(), seed, wall, |_, _, _| true));
     }
-    assert!(commit_count > 1_000, "{commit_count}");
-    assert!(
-        without_wait > 100 && by_date > 100_000,
-        "{without_wait}, {by_date}"
-    );
+    if is_thorough() {
+        assert!(commit_count > 1_000, "{commit_count}");
+        assert!(
+            without_wait > 100 && by_date > 100_000,
+            "{without_wait}, {by_date}"
+        );
 
-    // It also fails if clocks are paused, which violates the assumptions.
-    let broken = |seed| {
-        disordered(&commits(
-            &paused().with_every(10 * MILLI),
-            seed,
-            latest,
-            waited,
-        ))
-    };
-    assert!((0..20).map(broken).sum::<usize>() > 0);
+        // It also fails if clocks are paused, which violates the assumptions.
+        let broken = |seed| {
+            disordered(&commits(
+                &paused().with_every(10 * MILLI),
+                seed,
+                latest,
+                waited,
+            ))
+        };
+        assert!((0..20).map(broken).sum::<usize>() > 0);
+    }
 }
 
 /// A hybrid stamp may be ahead of the interval. After `covering`, the interval contains both the
@@ -320,7 +325,7 @@ fn commit_wait_orders_as_an_observer_with_a_true_clock_does() {
 fn an_interval_can_cover_a_stamp_that_is_ahead() {
     let error = 30 * MILLI;
     let mut led = 0;
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let mut world = World::new(&assumed().with_wall_within(error), seed);
         let mut hybrids = NODES.map(|node| (node, HybridClock::new(error * 2)));
         let mut stamp = None;
@@ -342,5 +347,7 @@ fn an_interval_can_cover_a_stamp_that_is_ahead() {
             assert!(widened.width() <= interval.width() + error * 2 + MILLI);
         }
     }
-    assert!(led > 1_000, "{led}");
+    if is_thorough() {
+        assert!(led > 1_000, "{led}");
+    }
 }

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use quorate_clocks::{
     ClockFault, ClockMischief, DriftRate, Hands, LyingClock, LyingClocks, NodeId, WallTime,
 };
+use quorate_test_kit::scaled;
 
 const NOON: WallTime = WallTime::from_millis(1_700_000_000_000);
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -21,7 +22,7 @@ fn wild() -> ClockMischief {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(100))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(100)))]
 
     /// Faults and readings do not depend on the size of the steps.
     #[test]

@@ -9,6 +9,7 @@ use quorate_clocks::{
     NotSynchronised, TimeEvent, TimeInterval, TimeMessage, TimeSyncConfig, TimeSynchroniser,
     WallTime,
 };
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 use super::network::{Letter, Network, up_to};
 
@@ -163,7 +164,7 @@ fn machine<const COUNT: usize>(
 #[test]
 fn all_machines_hold_the_true_time_while_a_minority_of_sources_lies() {
     let mut widths = Vec::new();
-    for seed in 0..60 {
+    for seed in seeds(0..bound(4, 60)) {
         for wrong in 0..=2 {
             let drift_ppm = DRIFTS_PPM[(seed % 7 == 0) as usize];
             let mut world = World::new(seed, wrong, drift_ppm);
@@ -189,15 +190,17 @@ fn all_machines_hold_the_true_time_while_a_minority_of_sources_lies() {
             assert!(!world.events.iter().any(alarm), "{:?}", world.events);
         }
     }
-    widths.sort();
-    // The interval is also narrow: at most the sources' errors, a round trip, and the drift since
-    // then.
-    assert!(
-        widths[widths.len() / 2] < MILLI * 8,
-        "{:?}",
-        widths[widths.len() / 2]
-    );
-    assert!(widths[widths.len() - 1] < MILLI * 40, "{:?}", widths.last());
+    if is_thorough() {
+        widths.sort();
+        // The interval is also narrow: at most the sources' errors, a round trip, and the drift since
+        // then.
+        assert!(
+            widths[widths.len() / 2] < MILLI * 8,
+            "{:?}",
+            widths[widths.len() / 2]
+        );
+        assert!(widths[widths.len() - 1] < MILLI * 40, "{:?}", widths.last());
+    }
 }
 
 /// The test can find errors: three of five sources that lie alike are believed.
@@ -222,7 +225,7 @@ fn a_majority_of_sources_that_lie_is_believed() {
 /// protected by the other machines.
 #[test]
 fn a_machine_that_was_paused_notices_and_recovers() {
-    for seed in 0..15 {
+    for seed in seeds(0..15) {
         let mut world = World::new(seed, 1, DRIFTS_PPM[0]);
         let paused = MIDDLE[0];
         world.run(SECOND * 20, |world, node| assert!(world.is_right(node)));

@@ -7,6 +7,7 @@ use quorate_clocks::{
     ClockEvent, ClockFault, ClockMischief, ClockWatch, DriftRate, Hands, LyingClocks, NodeId,
     WallTime,
 };
+use quorate_test_kit::{is_thorough, seeds};
 
 const NOON: WallTime = WallTime::from_millis(1_700_000_000_000);
 const NODE: NodeId = NodeId(1);
@@ -24,7 +25,7 @@ fn watch(clocks: &LyingClocks, watch: &mut ClockWatch) -> Option<ClockEvent> {
 #[test]
 fn only_jumps_above_the_threshold_are_reported() {
     let (mut told, mut silent) = (0, 0);
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let mischief = ClockMischief::new()
             .with_skew(SECOND * 86_400)
             .with_drift(DriftRate::from_ppm(50_000).unwrap())
@@ -67,7 +68,9 @@ fn only_jumps_above_the_threshold_are_reported() {
             told += 1;
         }
     }
-    assert!(told > 50 && silent > 50, "{told} told, {silent} not");
+    if is_thorough() {
+        assert!(told > 50 && silent > 50, "{told} told, {silent} not");
+    }
 }
 
 /// A machine that slept has no jump if both clocks counted the sleep, or neither. If only the wall

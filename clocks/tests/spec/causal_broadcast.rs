@@ -11,6 +11,7 @@ use quorate_clocks::{
     Actor, BroadcastError, BroadcastLimits, BroadcastMessage, CausalBroadcast, Dot, Incarnation,
     MatrixClock, NodeId,
 };
+use quorate_test_kit::scaled;
 
 type Payload = Vec<u8>;
 type Machine = CausalBroadcast<Payload>;
@@ -298,6 +299,8 @@ impl Peek for Machine {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(scaled(256)))]
+
     #[test]
     fn everything_is_delivered_once_and_after_its_causes(
         limits in limits(),

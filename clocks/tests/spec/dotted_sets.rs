@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use quorate_clocks::{Actor, Dot, DottedSet, Incarnation, NodeId, Relation, VersionVector};
+use quorate_test_kit::scaled;
 
 const fn actor(node: u64) -> Actor {
     Actor::new(NodeId(node), Incarnation(1))
@@ -91,7 +92,7 @@ fn synced(a: &DottedSet<u64>, b: &DottedSet<u64>) -> DottedSet<u64> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(500))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(500)))]
 
     #[test]
     fn merging_agrees_with_the_model(a in decoded(), b in decoded(), c in decoded()) {

@@ -11,6 +11,7 @@ use quorate_clocks::{
     HybridClock, HybridHandle, HybridStamp, LamportClock, LamportStamp, NodeId, ShardedHybridClock,
     WallTime,
 };
+use quorate_test_kit::scaled;
 
 const NODES: usize = 4;
 
@@ -86,7 +87,7 @@ fn assert_cause_is_respected<S: Copy + Ord + std::fmt::Debug>(events: &[Event<S>
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(200)))]
 
     #[test]
     fn lamport_stamps_respect_cause_and_are_unique(steps in steps()) {

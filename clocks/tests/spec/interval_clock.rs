@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use quorate_clocks::{
     CommitProgress, CommitWait, DriftRate, Instant, IntervalClock, TimeInterval, WallTime,
 };
+use quorate_test_kit::scaled;
 
 const EPOCH: u64 = 1_700_000_000_000_000_000;
 const DRIFT_PPM: u64 = 300;
@@ -45,7 +46,7 @@ fn drift() -> DriftRate {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(300)))]
 
     /// While the assumptions hold, the interval contains the true time, `earliest` never goes back,
     /// new intervals cause no disagreement, and a commit wait ends only when its stamp is past.

@@ -8,6 +8,7 @@ use quorate_clocks::{
     DecodeError, DriftRate, Instant, NodeId, NotSynchronised, SplitMix64, TimeEvent, TimeInterval,
     TimeMessage, TimeSyncConfig, TimeSynchroniser, WallTime,
 };
+use quorate_test_kit::seeds;
 
 const EPOCH: u64 = 1_700_000_000_000_000_000;
 const MILLI: u64 = 1_000_000;
@@ -186,7 +187,7 @@ fn the_true_time_is_always_inside_while_a_minority_lies() {
             RIGHT,
         ],
     ];
-    for seed in 0..60 {
+    for seed in seeds(0..60) {
         for (number, crowd) in crowds.iter().enumerate() {
             let mut world = World::new(seed, crowd.to_vec());
             let mut synchronised = false;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 use quorate_clocks::laws::{Plan, Subject, check_histories, check_merge, check_relation};
 use quorate_clocks::{Relation, TreeEvent, TreeStamp};
+use quorate_test_kit::{scaled, seeds};
 
 /// A fixed number of stamps, one for each process.
 struct Fixed(Vec<TreeStamp>);
@@ -36,7 +37,7 @@ impl Subject for Fixed {
 
 #[test]
 fn the_relation_of_every_two_events_is_known_and_right() {
-    for seed in 0..30 {
+    for seed in seeds(0..30) {
         let processes = 1 + seed as usize % 12;
         for deepest_first in [false, true] {
             let plan = Plan {
@@ -147,7 +148,7 @@ fn run(steps: &[Step]) -> World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(200)))]
 
     #[test]
     fn stamps_that_fork_and_join_know_what_sets_of_events_know(steps in steps()) {

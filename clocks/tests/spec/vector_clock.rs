@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use quorate_clocks::{
     Actor, CausalContext, Dot, DottedSet, Incarnation, NodeId, Relation, VersionVector,
 };
+use quorate_test_kit::scaled;
 
 fn actor(node: u64) -> Actor {
     Actor::new(NodeId(node), Incarnation(1))
@@ -28,7 +29,7 @@ fn context(dots: &[Dot]) -> CausalContext {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(400)))]
 
     #[test]
     fn a_context_is_the_set_of_its_events(a in dots(), b in dots()) {
@@ -149,7 +150,7 @@ impl Model {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(400)))]
 
     #[test]
     fn a_dotted_set_is_its_model(

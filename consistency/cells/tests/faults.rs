@@ -6,6 +6,7 @@ use quorate_cells::{
     CellError, CellStore, Entry, Faults, FaultyCells, MemoryCells, Swap, Swapped, Version, settle,
 };
 use quorate_clocks::SplitMix64;
+use quorate_test_kit::seeds;
 
 const KEY: &[u8] = b"counter";
 
@@ -27,7 +28,7 @@ async fn count(cells: &(impl CellStore + ?Sized)) -> u64 {
 /// One writer alone never meets a conflict with itself, however many answers are lost.
 #[tokio::test(start_paused = true)]
 async fn a_repeated_write_is_done_once() {
-    for seed in 0..100 {
+    for seed in seeds(0..100) {
         let cells = FaultyCells::new(MemoryCells::new(), Faults::COMMON, seed);
         let mut version = None;
         for number in 1..=30_u64 {
@@ -84,7 +85,7 @@ async fn a_write_may_take_any_time() {
 #[tokio::test(start_paused = true)]
 async fn lost_writes_leave_the_values_and_versions_of_before() {
     const HISTORY: usize = 4;
-    for seed in 0..50 {
+    for seed in seeds(0..50) {
         let mut random = SplitMix64::new(seed);
         let cells = FaultyCells::new(MemoryCells::new(), Faults::NONE, seed).with_history(HISTORY);
         let mut states: Vec<[Option<Entry>; 2]> = vec![[None, None]];

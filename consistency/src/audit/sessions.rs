@@ -200,6 +200,7 @@ mod tests {
     use alloc::string::ToString;
     use alloc::vec;
     use proptest::prelude::*;
+    use quorate_test_kit::scaled;
 
     fn at(
         operation: usize,
@@ -288,7 +289,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(500))]
+        #![proptest_config(ProptestConfig::with_cases(scaled(500)))]
 
         #[test]
         fn agrees_with_comparing_all_pairs(

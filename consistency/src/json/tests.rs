@@ -10,6 +10,7 @@ use bytes::Bytes;
 use core::time::Duration;
 use expect_test::expect;
 use proptest::prelude::*;
+use quorate_test_kit::scaled;
 
 type KvRecord = Record<KeyValueInput, KeyValueOutput>;
 
@@ -387,7 +388,7 @@ fn kv_record() -> impl Strategy<Value = KvRecord> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(300)))]
 
     #[test]
     fn every_record_survives_its_line(records in prop::collection::vec(kv_record(), 0..5)) {

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use proptest::prelude::*;
+use quorate_test_kit::scaled;
 
 use super::{DebugLabels, Picture, Times};
 use crate::{
@@ -257,7 +258,7 @@ fn operation() -> impl Strategy<Value = Operation<RegisterInput<u32>, RegisterOu
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(300)))]
 
     /// Also for invalid times, the page is well formed, has each operation once, and bars do not
     /// overlap.

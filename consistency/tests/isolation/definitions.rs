@@ -12,6 +12,7 @@ use quorate_consistency::isolation::{
     Isolation, Options, Order, Promise, diagnose, verify_anomaly,
 };
 use quorate_consistency::{Action, Operation, Outcome, Seen, Transactions, Verdict};
+use quorate_test_kit::{is_thorough, scaled};
 
 /// What a transaction read from others: the key, the writer (`None` for the initial state), and the
 /// action.
@@ -346,7 +347,7 @@ fn random_histories_keep_what_the_definitions_say() {
     let mut numbers = SplitMix64::new(1);
     let options = Options::default();
     let mut seen = BTreeMap::new();
-    for number in 0..1_500 {
+    for number in 0..scaled(1_500) {
         let case = random(&mut numbers, number % 2 == 0);
         let diagnosis = diagnose(&case.history, &options).unwrap();
         if !case.history.has_answers() {
@@ -375,5 +376,7 @@ fn random_histories_keep_what_the_definitions_say() {
         }
     }
     println!("{seen:?}");
-    assert!(seen.len() > 10, "too few kinds of anomalies: {seen:?}");
+    if is_thorough() {
+        assert!(seen.len() > 10, "too few kinds of anomalies: {seen:?}");
+    }
 }

@@ -7,13 +7,14 @@ use quorate_consistency::isolation::{
     Isolation, Monitor, Options, Order, Promise, Unusable, diagnose, verify_anomaly,
 };
 use quorate_consistency::{Action, Outcome, Seen, Verdict};
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 use super::watched::{Data, run};
 
 #[test]
 fn the_monitor_agrees_with_diagnose() {
     let mut found = BTreeMap::new();
-    for seed in 0..500 {
+    for seed in seeds(0..bound(20, 500)) {
         let isolation = Isolation::ALL[seed as usize % 10];
         let promise = Promise::new(isolation, Order::RealTime);
         let (mut run, options) = run(seed, isolation);
@@ -46,7 +47,9 @@ fn the_monitor_agrees_with_diagnose() {
         }
     }
     println!("{found:?}");
-    assert!(found.len() > 8, "too few kinds of anomalies: {found:?}");
+    if is_thorough() {
+        assert!(found.len() > 8, "too few kinds of anomalies: {found:?}");
+    }
 }
 
 /// Two clients run at any time. One replaces a register, and the other one appends to lists of
@@ -57,7 +60,7 @@ fn a_hundred_thousand_transactions_take_no_more_memory_than_a_thousand() {
     let mut states = [Seen::Value(None), Seen::List(Vec::new())];
     let mut running = [0, 1].map(|client| monitor.begin(client));
     let mut most = [0; 2];
-    for number in 0..100_000 {
+    for number in 0..bound(5_000, 100_000) {
         let client = number % 2;
         let (key, value) = match client {
             0 => ("register".into(), Bytes::from(number.to_string())),

@@ -3,6 +3,7 @@
 use quorate_consistency::formats::{Notation, read_elle_packing};
 use quorate_consistency::isolation::{Isolation, Options, Packed, Promise, diagnose_while};
 use quorate_consistency::{Outcome, ReadLimits, Transactions};
+use quorate_test_kit::{bound, seeds};
 
 use super::notation::transactions;
 use super::small::SMALL;
@@ -37,7 +38,7 @@ fn packing_changes_no_verdict_and_no_explanation() {
     for (_, text, _) in SMALL {
         assert_same(&transactions(text), &Options::default());
     }
-    for seed in 0..200 {
+    for seed in seeds(0..bound(10, 200)) {
         let (mut run, options) = run(seed, Isolation::ReadUncommitted);
         for _ in 0..120 {
             run.step(false);

@@ -14,6 +14,7 @@ use quorate_consistency::isolation::{
 use quorate_consistency::{
     Action, Budget, Inconclusive, Operation, Outcome, ReadLimits, Seen, Transactions, Verdict,
 };
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 use super::generate::{Workload, text};
 use super::notation::transactions;
@@ -135,7 +136,7 @@ fn decide_every_store(transactions: usize) {
 
 #[test]
 fn busy_stores_are_decided_and_one_planted_anomaly_is_found() {
-    decide_every_store(BUSY.transactions);
+    decide_every_store(bound(1_000, BUSY.transactions));
 }
 
 #[test]
@@ -190,7 +191,7 @@ fn sessions_that_are_listed_one_after_the_other_need_no_times() {
 #[test]
 fn every_promise_is_decided_when_some_reads_return_other_values() {
     let (mut kept, mut broken) = (0, 0);
-    for seed in 0..150 {
+    for seed in seeds(0..bound(15, 150)) {
         let mut random = SplitMix64::new(seed);
         let workload = Workload {
             transactions: 40,
@@ -225,10 +226,12 @@ fn every_promise_is_decided_when_some_reads_return_other_values() {
             *(if holds { &mut kept } else { &mut broken }) += 1;
         }
     }
-    assert!(
-        kept > 1_000 && broken > 1_000,
-        "{kept} kept, {broken} broken"
-    );
+    if is_thorough() {
+        assert!(
+            kept > 1_000 && broken > 1_000,
+            "{kept} kept, {broken} broken"
+        );
+    }
 }
 
 #[test]

@@ -11,10 +11,19 @@ use quorate_consistency::{
     RegisterInput, RegisterOutput, Set, SetInput, SetOutput, Stack, StackInput, StackOutput,
     Strings, StringsInput, StringsOutput, Together,
 };
+use quorate_test_kit::is_thorough;
 
 use super::oracle::{Asked, agrees};
 
 const CASES: u32 = 600;
+
+/// Enough histories were decided without a search. Among few cases, their share varies too much.
+#[track_caller]
+fn assert_often(quick: u32, more_than: u32) {
+    if is_thorough() {
+        assert!(quick > more_than, "{quick}");
+    }
+}
 
 /// Few values, so that they repeat.
 fn value() -> impl Strategy<Value = u8> + Clone {
@@ -153,54 +162,54 @@ pub(crate) fn transaction() -> impl Strategy<Value = Asked<MultiRegister<u8, u8>
 #[test]
 fn registers() {
     let quick = agrees(CASES, &Register::new(), register());
-    assert!(quick > CASES / 4, "{quick}");
+    assert_often(quick, CASES / 4);
     let quick = agrees(CASES, &Register::starting_at(1), register());
-    assert!(quick > CASES / 4, "{quick}");
+    assert_often(quick, CASES / 4);
 }
 
 #[test]
 fn keys_that_are_registers() {
     for revisions in [0.001, 0.5, 0.999] {
         let quick = agrees(2 * CASES, &KeyValue, one_key(revisions));
-        assert!(quick > 2 * CASES, "{quick}");
+        assert_often(quick, 2 * CASES);
     }
 }
 
 #[test]
 fn queues() {
     let quick = agrees(2 * CASES, &Queue::new(), queue());
-    assert!(quick > CASES / 4, "{quick}");
+    assert_often(quick, CASES / 4);
     // Only what can be decided without a search, and often with values that are put in once.
     let asked = queue().prop_filter("a look", |(input, _)| !Queue::new().is_read(input));
     let quick = agrees(2 * CASES, &Queue::new(), asked);
-    assert!(quick > 2 * CASES, "{quick}");
+    assert_often(quick, 2 * CASES);
 }
 
 #[test]
 fn stacks() {
     let quick = agrees(2 * CASES, &Stack::new(), stack());
-    assert!(quick > CASES / 4, "{quick}");
+    assert_often(quick, CASES / 4);
     // Only what can be decided without a search, and often with values that are put in once.
     let asked = stack().prop_filter("a look", |(input, _)| !Stack::new().is_read(input));
     let quick = agrees(2 * CASES, &Stack::new(), asked);
-    assert!(quick > 2 * CASES, "{quick}");
+    assert_often(quick, 2 * CASES);
 }
 
 #[test]
 fn priority_queues() {
     let quick = agrees(2 * CASES, &PriorityQueue::new(), priority_queue());
-    assert!(quick > CASES / 4, "{quick}");
+    assert_often(quick, CASES / 4);
     // Only what can be decided without a search, and often with values that are put in once.
     let asked =
         priority_queue().prop_filter("a look", |(input, _)| !PriorityQueue::new().is_read(input));
     let quick = agrees(2 * CASES, &PriorityQueue::new(), asked);
-    assert!(quick > 2 * CASES, "{quick}");
+    assert_often(quick, 2 * CASES);
 }
 
 #[test]
 fn sets() {
     let quick = agrees(2 * CASES, &Set::new(), set());
-    assert!(quick > CASES / 4, "{quick}");
+    assert_often(quick, CASES / 4);
 }
 
 #[test]

@@ -13,6 +13,7 @@ use quorate_consistency::{
     Nondeterministic, Operation, Outcome, Record, Verdict, check, check_sessions,
     key_value_accesses,
 };
+use quorate_test_kit::{is_thorough, scaled, seeds};
 
 use super::nondeterministic::has_order;
 
@@ -204,17 +205,10 @@ fn recorded(random: &mut SplitMix64, store: Store, keys: u64, operations: u64) -
     history
 }
 
-/// Multiplies the number of cases by `QUORATE_SCALE`.
-#[allow(clippy::disallowed_methods)] // a test may be told how long to run
-fn scaled(cases: u64) -> u64 {
-    let scale = std::env::var("QUORATE_SCALE").ok();
-    cases * scale.and_then(|scale| scale.parse().ok()).unwrap_or(1)
-}
-
 #[test]
 fn what_a_store_did_is_no_violation() {
     for store in STORES {
-        for seed in 0..scaled(3_000) {
+        for seed in seeds(0..scaled(3_000).into()) {
             let random = &mut SplitMix64::new(seed);
             let (keys, operations) = (1 + random.below(2), 2 + random.below(12));
             let history = recorded(random, store, keys, operations);
@@ -276,7 +270,7 @@ impl Nondeterministic for AnyStore {
 #[test]
 fn what_is_known_of_a_revision_is_all_that_it_may_be() {
     let mut verdicts = [0; 2];
-    for seed in 0..scaled(4_000) {
+    for seed in seeds(0..scaled(4_000).into()) {
         let random = &mut SplitMix64::new(seed);
         let (store, operations) = (one_of(random, &STORES), 2 + random.below(4));
         let mut history = recorded(random, store, 1, operations);
@@ -293,7 +287,9 @@ fn what_is_known_of_a_revision_is_all_that_it_may_be() {
         assert_eq!(verdict.holds(), holds, "seed {seed}: {history:#?}");
         verdicts[usize::from(holds)] += 1;
     }
-    assert!(verdicts.iter().all(|&times| times > 500), "{verdicts:?}");
+    if is_thorough() {
+        assert!(verdicts.iter().all(|&times| times > 500), "{verdicts:?}");
+    }
 }
 
 /// Creates a sequential history. `None` is a lost answer.

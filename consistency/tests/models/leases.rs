@@ -7,6 +7,7 @@ use quorate_consistency::{
     Branches, Budget, FencedLease, FencedLeaseInput as In, FencedLeaseOutput as Out, History,
     Nondeterministic, Operation, Outcome, Verdict, check,
 };
+use quorate_test_kit::{is_thorough, scaled};
 
 use super::nondeterministic::{config, has_order, histories};
 use super::oracle::agrees;
@@ -132,7 +133,7 @@ fn asked() -> impl Strategy<Value = (In<u8>, Out<u8>)> + Clone {
 fn what_is_known_is_every_choice_that_there_is() {
     let mut verdicts = [0; 2];
     let counted = std::cell::RefCell::new(&mut verdicts);
-    TestRunner::new(config(4_000))
+    TestRunner::new(config(scaled(4_000)))
         .run(&histories(asked()), |history| {
             let holds = has_order(&Choosing { greatest: 8 }, &history);
             let verdict = check(&FencedLease::new(), &history, Budget::default());
@@ -148,7 +149,9 @@ fn what_is_known_is_every_choice_that_there_is() {
             Ok(())
         })
         .unwrap_or_else(|error| panic!("{error}"));
-    assert!(verdicts.iter().all(|&times| times > 200), "{verdicts:?}");
+    if is_thorough() {
+        assert!(verdicts.iter().all(|&times| times > 200), "{verdicts:?}");
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use quorate_consistency::{
     Branches, Budget, History, Inconclusive, Model, Nondeterministic, Operation, Outcome, PowerSet,
     Queue, QueueInput, QueueOutput, Register, RegisterInput, RegisterOutput, Verdict, check,
 };
+use quorate_test_kit::{is_thorough, scaled};
 
 use super::differential as draw;
 use super::oracle::{Asked, agrees};
@@ -209,7 +210,7 @@ fn a_set_of_states_is_as_good_as_every_choice() {
     let mut verdicts = [0; 2];
     let counted = std::cell::RefCell::new(&mut verdicts);
     let asked: BoxedStrategy<Asked<Queue<u8>>> = draw::queue().boxed();
-    TestRunner::new(config(1_500))
+    TestRunner::new(config(scaled(1_500)))
         .run(&histories(asked), |history| {
             let holds = has_order(&Twice, &history);
             let verdict = check(&PowerSet::new(Twice), &history, Budget::default());
@@ -229,7 +230,9 @@ fn a_set_of_states_is_as_good_as_every_choice() {
             Ok(())
         })
         .unwrap_or_else(|error| panic!("{error}"));
-    assert!(verdicts.iter().all(|&times| times > 50), "{verdicts:?}");
+    if is_thorough() {
+        assert!(verdicts.iter().all(|&times| times > 50), "{verdicts:?}");
+    }
 }
 
 /// A register in which a write may store any of many other values.

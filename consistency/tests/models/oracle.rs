@@ -11,6 +11,7 @@ use quorate_consistency::{
     Budget, Checker, Fuel, History, Linearization, Model, Operation, Outcome, Quick, Verdict,
     check, verify, verify_violation,
 };
+use quorate_test_kit::{is_thorough, scaled};
 
 use crate::common::made::made_linearizable;
 
@@ -127,8 +128,6 @@ pub(crate) type Asked<M> = (<M as Model>::Input, <M as Model>::Output);
 
 /// Compares the checker with the oracle on histories of these operations: with random answers, with
 /// right ones, and with one wrong answer. Returns how often the fast algorithm had an answer.
-/// `QUORATE_SCALE` multiplies the number of cases.
-#[allow(clippy::disallowed_methods)] // a test may be told how long to run
 pub(crate) fn agrees<M: Model>(
     cases: u32,
     model: &M,
@@ -147,10 +146,8 @@ where
         },
     );
     let operations = prop::collection::vec(operation.clone(), 1..7);
-    let scale = std::env::var("QUORATE_SCALE").ok();
-    let scale: u32 = scale.and_then(|scale| scale.parse().ok()).unwrap_or(1);
     let config = ProptestConfig {
-        cases: cases * scale,
+        cases: scaled(cases),
         max_shrink_iters: 5_000,
         failure_persistence: None,
         ..ProptestConfig::default()
@@ -179,6 +176,8 @@ where
         .unwrap_or_else(|error| panic!("{error}"));
     // Both verdicts must be frequent enough for a comparison.
     let verdicts = verdicts.into_inner();
-    assert!(verdicts.iter().all(|&times| times > 50), "{verdicts:?}");
+    if is_thorough() {
+        assert!(verdicts.iter().all(|&times| times > 50), "{verdicts:?}");
+    }
     quick.get()
 }

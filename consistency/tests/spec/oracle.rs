@@ -9,6 +9,7 @@ use quorate_consistency::{
     Operation, Outcome, Register, RegisterInput, RegisterOutput, Verdict, Violation, check, verify,
     verify_violation,
 };
+use quorate_test_kit::scaled;
 
 use crate::common::made::made_linearizable;
 
@@ -320,13 +321,9 @@ fn key_value_operation() -> impl Strategy<Value = KeyValueOperation> {
         .prop_map(|((input, output), outcome, span)| with_outcome(input, output, outcome, span))
 }
 
-/// Multiplies the number of cases by `QUORATE_SCALE`.
-#[allow(clippy::disallowed_methods)] // a test may be told how long to run
 fn config(cases: u32) -> ProptestConfig {
-    let scale = std::env::var("QUORATE_SCALE").ok();
-    let scale: u32 = scale.and_then(|scale| scale.parse().ok()).unwrap_or(1);
     ProptestConfig {
-        cases: cases * scale,
+        cases: scaled(cases),
         max_shrink_iters: 20_000,
         failure_persistence: None,
         ..ProptestConfig::default()

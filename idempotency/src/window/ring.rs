@@ -135,6 +135,8 @@ mod tests {
     use alloc::collections::BTreeSet;
     use alloc::vec::Vec;
 
+    use quorate_test_kit::bound;
+
     use super::super::UnseenRanges;
     use super::*;
 
@@ -212,7 +214,7 @@ mod tests {
 
     #[test]
     fn all_slides_at_each_width_to_130() {
-        for width in 1..=130_u64 {
+        for width in (1..=130_u64).step_by(bound(32, 1)) {
             for slide in 0..=2 * width + 1 {
                 let from = width + 1;
                 let to = from + slide;

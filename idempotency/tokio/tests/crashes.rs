@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_cells::{BoxFuture, CellError, CellStore, Faults, FaultyCells, Seen, Swap, Swapped};
 use quorate_idempotency_tokio::{BoxError, Once, Outcome, Policy, Resolution, Run};
+use quorate_test_kit::{bound, seeds};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -113,15 +114,11 @@ async fn start(
 #[tokio::test(start_paused = true)]
 async fn no_effect_happens_twice_wherever_a_process_is_killed() {
     for way in [Way::Plain, Way::RecordIn, Way::MarkIn] {
-        for seed in 0..6 {
+        for seed in seeds(0..bound(2, 6)) {
             for steps in 0.. {
                 let case = format!("{way:?}, seed {seed}, killed after {steps} steps");
-                let database = Database::with_and_without_clock()[seed % 2].clone();
-                let store = Arc::new(FaultyCells::new(
-                    database.clone(),
-                    Faults::COMMON,
-                    seed as u64,
-                ));
+                let database = Database::with_and_without_clock()[seed as usize % 2].clone();
+                let store = Arc::new(FaultyCells::new(database.clone(), Faults::COMMON, seed));
                 let has_survived = start(&store, way, steps).await.is_some();
                 // The next process is killed too, and two more race.
                 start(&store, way, steps).await;

@@ -8,6 +8,7 @@ use quorate_leases::{
     FenceSetLimits, Fenced, FencingToken, Mode, Operation, Raised, ResourceId, StrictError,
     StrictFence, UseError,
 };
+use quorate_test_kit::seeds;
 
 const ANN: FencingToken = FencingToken(33);
 const BOB: FencingToken = FencingToken(34);
@@ -242,7 +243,7 @@ fn a_refusal_is_final_only_when_the_fence_is_durable() {
 /// One resource that crashes and restarts.
 #[test]
 fn random_crashes_and_lost_writes() {
-    for seed in 0..300 {
+    for seed in seeds(0..300) {
         let mut random = SplitMix64::new(seed);
         let mut disk = Fence::new().to_bytes();
         let mut fence = DurableFence::restart(&disk).unwrap();
@@ -424,7 +425,7 @@ fn the_oldest_marks_are_forgotten_first() {
 /// tokens of accepted writes never decrease, and a refused holder never gets in later.
 #[test]
 fn random_interleavings_against_all_that_passed() {
-    for seed in 0..200 {
+    for seed in seeds(0..200) {
         let run = AssertUnwindSafe(|| random_interleaving(seed));
         assert!(catch_unwind(run).is_ok(), "seed {seed}");
     }

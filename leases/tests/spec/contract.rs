@@ -11,6 +11,7 @@ use quorate_leases::{
     Ask, Candidate, CandidateConfig, ElectionEvent, FencingToken, HolderConfig, HolderEvent,
     HolderRequest, LeaseHolder, LeaseTable, Limits, Refusal, Ticket,
 };
+use quorate_test_kit::{bound, is_thorough, seeds};
 use quorate_transport::contract::{self, Cue, Plan};
 use quorate_transport::{Lane, Machine, Receipt, Transmit, Write};
 
@@ -187,7 +188,7 @@ fn assert_tried(report: &contract::Report) {
 #[test]
 fn a_holder_keeps_the_contract_of_a_machine() {
     let mut events = 0;
-    for seed in 0..40 {
+    for seed in seeds(0..40) {
         let holder =
             |id: NodeId| LeaseHolder::new(config(), Incarnation(id.0), seed ^ id.0).unwrap();
         let report = contract::check(
@@ -206,13 +207,15 @@ fn a_holder_keeps_the_contract_of_a_machine() {
         assert_tried(&report);
         events += report.events;
     }
-    assert!(events > 100, "{events}");
+    if is_thorough() {
+        assert!(events > 100, "{events}");
+    }
 }
 
 #[test]
 fn a_candidate_keeps_the_contract_of_a_machine() {
     let mut events = 0;
-    for seed in 0..40 {
+    for seed in seeds(0..bound(5, 40)) {
         let candidate = |id: NodeId| {
             let mut candidate = CandidateConfig::new(id.to_string(), config().ttl);
             candidate.holder = config();
@@ -238,5 +241,7 @@ fn a_candidate_keeps_the_contract_of_a_machine() {
         assert_tried(&report);
         events += report.events;
     }
-    assert!(events > 100, "{events}");
+    if is_thorough() {
+        assert!(events > 100, "{events}");
+    }
 }

@@ -13,6 +13,7 @@ use quorate_leases::{
     Acquire, AcquireError, Acquired, Cancelled, FencingToken, LeaseEvent, LeaseTable, Limits,
     SessionId, StealError, StealPolicy, Term,
 };
+use quorate_test_kit::scaled;
 
 const NAMES: [&str; 3] = ["a", "b", "a name of more than twenty-two bytes"];
 const OWNERS: [&str; 3] = ["ann", "bob", "cid"];
@@ -261,7 +262,7 @@ fn expected(model: &mut Model, now: u64, command: &Command, session: u64, token:
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(500))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(500)))]
 
     #[test]
     fn the_table_is_the_model_and_its_replicas(

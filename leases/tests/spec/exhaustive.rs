@@ -13,6 +13,7 @@ use std::time::Duration;
 use quorate_clocks::Instant;
 use quorate_leases::{Drift, Fence, FencingToken, Grant, LeaseTable, Limits, SafeUntil};
 use quorate_test_kit::search::{self, Fingerprint, Model, fingerprint};
+use quorate_test_kit::{bound, is_thorough};
 
 /// The limits of the world.
 #[derive(Clone, Copy)]
@@ -458,34 +459,41 @@ const BOUNDS: Bounds = Bounds {
 fn no_schedule_breaks(bounds: Bounds) -> Explored {
     let explored = explore(bounds).unwrap_or_else(|wrong| panic!("{wrong}"));
     // Enough has happened.
-    assert!(
-        explored.held > 0 && explored.written > 0 && explored.refused > 0,
-        "{explored:?}"
-    );
+    assert!(explored.held > 0 && explored.written > 0, "{explored:?}");
+    if is_thorough() {
+        assert!(explored.refused > 0, "{explored:?}");
+    }
     explored
 }
 
 #[test]
 fn no_schedule_lets_two_holders_act_or_an_old_one_write() {
-    let explored = no_schedule_breaks(BOUNDS);
-    assert_eq!(explored.states, 117_019);
+    let explored = no_schedule_breaks(Bounds {
+        requests: bound([1, 1], BOUNDS.requests),
+        ..BOUNDS
+    });
+    if is_thorough() {
+        assert_eq!(explored.states, 117_019);
+    }
 }
 
 #[test]
 fn the_same_holds_with_restarts_of_the_lock_service_and_repeated_messages() {
     let explored = no_schedule_breaks(Bounds {
-        requests: [1, 1],
+        requests: bound([1, 0], [1, 1]),
         doubled: 1,
         restarts: 1,
         ..BOUNDS
     });
     assert!(explored.restarted > 0);
-    assert_eq!(explored.states, 136_784);
+    if is_thorough() {
+        assert_eq!(explored.states, 136_784);
+    }
 }
 
 #[test]
 fn a_planted_bug_is_found() {
-    for planted in PLANTED {
+    for planted in PLANTED.into_iter().take(bound(2, PLANTED.len())) {
         let restarts = u8::from(planted == Planted::TokensAgain);
         let found = explore(Bounds {
             planted,

@@ -9,6 +9,7 @@ use quorate_clocks::Instant;
 use quorate_leases::{
     AcquireError, Expired, FencingToken, Grant, LeaseTable, Limits, ReleaseError, RenewError,
 };
+use quorate_test_kit::scaled;
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 const OWNERS: [&str; 3] = ["ann", "bob", "cid"];
@@ -262,7 +263,7 @@ impl Model {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(300)))]
 
     #[test]
     fn one_holder_growing_tokens_and_equal_replicas(

@@ -15,6 +15,7 @@ use holder::{Player, Said};
 use leaders::Leaders;
 use quorate_clocks::{ClockFault, Hands, Instant, LyingClock, SplitMix64, WallTime};
 use quorate_leases::{Drift, Fence, FencingToken, HolderConfig};
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 const NAME: &str = "accounts";
 const START: u64 = 1_700_000_000_000_000_000;
@@ -298,7 +299,7 @@ const SEEDS: u64 = 300;
 #[test]
 fn two_holders_never_act_at_the_same_time() {
     let mut all = Seen::default();
-    for seed in 0..SEEDS {
+    for seed in seeds(0..bound(10, SEEDS)) {
         let mut world = World::new(seed, DECLARED_PPM);
         world.run(BROKEN);
         // The faults stop. Every holder gets the lease, in any order, and its writes pass.
@@ -319,28 +320,30 @@ fn two_holders_never_act_at_the_same_time() {
         assert!(world.seen.written > written, "no write, with seed {seed}");
         add(&mut all, world.seen);
     }
-    let Seen {
-        grants,
-        failovers_while_held,
-        lost,
-        doubled,
-        pauses,
-        sleeps,
-        written,
-        refused,
-        ..
-    } = all;
-    for (what, count) in [
-        ("grants", grants),
-        ("failovers while held", failovers_while_held),
-        ("lost messages", lost),
-        ("doubled messages", doubled),
-        ("pauses", pauses),
-        ("sleeps", sleeps),
-        ("writes", written),
-        ("refused writes", refused),
-    ] {
-        assert!(count > SEEDS, "only {count} {what}: {all:?}");
+    if is_thorough() {
+        let Seen {
+            grants,
+            failovers_while_held,
+            lost,
+            doubled,
+            pauses,
+            sleeps,
+            written,
+            refused,
+            ..
+        } = all;
+        for (what, count) in [
+            ("grants", grants),
+            ("failovers while held", failovers_while_held),
+            ("lost messages", lost),
+            ("doubled messages", doubled),
+            ("pauses", pauses),
+            ("sleeps", sleeps),
+            ("writes", written),
+            ("refused writes", refused),
+        ] {
+            assert!(count > SEEDS, "only {count} {what}: {all:?}");
+        }
     }
 }
 
@@ -348,16 +351,18 @@ fn two_holders_never_act_at_the_same_time() {
 #[test]
 fn beyond_the_bound_the_fence_still_holds() {
     let mut all = Seen::default();
-    for seed in 0..SEEDS / 3 {
+    for seed in seeds(0..bound(10, SEEDS / 3)) {
         let mut world = World::new(seed, 40 * DECLARED_PPM);
         world.run(BROKEN);
         add(&mut all, world.seen);
     }
-    assert!(
-        all.both > 0,
-        "clocks that are so wrong have to show: {all:?}"
-    );
-    assert!(all.written > 0 && all.refused > 0, "{all:?}");
+    if is_thorough() {
+        assert!(
+            all.both > 0,
+            "clocks that are so wrong have to show: {all:?}"
+        );
+        assert!(all.written > 0 && all.refused > 0, "{all:?}");
+    }
 }
 
 /// Outside of any bound: a clock that does not count suspended time, without a second clock.
@@ -372,6 +377,9 @@ fn an_unnoticed_sleep_is_beyond_the_bound() {
         }
         world.run(BROKEN);
         both += world.seen.both;
+        if both > 0 && !is_thorough() {
+            break;
+        }
     }
     assert!(both > 0);
 }

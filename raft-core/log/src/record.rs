@@ -152,6 +152,7 @@ fn take_position(reader: &mut Reader<'_>) -> Result<Position, Truncated> {
 mod tests {
     use proptest::prelude::*;
     use quorate_raft_core::{Entry, Payload};
+    use quorate_test_kit::scaled;
 
     use super::*;
 
@@ -198,7 +199,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(128))]
+        #![proptest_config(ProptestConfig::with_cases(scaled(128)))]
 
         #[test]
         fn records_survive_and_truncated_ones_are_refused(record in record()) {

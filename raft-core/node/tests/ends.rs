@@ -15,7 +15,7 @@ use quorate_raft_node::{
     Fault, Node, NodeOptions, NodeStatus, ProposeFailed, ReadFailed, ReadLevel, RestoreError,
     StartError, StateMachine, Stopped,
 };
-use quorate_test_kit::{PATIENCE, soon};
+use quorate_test_kit::{PATIENCE, bound, soon};
 use quorate_transport::{Received, Refused, Transmit, Transport};
 use tokio::task::JoinSet;
 
@@ -335,7 +335,7 @@ async fn a_proposal_that_is_not_polled_does_not_block_a_shutdown() {
 async fn local_reads_during_a_shutdown_are_answered() {
     let mut cluster = Cluster::start(1);
     cluster.stop_node(0).await;
-    for _ in 0..400 {
+    for _ in 0..bound(20, 400) {
         // Use the same directory again: a first start takes longer.
         cluster.start_node(0);
         let node = cluster.nodes[0].take().unwrap();

@@ -142,7 +142,7 @@
 //! This command runs more seeds:
 //!
 //! ```console
-//! $ QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test raft_sim simulation::
+//! $ QUORATE_SEEDS=0..1000 cargo thorough --release -p quorate-raft-sim --test raft_sim simulation::
 //! ```
 //!
 //! # What to use

@@ -1,22 +1,8 @@
 //! Runs the Raft core with many seeds: all faults, all invariants, then recovery.
-//!
-//! `QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test raft_sim simulation::`
-//! runs more seeds. `QUORATE_SIM_FROM=17` begins with another seed.
-// Reads the number of seeds from the environment.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use quorate_raft_sim::{Outcome, Plan, Plant, run, shrink};
 use quorate_sim::{Failure, Fault, Faults, Link, Schedule, Span, Steps};
-
-fn number(name: &str, default: u64) -> u64 {
-    let text = std::env::var(name).ok();
-    text.map_or(default, |text| text.parse().expect("a number"))
-}
-
-fn seeds(default: u64) -> impl Iterator<Item = u64> {
-    let from = number("QUORATE_SIM_FROM", 0);
-    from..from + number("QUORATE_SIM_SEEDS", default)
-}
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 /// Runs all seeds. Makes the first failure smaller and reports it.
 fn hold(nodes: u64, seeds: impl Iterator<Item = u64>) -> Outcome {
@@ -51,17 +37,23 @@ fn must_not_be_vacuous(nodes: u64, sum: &Outcome) {
 
 #[test]
 fn three_nodes_are_safe_and_recover() {
-    must_not_be_vacuous(3, &hold(3, seeds(100)));
+    let sum = hold(3, seeds(0..bound(4, 100)));
+    if is_thorough() {
+        must_not_be_vacuous(3, &sum);
+    }
 }
 
 #[test]
 fn five_nodes_are_safe_and_recover() {
-    must_not_be_vacuous(5, &hold(5, seeds(100)));
+    let sum = hold(5, seeds(0..bound(4, 100)));
+    if is_thorough() {
+        must_not_be_vacuous(5, &sum);
+    }
 }
 
 #[test]
 fn one_seed_is_one_run() {
-    for seed in 0..3 {
+    for seed in seeds(0..3) {
         let hash = || run(seed, &Plan::swarm(seed, 3)).unwrap().trace_hash;
         assert_eq!(hash(), hash());
     }
@@ -136,7 +128,7 @@ fn every_invariant_catches_a_planted_bug() {
     };
     // A node that lost its disk can vote a second time in the same term.
     let forgetful = late.with(Fault::Amnesia);
-    for (plant, only, faults) in [
+    let bugs = [
         (Plant::Nothing, "one vote", forgetful),
         (Plant::ForgetsVote, "one vote", late),
         (Plant::GrantsEveryVote, "election safety", STORM),
@@ -156,7 +148,8 @@ fn every_invariant_catches_a_planted_bug() {
         (Plant::RefutesEarly, "refuted", STORM),
         (Plant::ReadsAtOnce, "reads", STORM),
         (Plant::CountsLaggardsAsCurrent, "currency", STORM),
-    ] {
+    ];
+    for (plant, only, faults) in bugs.into_iter().step_by(bound(3, 1)) {
         let caught = caught(plant, only, faults, 0..400);
         assert!(caught.is_some(), "{only} did not catch {plant:?}");
     }
@@ -165,7 +158,7 @@ fn every_invariant_catches_a_planted_bug() {
 /// The same faults, without a bug.
 #[test]
 fn the_storm_itself_is_survived() {
-    for seed in seeds(20) {
+    for seed in seeds(0..bound(2, 20)) {
         let plan = Plan {
             faults: STORM,
             ..Plan::swarm(seed, 3 + seed % 2 * 2)
@@ -187,7 +180,7 @@ fn reads_end_though_clocks_were_set_back() {
         }),
         ..STORM
     };
-    for seed in seeds(60) {
+    for seed in seeds(0..bound(2, 60)) {
         let plan = Plan {
             faults,
             only: Some("ticket exactly once"),
@@ -217,7 +210,7 @@ fn a_lease_is_only_as_good_as_the_clocks() {
         clock_drift_ppm: 10_000,
         ..skewed
     };
-    if let Some(failure) = caught(Plant::Nothing, "reads", within, 0..40) {
+    if let Some(failure) = caught(Plant::Nothing, "reads", within, seeds(0..bound(2, 40))) {
         panic!("{failure}");
     }
 }

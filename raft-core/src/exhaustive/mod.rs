@@ -22,6 +22,7 @@ mod properties;
 
 use std::println;
 
+use quorate_test_kit::is_thorough;
 use quorate_test_kit::search::Searched;
 
 use explore::explore;
@@ -86,8 +87,21 @@ const BOUNDS: Bounds = Bounds {
     most_states: usize::MAX,
 };
 
-/// Checks every state, and that some of them had leaders and committed entries.
+/// `cargo test` checks only the states that the fewest steps lead to.
 fn no_state_is_wrong(bounds: Bounds) {
+    if is_thorough() {
+        search_to_the_end(bounds);
+    } else {
+        let first = Bounds {
+            most_states: 3_000,
+            ..bounds
+        };
+        explore(first).unwrap_or_else(|wrong| panic!("{wrong}"));
+    }
+}
+
+/// Checks every state, and that some of them had leaders and committed entries.
+fn search_to_the_end(bounds: Bounds) {
     let explored = explore(bounds).unwrap_or_else(|wrong| panic!("{wrong}"));
     println!("{bounds:?}\n{explored:?}");
     assert!(
@@ -102,6 +116,17 @@ fn no_state_is_wrong(bounds: Bounds) {
         committed >= led + usize::from(bounds.proposals),
         "{explored:?}"
     );
+}
+
+#[test]
+fn two_members_in_one_term() {
+    search_to_the_end(Bounds {
+        terms: 1,
+        reads: 1,
+        crashes: 1,
+        waiting_writes: 1,
+        ..BOUNDS
+    });
 }
 
 #[test]
@@ -179,7 +204,7 @@ fn as_large_as_one_likes() {
             _ => panic!("{setting}: no such bound"),
         }
     }
-    no_state_is_wrong(bounds);
+    search_to_the_end(bounds);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use alloc::vec;
 
 use proptest::prelude::*;
 use quorate_clocks::NodeId;
+use quorate_test_kit::scaled;
 
 use super::*;
 use crate::{Entry, StartError};
@@ -178,7 +179,7 @@ fn recovery_refuses_a_log_with_holes() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(256))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(256)))]
 
     #[test]
     fn runs_agree_with_a_plain_list(
@@ -219,7 +220,7 @@ fn members(id: u64) -> Membership {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(256))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(256)))]
 
     #[test]
     fn an_outline_has_every_position_and_membership(

@@ -2,6 +2,7 @@
 
 use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_raft_core::{Config, Event, Index, Membership, Message, Position, Raft, Role};
+use quorate_test_kit::seeds;
 
 use super::kit::{answer, append, at, matched, sync_all, sync_one, until_leading};
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT, disk};
@@ -77,7 +78,7 @@ fn the_commit_index_is_what_a_majority_holds() {
         assert_eq!(reached(&values), reached_by_most(&values), "{values:?}");
     }
     // The same, while the answers arrive one by one.
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let mut random = SplitMix64::new(seed);
         let mut cluster = Cluster::new(5);
         cluster.elect(1);

@@ -1,6 +1,7 @@
 //! Logs that differ, and answers that are late.
 
 use quorate_raft_core::{AppendOutcome, AppendReply, Index, Message, PeerState, Position, Term};
+use quorate_test_kit::seeds;
 
 use super::kit::{
     answer, append, at, in_disorder, join, matched, matched_by, run_without, seen_by,
@@ -128,7 +129,7 @@ fn late_answers_change_nothing() {
 /// Source: etcd-raft 6439482 (#149); raft-rs #557; PySyncObj #167.
 #[test]
 fn next_is_after_matched_in_any_order_of_answers() {
-    for seed in 0..40 {
+    for seed in seeds(0..40) {
         let mut cluster = Cluster::with(3, |config| {
             config.max_appends_in_flight = 4;
             config.max_append_bytes = 1;

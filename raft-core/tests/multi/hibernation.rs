@@ -6,6 +6,7 @@ use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::multi::{GroupId, MultiConfig, Parcel};
 use quorate_raft_core::{Config, Membership, ReadError, Role, Term};
+use quorate_test_kit::bound;
 
 use super::mesh::Mesh;
 
@@ -185,7 +186,7 @@ fn the_groups_of_a_node_that_dies_elect_others_and_sleep_again() {
 #[test]
 fn sleeping_groups_miss_a_dead_node_although_others_were_busy() {
     // The node dies at different times between two heartbeats.
-    for wait in (100..200).step_by(3) {
+    for wait in (100..200).step_by(bound(24, 3)) {
         let mut mesh = asleep();
         mesh.delay = Duration::from_millis(1);
         let led_by = |mesh: &mut Mesh, id: u64| {

@@ -9,6 +9,7 @@ use quorate_raft_core::{
     Config, Entries, Event, Index, Membership, Message, Position, Recovered, Role, Snapshot,
     StartError, Term, VoteRequest,
 };
+use quorate_test_kit::{bound, is_thorough, seeds};
 use quorate_transport::contract::{self, Cue, Plan};
 
 use super::mesh::Mesh;
@@ -315,10 +316,12 @@ fn the_contract_holds_among_three_nodes() {
         _ => {}
     };
     let mut events = 0;
-    for seed in 0..20 {
+    for seed in seeds(0..bound(3, 20)) {
         let report = contract::check(&Plan::new(seed), build, user).unwrap();
         assert!(report.deliveries > 0 && report.writes > 0);
         events += report.events;
     }
-    assert!(events > 0);
+    if is_thorough() {
+        assert!(events > 0);
+    }
 }

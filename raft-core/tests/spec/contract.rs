@@ -12,6 +12,7 @@ use quorate_raft_core::{
     ProposeRequest, Raft, ReadReply, ReadRequest, Recovered, Snapshot, SnapshotChunk,
     SnapshotReply, Term, TimeoutNow, Transition, VoteReply, VoteRequest,
 };
+use quorate_test_kit::{is_thorough, scaled, seeds};
 use quorate_transport::Receipt;
 use quorate_transport::contract::{self, Cue, Plan};
 
@@ -417,7 +418,7 @@ fn run(calls: &[Call], borrows: impl Fn(usize) -> bool) -> Outcome {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(1_000))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(1_000)))]
 
     #[test]
     fn any_calls_are_survived_and_repeatable(calls in prop::collection::vec(call(), 1..80)) {
@@ -471,10 +472,12 @@ fn the_contract_holds_among_three_members() {
         _ => {}
     };
     let mut committed = 0;
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let report = contract::check(&Plan::new(seed), build, user).unwrap();
         assert!(report.deliveries > 0 && report.writes > 0);
         committed += report.events;
     }
-    assert!(committed > 0);
+    if is_thorough() {
+        assert!(committed > 0);
+    }
 }

@@ -3,6 +3,7 @@
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Event, Index, Message, ReadError, ReadTicket};
+use quorate_test_kit::seeds;
 
 fn three() -> Cluster {
     let mut cluster = Cluster::new(3);
@@ -218,7 +219,7 @@ fn an_answer_to_a_request_from_before_a_restart_confirms_nothing() {
             .any(|event| matches!(event, Event::ReadReady { .. }))
     };
     assert!(is_ready(7, 7));
-    for seed in 0..40 {
+    for seed in seeds(0..40) {
         assert!(!is_ready(seed, seed + 1) && !is_ready(seed + 1, seed));
     }
 }

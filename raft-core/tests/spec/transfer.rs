@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Event, Index, Message, ReadError, Role, TransferError};
+use quorate_test_kit::seeds;
 
 const TWO: NodeId = NodeId(2);
 
@@ -243,7 +244,7 @@ fn a_former_leader_without_leases_votes_once_its_successor_is_forgotten() {
 
 #[test]
 fn a_member_with_an_election_delay_leads_only_if_no_other_can() {
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let mut cluster = Cluster::new(3);
         cluster.pass(Duration::from_millis(seed));
         for id in [1, 2] {

@@ -13,6 +13,7 @@ use quorate_raft_core::{
     Position, ProposeReply, ProposeRequest, QuorumSet, Raft, ReadReply, ReadRequest, Recovered,
     SnapshotChunk, SnapshotReply, StateDigest, Term, TimeoutNow, VoteReply, VoteRequest,
 };
+use quorate_test_kit::scaled;
 use quorate_transport::bulk::{BulkMessage, TransferId};
 use quorate_transport::{Pieces, Wire, WireError};
 
@@ -677,7 +678,7 @@ fn message() -> impl Strategy<Value = Message> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(512))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(512)))]
 
     #[test]
     fn a_message_comes_back_from_its_bytes(message in message()) {

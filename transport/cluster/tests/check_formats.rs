@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use quorate_clocks::SplitMix64;
+use quorate_test_kit::{bound, is_thorough, seeds};
 use serde_json::{Value, json};
 
 const HISTORIES: u64 = 30;
@@ -294,7 +295,7 @@ fn agree(
 ) {
     let directory = tempfile::tempdir().unwrap();
     let mut files = Vec::new();
-    for seed in 0..HISTORIES {
+    for seed in seeds(0..bound(6, HISTORIES)) {
         for (format, text) in write(data, &record(data, seed, ends))
             .into_iter()
             .enumerate()
@@ -326,11 +327,13 @@ fn agree(
         let (expected, other) = first.entry(seed).or_insert_with(|| (found.clone(), text));
         assert_eq!(found, *expected, "seed {seed}:\n{text}\n{other}");
     }
-    assert!(
-        violated * 10 >= files.len(),
-        "only {violated} of {} files are broken",
-        files.len()
-    );
+    if is_thorough() {
+        assert!(
+            violated * 10 >= files.len(),
+            "only {violated} of {} files are broken",
+            files.len()
+        );
+    }
 }
 
 const ANY_END: [End; 8] = [

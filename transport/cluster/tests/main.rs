@@ -15,6 +15,7 @@ mod check_refusals;
 mod check_transactions;
 mod check_words;
 mod demo;
+mod must_use;
 mod pages;
 mod replay;
 mod serve;

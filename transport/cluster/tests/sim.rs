@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use quorate_raft_sim::Plant;
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 #[derive(Debug, Eq, PartialEq)]
 pub(crate) struct Said {
@@ -55,23 +56,28 @@ fn seeds_that_pass_report_what_happened() {
 /// Many seeds fail if they never cause an event that they must test. A single node never loses a
 /// message.
 #[test]
-fn seeds_in_which_too_little_happens_fail() {
-    let (said, err) = sim("--seeds 0..500 --nodes 1");
-    assert_eq!(said.code, Some(1), "{err}");
-    assert!(line(&said.out, "NEVER").contains("lost, "), "{}", said.out);
-    // With restricted options, the events are not expected.
-    let (said, err) = sim("--seeds 0..500 --nodes 1 --no-operators --seconds 1");
+fn only_many_seeds_in_which_too_little_happens_fail() {
+    // Few seeds need not show every event.
+    let (said, err) = sim("--seeds 0..5 --nodes 1");
     assert_eq!(said.code, Some(0), "{err}");
+    if is_thorough() {
+        let (said, err) = sim("--seeds 0..500 --nodes 1");
+        assert_eq!(said.code, Some(1), "{err}");
+        assert!(line(&said.out, "NEVER").contains("lost, "), "{}", said.out);
+        // With restricted options, the events are not expected.
+        let (said, err) = sim("--seeds 0..500 --nodes 1 --no-operators --seconds 1");
+        assert_eq!(said.code, Some(0), "{err}");
+    }
 }
 
 #[test]
 fn the_output_does_not_depend_on_the_threads() {
     for options in [
-        "--seeds 3..15",
+        bound("--seeds 3..7 --seconds 2", "--seeds 3..15"),
         "--seeds 0..40 --plant reads-at-once --seconds 8",
     ] {
         let (alone, _) = sim(&format!("{options} --threads 1"));
-        for threads in [1, 2, 5] {
+        for threads in bound(&[5][..], &[1, 2, 5]) {
             let (said, _) = sim(&format!("{options} --threads {threads}"));
             assert_eq!(said, alone);
         }
@@ -134,7 +140,10 @@ fn the_step_is_found_from_which_there_is_no_way_back() {
 /// again.
 #[test]
 fn other_futures_of_a_run_show_more() {
-    let (said, _) = sim("--seeds 0..40 --futures 10 --plant refutes-early --keep-going");
+    let seeds = bound(10..20, 0..40);
+    let (said, _) = sim(&format!(
+        "--seeds {seeds:?} --futures 10 --plant refutes-early --keep-going"
+    ));
     assert_eq!(said.code, Some(1), "{}", said.out);
     let mut commands = said.out.lines().filter(|line| line.contains("--branch "));
     let command = commands
@@ -205,7 +214,10 @@ fn a_scene_is_played() {
 
 #[test]
 fn a_bug_that_needs_a_fault_does_not_show_without_it() {
-    let (said, _) = sim("--seeds 0..40 --plant forgets-vote --faults none");
+    let seeds = seeds(0..bound(3, 40));
+    let (said, _) = sim(&format!(
+        "--seeds {seeds:?} --plant forgets-vote --faults none"
+    ));
     assert_eq!(said.code, Some(0), "{}", said.out);
 }
 

@@ -1,18 +1,29 @@
 //! Runs `quorate sim --real`.
 
+use quorate_test_kit::{bound, is_thorough, seeds};
+
 use super::sim::{line, sim};
 
 #[test]
 fn the_service_keeps_its_promises_and_takes_every_rare_path() {
-    let (said, err) = sim("--real --seeds 0..48 --nodes 3,3,3,5,3,1,3 --keep-going");
+    let seeds = seeds(0..bound(2, 48));
+    let (said, err) = sim(&format!(
+        "--real --seeds {seeds:?} --nodes 3,3,3,5,3,1,3 --keep-going"
+    ));
     assert_eq!(said.code, Some(0), "{}{err}", said.out);
-    assert!(said.out.starts_with("48 runs passed"), "{}", said.out);
-    assert!(
-        said.out.contains("  a member is replaced\n"),
-        "{}",
-        said.out
-    );
-    assert!(!said.out.contains(" 0  "), "{}", said.out);
+    let passed = match seeds.count() {
+        1 => "1 run passed".to_owned(),
+        runs => format!("{runs} runs passed"),
+    };
+    assert!(said.out.starts_with(&passed), "{}", said.out);
+    if is_thorough() {
+        assert!(
+            said.out.contains("  a member is replaced\n"),
+            "{}",
+            said.out
+        );
+        assert!(!said.out.contains(" 0  "), "{}", said.out);
+    }
     // The warnings of the simulated nodes stay out.
     assert!(
         err.contains("seeds/min") && err.lines().count() == 1,

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
+use quorate_test_kit::seeds;
 use quorate_transport::contract::{self, Cue, Plan, Report, Violation};
 use quorate_transport::{Lane, Machine, Receipt, Transmit, Write};
 
@@ -174,7 +175,7 @@ fn check_plan(fault: Fault, plan: &Plan) -> Result<Report, Violation> {
 
 #[test]
 fn a_machine_that_keeps_the_contract_passes_and_everything_was_tried() {
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let report = check(Fault::None, seed).unwrap();
         assert!(report.deliveries > 100, "{report:?}");
         assert!(report.transmits > 100, "{report:?}");

@@ -2,6 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use proptest::prelude::*;
+use quorate_test_kit::scaled;
 use quorate_transport::{
     EncodeError, FRAME_HEADER_BYTES, Frame, FrameDecoder, FrameError, Lane, Wire, WireError,
     encode_frame,
@@ -83,7 +84,7 @@ fn a_lane_that_does_not_exist_is_refused() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(128)))]
 
     #[test]
     fn frames_come_out_as_they_went_in_whatever_the_chunks(

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use quorate_clocks::{Incarnation, NodeId};
+use quorate_test_kit::scaled;
 use quorate_transport::{Expected, HELLO_BYTES, Hello, HelloError, Lane, LaneGroup};
 
 fn hello() -> Hello {
@@ -165,7 +166,7 @@ fn every_lane_belongs_to_one_group() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(256))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(256)))]
 
     #[test]
     fn any_hello_survives_the_wire(

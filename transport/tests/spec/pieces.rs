@@ -4,6 +4,7 @@ use std::io::IoSlice;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use proptest::prelude::*;
+use quorate_test_kit::scaled;
 use quorate_transport::{EncodeError, FrameDecoder, Lane, Pieces, Wire, WireError, encode_frame};
 
 const MAX_BODY_BYTES: usize = 64 << 10;
@@ -113,7 +114,7 @@ fn a_frame_that_is_too_large_leaves_nothing_behind() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(128)))]
 
     #[test]
     fn pieces_are_the_same_bytes_however_they_are_taken(

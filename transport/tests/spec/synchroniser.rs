@@ -7,6 +7,7 @@ use quorate_clocks::{
     DriftRate, Instant, NodeId, TimeEvent, TimeInterval, TimeMessage, TimeSyncConfig,
     TimeSynchroniser, WallTime,
 };
+use quorate_test_kit::{is_thorough, seeds};
 use quorate_transport::contract::{self, Plan};
 use quorate_transport::{Lane, Machine, Receipt, Transmit, Write};
 
@@ -78,12 +79,14 @@ impl Machine for Node {
 #[test]
 fn it_keeps_the_contract_of_a_machine() {
     let mut events = 0;
-    for seed in 0..40 {
+    for seed in seeds(0..40) {
         let report = contract::check(&Plan::new(seed), |id| Node::new(id, seed), |_, _, _| {});
         let report = report.unwrap();
         assert!(report.deliveries > 50, "{report:?}");
         assert!(report.deadlines > 50, "{report:?}");
         events += report.events;
     }
-    assert!(events > 40, "{events}");
+    if is_thorough() {
+        assert!(events > 40, "{events}");
+    }
 }

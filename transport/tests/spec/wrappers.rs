@@ -7,6 +7,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use bytes::{Bytes, BytesMut};
 use quorate_clocks::NodeId;
+use quorate_test_kit::seeds;
 use quorate_transport::contract::{
     TransportPlan, TransportReport, TransportViolation, check_transport,
 };
@@ -51,14 +52,14 @@ fn tried(report: &TransportReport) {
 
 #[test]
 fn a_mesh_in_memory_keeps_more_than_the_contract() {
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         tried(&check_transport(&strict(seed), |ids| mesh(ids, 2), |number| number).unwrap());
     }
 }
 
 #[test]
 fn counted_and_recorded_change_no_message() {
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let wrapped = |ids: &[NodeId]| {
             let mesh = mesh(ids, 2).into_iter();
             mesh.map(|endpoint| Recorded::new(Counted::measured_by(endpoint, |_| 1), 10))
@@ -74,7 +75,7 @@ fn counted_and_recorded_change_no_message() {
 
 #[test]
 fn faults_happen_within_the_contract() {
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let faulty = |ids: &[NodeId]| {
             let mesh = mesh(ids, 2).into_iter();
             mesh.map(|endpoint| {
@@ -95,7 +96,7 @@ fn faults_happen_within_the_contract() {
 
 #[test]
 fn without_faults_a_faulty_transport_is_as_good_as_the_wrapped_one() {
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let faults = Faults {
             held_max: 2,
             ..Faults::NONE
@@ -111,7 +112,7 @@ fn without_faults_a_faulty_transport_is_as_good_as_the_wrapped_one() {
 
 #[test]
 fn a_port_of_a_mux_keeps_the_contract() {
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let ports = |ids: &[NodeId], places| {
             let mesh = mesh(ids, places).into_iter();
             mesh.map(|endpoint| Mux::new(endpoint).port(9, 4).unwrap())
@@ -165,7 +166,7 @@ fn a_delayed_message_comes_within_its_polls_and_its_task_is_woken() {
         delay_polls_max: 5,
         ..Faults::NONE
     };
-    for seed in 0..50 {
+    for seed in seeds(0..50) {
         let [mut one, two] = pair(1);
         let mut two = Faulty::new(two, faults, seed);
         one.send(to(2, Lane::Log, ())).unwrap();

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use quorate_clocks::SplitMix64;
+use quorate_test_kit::seeds;
 
 use crate::choose::ConsistencyModel::*;
 use crate::choose::{QuorumError, Quorums, Registers};
@@ -215,7 +216,7 @@ fn both_conditions_are_necessary() {
 
 #[test]
 fn versioned_registers_show_all_acknowledged_writes() {
-    for seed in 0..200 {
+    for seed in seeds(0..200) {
         let history = simulated((5, 3, 3), Registers::Versioned, seed);
         // Without the reads that overlap a write, the history must be linearizable.
         let operations = &history.operations;

@@ -4,6 +4,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use proptest::prelude::*;
+use quorate_test_kit::scaled;
 
 use crate::session::{Guarantees, Lineage, Op, Position, Session, Token, WriteOrder};
 
@@ -89,7 +90,7 @@ fn requires_all_of(more: &Token, less: &Token) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(300)))]
 
     #[test]
     fn merge_is_a_join(a in token(), b in token(), c in token()) {

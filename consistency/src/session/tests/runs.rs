@@ -1,5 +1,7 @@
 //! Runs the simulation many times, in all its settings.
 
+use quorate_test_kit::{bound, is_thorough, seeds};
+
 use super::simulation::{Setting, Tally, run};
 use crate::session::{Guarantees, WriteOrder};
 
@@ -52,7 +54,7 @@ const SETTINGS: [Setting; 6] = [
 #[test]
 fn sessions_are_served_exactly_if_their_guarantees_hold() {
     let mut total = Tally::default();
-    for seed in 0..400 {
+    for seed in seeds(0..bound(20, 400)) {
         for setting in SETTINGS {
             match run(seed, setting) {
                 Ok(tally) => total.add(tally),
@@ -69,15 +71,17 @@ fn sessions_are_served_exactly_if_their_guarantees_hold() {
         unknown,
         judged,
     } = total;
-    assert!(served > 50_000, "{total:?}");
-    for number in [waited, redirected, lost, unknown, judged] {
-        assert!(number > 1_000, "{total:?}");
+    if is_thorough() {
+        assert!(served > 50_000, "{total:?}");
+        for number in [waited, redirected, lost, unknown, judged] {
+            assert!(number > 1_000, "{total:?}");
+        }
     }
 }
 
 #[test]
 fn every_combination_of_guarantees_holds() {
-    for (seed, some) in (1_000..).zip((1..16).cycle().take(150)) {
+    for (seed, some) in (1_000..).zip((1..16).cycle().take(bound(15, 150))) {
         let chosen = Guarantees::CAUSAL.iter().zip(0..);
         let chosen = chosen.filter(|(_, bit)| some >> bit & 1 == 1);
         let guarantees = chosen.fold(Guarantees::NONE, |set, (one, _)| set | one.into());

@@ -15,6 +15,7 @@ use quorate_cells::{
 use quorate_clocks::{Instant, SplitMix64};
 use quorate_idempotency::{Claim, Fingerprint, Key, KeyStore, Limits, Request};
 use quorate_idempotency_http::{Attempt, Class, Failure};
+use quorate_test_kit::{bound, seeds};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -240,7 +241,7 @@ async fn chaos(seed: u64, is_transactional: bool) {
 
 #[tokio::test(start_paused = true)]
 async fn no_request_takes_effect_twice_among_crashing_servers() {
-    for seed in 0..60 {
+    for seed in seeds(0..bound(6, 60)) {
         chaos(seed, seed % 2 == 0).await;
     }
 }
@@ -248,7 +249,7 @@ async fn no_request_takes_effect_twice_among_crashing_servers() {
 /// The cells answer as one store in memory would.
 #[tokio::test(start_paused = true)]
 async fn random_requests_get_the_answers_of_the_pure_machine() {
-    for seed in 0..40 {
+    for seed in seeds(0..bound(6, 40)) {
         let mut random = SplitMix64::new(seed);
         let cells = if seed % 2 == 0 {
             MemoryCells::new()

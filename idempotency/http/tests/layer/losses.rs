@@ -13,6 +13,7 @@ use quorate_cells::{
 };
 use quorate_clocks::SplitMix64;
 use quorate_idempotency_http::{Attempt, AttemptToken, Failure};
+use quorate_test_kit::{bound, seeds};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -87,7 +88,7 @@ impl Database {
         let Swapped::Done { .. } = self.cells.swap(&swap).await? else {
             return Err("the transaction has a conflict".into());
         };
-        self.cells.swap(&effect).await?;
+        let _ = self.cells.swap(&effect).await?;
         effects.push(swap.key);
         Ok(())
     }
@@ -190,7 +191,8 @@ const KEYS: [&str; 4] = ["0", "3", "15", "40"];
 
 #[tokio::test(start_paused = true)]
 async fn work_in_a_transaction_is_there_once_after_any_failovers() {
-    for (seed, cells) in (0..25).flat_map(|seed| stores().map(|cells| (seed, cells))) {
+    for (seed, cells) in seeds(0..bound(3, 25)).flat_map(|seed| stores().map(|cells| (seed, cells)))
+    {
         let mut random = SplitMix64::new(seed);
         let database = Database {
             cells,

@@ -10,6 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::post as route_post;
 use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells};
 use quorate_idempotency_http::{Attempt, Failure, IdempotencyLayer, Policy};
+use quorate_test_kit::seeds;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -162,10 +163,10 @@ async fn another_server_finds_a_slow_request_in_progress_on_any_store_and_route(
         longest_delay: Duration::from_millis(100),
         ..Faults::COMMON
     };
-    for seed in 0..12 {
-        let cells = [MemoryCells::new, MemoryCells::without_clock][seed % 2]();
+    for seed in seeds(0..12) {
+        let cells = [MemoryCells::new, MemoryCells::without_clock][seed as usize % 2]();
         let (store, runs) = (
-            Arc::new(FaultyCells::new(cells, faults, seed as u64)),
+            Arc::new(FaultyCells::new(cells, faults, seed)),
             Runs::default(),
         );
         let server = || {

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::routing::post as route_post;
-use quorate_cells::{CellStore as _, Faults, FaultyCells, MemoryCells};
+use quorate_cells::{CellStore as _, Faults, FaultyCells, MemoryCells, Swapped};
 use quorate_idempotency_http::{Attempt, IdempotencyLayer, Policy};
+use quorate_test_kit::seeds;
 use tokio::task::JoinSet;
 
 use crate::world::{Runs, Store, layer, post, send};
@@ -157,7 +158,7 @@ async fn a_claim_without_an_answer_does_not_run_and_is_given_back() {
 /// again.
 #[tokio::test(start_paused = true)]
 async fn an_answer_is_recorded_before_it_is_sent() {
-    for seed in 0..200 {
+    for seed in seeds(0..200) {
         let faults = Faults {
             longest_delay: Duration::from_millis(300),
             ..Faults::COMMON
@@ -194,7 +195,10 @@ async fn a_first_run_takes_two_writes_and_a_replay_none() {
 async fn a_record_of_a_newer_version_is_not_taken_for_a_new_key() {
     let cells = MemoryCells::new();
     let newer = quorate_cells::Swap::new("idempotency/3/ann/a", None, &b"\xff"[..]);
-    cells.swap(&newer).await.unwrap();
+    assert!(matches!(
+        cells.swap(&newer).await.unwrap(),
+        Swapped::Done { .. }
+    ));
     let (app, runs) = app(layer(cells).fail_open(), Duration::ZERO);
     assert_eq!(send(&app, post("/pay", "a", "")).await.status, 503);
     assert_eq!(runs.count(), 0);

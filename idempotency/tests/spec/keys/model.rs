@@ -11,6 +11,7 @@ use quorate_idempotency::{
     AttemptToken, Claim, ClaimError, Class, CompleteError, Completion, Fingerprint, Key, KeyStore,
     Limits, Policy, Pressure, Remember, Request,
 };
+use quorate_test_kit::scaled;
 
 const RETAIN: u64 = 100;
 const ABANDONED: u64 = 60;
@@ -380,7 +381,7 @@ impl Naive {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(400)))]
 
     #[test]
     fn every_answer_agrees_with_the_model(calls in calls()) {

@@ -6,6 +6,7 @@ use std::{format, vec};
 
 use quorate_clocks::SplitMix64;
 use quorate_idempotency::*;
+use quorate_test_kit::seeds;
 
 use super::*;
 
@@ -17,12 +18,12 @@ fn lagging_replica() {
     let mut down = start(1, Limits::default(), policy());
     let log: &[(u64, &str)] = &[(0, "a"), (50, "b"), (100, "a"), (1_000, "b"), (1_150, "b")];
     for (now, name) in log {
-        begin(&mut up, *now, &key(name));
+        let _ = begin(&mut up, *now, &key(name));
         up.expire(at(*now));
     }
     // The other replica applies the same log much later, with the times in the log.
     for (now, name) in log {
-        begin(&mut down, *now, &key(name));
+        let _ = begin(&mut down, *now, &key(name));
     }
     assert_eq!(up.snapshot(), down.snapshot());
     assert_eq!(up.digest(), down.digest());
@@ -121,7 +122,8 @@ fn expired_keys_do_not_count_after_limits_were_lowered() {
             // This lease is longer, so it outlasts the other one.
             let other = Key::new("other", "k").unwrap();
             let lease = Duration::from_nanos(1_000);
-            claim(store, 0, &other, PRINT, lease).unwrap();
+            let claim = claim(store, 0, &other, PRINT, lease).unwrap();
+            assert!(matches!(claim, Claim::Run(_)));
             store.set_limits(lowered);
         }
         eager.expire(at(10_500));
@@ -157,7 +159,7 @@ fn restore_at_every_prefix() {
         pressure: Pressure::DropResponses,
         ..policy()
     };
-    for seed in 0..40 {
+    for seed in seeds(0..40) {
         let mut random = SplitMix64::new(seed);
         let start = |number| start(number, limits, small);
         let mut replicas = [start(0), start(1), start(2)];

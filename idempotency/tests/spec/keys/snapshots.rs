@@ -11,6 +11,7 @@ use quorate_idempotency::{
     Attempt, Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, Remember, Request,
     RestoreError,
 };
+use quorate_test_kit::scaled;
 
 const PRINT: Fingerprint = Fingerprint(0x0123_4567_89ab_cdef_0f1e_2d3c_4b5a_6978);
 
@@ -413,7 +414,8 @@ fn the_secret_and_the_order_do_not_show_in_the_bytes() {
         for name in names {
             let key = Key::new("tenant", name).unwrap();
             let request = Request::new(&key, Fingerprint(1));
-            store.claim(Instant::from_nanos(5), request).unwrap();
+            let claim = store.claim(Instant::from_nanos(5), request).unwrap();
+            assert!(matches!(claim, Claim::Run(_)));
         }
         store
     };
@@ -429,7 +431,7 @@ fn the_secret_and_the_order_do_not_show_in_the_bytes() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2_000))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(2_000)))]
 
     #[test]
     fn arbitrary_bytes_are_refused_or_written_back_the_same(mut bytes in vec(any::<u8>(), 0..400)) {

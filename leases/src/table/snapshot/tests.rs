@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use proptest::prelude::*;
 use quorate_clocks::Instant;
+use quorate_test_kit::scaled;
 
 use super::*;
 use crate::{Acquire, FencingToken, Limits};
@@ -34,7 +35,7 @@ fn crowded() -> LeaseTable {
     table.watch(at(0), "d", session).unwrap();
     table.watch(at(0), "e", session).unwrap();
     let mut acquire = |millis, request: Acquire<'_>| {
-        table.acquire_with(at(millis), &request).unwrap();
+        let _ = table.acquire_with(at(millis), &request).unwrap();
     };
     acquire(1, Acquire::in_session("a", "ann", session).request(1));
     acquire(1, Acquire::new("b", "ann", ttl).request(2).shared());
@@ -166,7 +167,7 @@ fn a_count_of_four_billion_is_refused_at_the_first_missing_record() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2_000))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(2_000)))]
 
     /// Damaged bytes are refused, or are the snapshot of another table that works.
     #[test]
@@ -217,6 +218,6 @@ fn a_grant_that_lasts_no_time_at_all_is_not_held_beside_the_next() {
     assert_eq!(table.acquire_with(at(1), &bob).unwrap().grant(), None);
 
     let cid = Acquire::new("a", "cid", ttl).shared();
-    table.acquire_with(at(10_000), &cid).unwrap();
+    let _ = table.acquire_with(at(10_000), &cid).unwrap();
     assert_eq!(LeaseTable::restore(limits, &table.snapshot()), Ok(table));
 }

@@ -7,6 +7,7 @@ use quorate_leases::{
     Ask, Candidate, CandidateConfig, DeposedReason, Drift, ElectionEvent, EndReason, FencingToken,
     HolderConfig, LeaderEvent, LeaderView, Progress, Refusal, Ticket,
 };
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 use super::world;
 
@@ -432,14 +433,16 @@ fn a_waiting_candidate_campaigns_when_it_learns_that_there_is_no_leader() {
 #[test]
 fn random_elections() {
     let (mut terms, mut refused) = (0, 0);
-    for seed in 0..30 {
+    for seed in seeds(0..bound(3, 30)) {
         let (these, late) = world::run(seed);
         terms += these;
         refused += late;
     }
-    // There were many terms, and the fence has refused late writes.
-    assert!(
-        terms > 300 && refused > 10,
-        "{terms} terms, {refused} refused"
-    );
+    if is_thorough() {
+        // There were many terms, and the fence has refused late writes.
+        assert!(
+            terms > 300 && refused > 10,
+            "{terms} terms, {refused} refused"
+        );
+    }
 }

@@ -8,6 +8,7 @@ use explore::{Bounds, Explored, explore};
 use proptest::prelude::*;
 use quorate_clocks::{Incarnation, Instant};
 use quorate_leases::{Candidate, ElectionEvent, FencingToken, Progress, Refusal, Ticket};
+use quorate_test_kit::{bound, is_thorough, scaled};
 use std::time::Duration;
 
 /// Everything that a candidate, a rival, the table and a network can do within these limits.
@@ -15,7 +16,7 @@ use std::time::Duration;
 fn every_schedule_of_a_small_election() {
     let explore = |seconds, messages, changes, news| {
         explore(Bounds {
-            seconds,
+            seconds: bound(seconds / 2, seconds),
             messages,
             changes,
             news,
@@ -27,18 +28,20 @@ fn every_schedule_of_a_small_election() {
         explore(3, 1, 1, 0),
         explore(4, 1, 0, 1),
     ];
-    let states = all.iter().map(|it| it.states).sum::<usize>();
-    assert!(states > 50_000, "{states} states in {all:?}");
-    // Enough has happened.
-    for explored in all {
-        let Explored { leads, rival, .. } = explored;
-        assert!(leads > 500 && rival > 500, "{explored:?}");
+    if is_thorough() {
+        let states = all.iter().map(|it| it.states).sum::<usize>();
+        assert!(states > 50_000, "{states} states in {all:?}");
+        // Enough has happened.
+        for explored in all {
+            let Explored { leads, rival, .. } = explored;
+            assert!(leads > 500 && rival > 500, "{explored:?}");
+        }
+        assert!(all[0].again > 0);
     }
-    assert!(all[0].again > 0);
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(300)))]
 
     /// No order of calls and no time makes the candidate panic, send without a pause, or report
     /// events out of order.

@@ -7,6 +7,7 @@ use quorate_leases::{
     Ask, Drift, EndReason, Fence, FencingToken, HolderConfig, HolderEvent, HolderRequest,
     LeaseHolder, Observer, Progress, Refusal, Standing,
 };
+use quorate_test_kit::{is_thorough, seeds};
 
 use super::world::{MILLI, Network, SECOND, Truth, World, clock, read};
 
@@ -534,10 +535,12 @@ fn the_lease_is_released_after_the_work_has_stopped() {
 #[test]
 fn random_schedules_keep_holders_apart() {
     let mut held = 0;
-    for seed in 0..24 {
+    for seed in seeds(0..24) {
         held += random_schedule(seed, 30);
     }
-    assert!(held > 1_000, "the lease was hardly ever held: {held}");
+    if is_thorough() {
+        assert!(held > 1_000, "the lease was hardly ever held: {held}");
+    }
 }
 
 /// Runs one schedule. Returns in how many tenths of a second somebody held the lease.
@@ -656,7 +659,7 @@ fn tiny_leases_and_refusals_do_not_make_a_hot_loop() {
 /// Nobody answers. The attempts get rarer, and then more frequent towards the end of the lease.
 #[test]
 fn retries_fit_into_the_rest_of_the_lease() {
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let config = HolderConfig {
             max_pause: Duration::from_secs(60),
             ..config()

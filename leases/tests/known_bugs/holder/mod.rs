@@ -12,13 +12,14 @@ use explore::{Bounds, explore};
 use proptest::prelude::*;
 use quorate_clocks::{Incarnation, Instant};
 use quorate_leases::{FencingToken, LeaseFlag, LeaseHolder, Refusal};
+use quorate_test_kit::{bound, is_thorough, scaled};
 
 /// Everything that a holder, a rival, a lock service and a network can do within these limits.
 #[test]
 fn every_schedule_of_a_small_world() {
     let explore = |seconds, messages, doubled, changes| {
         let bounds = Bounds {
-            seconds,
+            seconds: bound(seconds / 2, seconds),
             messages,
             doubled,
             changes,
@@ -34,13 +35,15 @@ fn every_schedule_of_a_small_world() {
         explore(4, 1, 1, 0),
         explore(3, 1, 0, 2),
     ];
-    let states = all.iter().map(|it| it.states).sum::<usize>();
-    assert!(states > 100_000, "{states} states");
-    // Enough has happened.
-    for explored in all {
-        assert!(explored.held > 500 && explored.taken > 500, "{explored:?}");
+    if is_thorough() {
+        let states = all.iter().map(|it| it.states).sum::<usize>();
+        assert!(states > 100_000, "{states} states");
+        // Enough has happened.
+        for explored in all {
+            assert!(explored.held > 500 && explored.taken > 500, "{explored:?}");
+        }
+        assert!(long.resumed > 1_000, "{long:?}");
     }
-    assert!(long.resumed > 1_000, "{long:?}");
 }
 
 /// A holder that was granted the lease at the origin.
@@ -126,7 +129,7 @@ fn threads_never_see_a_stale_or_a_torn_answer() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(24))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(24)))]
 
     /// Like `random_schedules_keep_holders_apart`, with other seeds in each run.
     #[test]

@@ -9,6 +9,7 @@ use quorate_cells::{
 };
 use quorate_clocks::Instant;
 use quorate_leases::{LeaseTable, Limits};
+use quorate_test_kit::bound;
 use tokio::time::{sleep, timeout};
 
 use super::known_bugs::{TTL, process};
@@ -29,10 +30,11 @@ async fn a_listing_has_the_held_leases_and_loads_no_released_one() {
     let ann = process(&store).with_owner("ann");
     ann.acquire("released").await.unwrap().release().await;
     let lease = ann.acquire("häld/1").await.unwrap();
-    cells
+    let swapped = cells
         .swap(&Swap::new("leases", None, "no lease"))
         .await
         .unwrap();
+    assert!(matches!(swapped, Swapped::Done { .. }));
 
     let operator = process(&operators);
     let listing = tokio::spawn(async move {
@@ -58,10 +60,11 @@ async fn a_listing_continues_after_errors_and_cancellation() {
         leases.acquire("a").await.unwrap(),
         leases.acquire("c").await.unwrap(),
     ];
-    cells
+    let swapped = cells
         .swap(&Swap::new("lease/b", None, "junk"))
         .await
         .unwrap();
+    assert!(matches!(swapped, Swapped::Done { .. }));
     let operator = process(&operators);
     let mut held = operator.list(&operators);
 
@@ -78,7 +81,10 @@ async fn a_listing_continues_after_errors_and_cancellation() {
     assert_eq!(next_name(&mut held).await, None);
 }
 
-const CELLS: usize = 1_000_000;
+fn cell_count() -> usize {
+    bound(20_000, 1_000_000)
+}
+
 /// More leases are held than the 65,536 that the clock of a process observes.
 const HELD_EVERY: usize = 10;
 
@@ -139,7 +145,7 @@ impl ListCells for Generated {
             };
             (key, Some(value))
         });
-        let next = (end < CELLS).then(|| Bytes::copy_from_slice(&end.to_le_bytes()));
+        let next = (end < cell_count()).then(|| Bytes::copy_from_slice(&end.to_le_bytes()));
         let page = Page::new(cells.collect(), next);
         Box::pin(async { Ok(page) })
     }
@@ -162,6 +168,6 @@ fn a_listing_of_a_million_cells_has_bounded_memory() {
             }
         });
     });
-    assert_eq!(count, CELLS / HELD_EVERY);
+    assert_eq!(count, cell_count() / HELD_EVERY);
     assert!(memory.bytes_max < 12 << 20, "{memory:?}");
 }

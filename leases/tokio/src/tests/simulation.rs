@@ -15,6 +15,7 @@ use quorate_consistency::{
     Verdict, check,
 };
 use quorate_leases::{Fence, FencingToken};
+use quorate_test_kit::{bound, seeds};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -24,7 +25,6 @@ use crate::{Lease, Leases, Term};
 
 const PROCESSES: u64 = 4;
 const ROUNDS: u64 = 5;
-/// The variable `QUORATE_SEEDS` sets another number.
 const SEEDS: u64 = 50;
 /// The most writes that a failover loses.
 const HISTORY: usize = 12;
@@ -366,8 +366,7 @@ fn one_process_holds_the_lease_soon_after_each_failover_whatever_the_clocks_show
 fn simulate_seeds(failovers: Failovers, revokes: bool) {
     // Runs with revocations last longer.
     let default = if revokes { SEEDS / 3 } else { SEEDS };
-    let seeds = std::env::var("QUORATE_SEEDS").map_or(default, |seeds| seeds.parse().unwrap());
-    for seed in 0..seeds {
+    for seed in seeds(0..bound(3, default)) {
         for cells in [MemoryCells::new, MemoryCells::without_clock] {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_time()

@@ -3,6 +3,7 @@
 use quorate_clocks::SplitMix64;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, Index, Snapshot};
+use quorate_test_kit::{bound, seeds};
 
 use super::shared::{all_of, interleave, open_shared};
 use super::{TestDisk, at, entries, snapshot};
@@ -144,7 +145,7 @@ impl Model {
 
 #[test]
 fn compactions_between_writes_and_crashes_lose_nothing() {
-    for seed in 0..12 {
+    for seed in seeds(0..bound(1, 12)) {
         let (disk, mut random) = (TestDisk::default(), SplitMix64::new(seed));
         let log = open_shared(&disk).unwrap();
         let model = |id| Model {

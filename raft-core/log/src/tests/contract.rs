@@ -2,12 +2,14 @@
 
 use std::cell::{Cell, RefCell};
 
+use quorate_test_kit::{bound, seeds};
+
 use super::{TestDisk, open};
 use crate::contract::{check, check_failures};
 
 #[test]
 fn the_log_keeps_the_rules_of_a_store() {
-    for seed in 0..10 {
+    for seed in seeds(0..bound(2, 10)) {
         let disk = RefCell::new(TestDisk::default());
         let starts = Cell::new(seed);
         let open = || {

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use quorate_raft_core::{Entry, Index, Persist};
+use quorate_test_kit::scaled;
 
 use super::{DIRECTORY, TestDisk, all, at, entries, entry, hard_state, open, snapshot};
 use crate::format::{SEGMENT_HEADER_BYTES, segment_name};
@@ -350,7 +351,7 @@ fn a_snapshot_of_an_unknown_version_beyond_the_log_is_not_removed() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(200)))]
 
     #[test]
     fn arbitrary_bytes_in_any_file_do_not_panic(

@@ -5,6 +5,7 @@ use proptest::prelude::*;
 use quorate_clocks::SplitMix64;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Entry, HardState, Index, Persist, Position};
+use quorate_test_kit::scaled;
 
 use super::{TestDisk, all, at, entry, hard_state, open, snapshot};
 use crate::recovery::is_unfinished;
@@ -364,7 +365,7 @@ impl Run {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(256))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(256)))]
 
     #[test]
     fn the_recovered_log_is_in_a_state_that_it_had(

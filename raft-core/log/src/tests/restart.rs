@@ -8,6 +8,7 @@ use std::fmt::Debug;
 use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Index, Membership, Persist};
+use quorate_test_kit::bound;
 
 use super::shared::open_shared;
 use super::{TestDisk, all, at, entries, hard_state, open, snapshot};
@@ -32,7 +33,7 @@ fn at_every_operation<T: Debug + PartialEq>(
             let restarted = killed.fork(first << 8 | second);
             restarted.fail_after(second);
             let seen = start(&restarted);
-            for seed in 0..8 {
+            for seed in 0..bound(1, 8) {
                 let when = format!("operations {first} and {second}, seed {seed}");
                 let crashed = restarted.crash(first << 16 | second << 8 | seed);
                 if seen.is_ok() {

@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, Index, Membership, Persist};
+use quorate_test_kit::{bound, seeds};
 
 use super::{DIRECTORY, TestDisk, at, entries, hard_state, options, snapshot};
 use crate::contract::{check, check_failures};
@@ -30,7 +31,7 @@ fn write(log: &SharedLog, group: u64, from: u64, to: u64) {
 
 #[test]
 fn each_group_keeps_the_rules_of_a_store() {
-    for seed in 0..4 {
+    for seed in seeds(0..bound(1, 4)) {
         let disk = RefCell::new(TestDisk::default());
         let starts = Cell::new(seed);
         let open = || {
@@ -115,7 +116,7 @@ fn a_removed_group_stays_removed_and_can_begin_again() {
     log.remove(GroupId(1)).unwrap();
     log.remove(GroupId(7)).unwrap();
     drop(log);
-    for seed in 0..10 {
+    for seed in seeds(0..10) {
         let log = open_shared(&disk.crash(seed)).unwrap();
         assert_eq!(log.groups(), [GroupId(2)]);
         let mut again = log.group(GroupId(1)).unwrap();

@@ -10,6 +10,7 @@ use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{Entry, Index, Payload, Persist, Position, Term};
 use quorate_raft_log::contract::{self, Violation};
 use quorate_raft_log::{Log, LogOptions, LogStore, MemoryDisk, OpenError, SharedLog, StoreError};
+use quorate_test_kit::seeds;
 
 fn open_log(directory: &Path) -> Result<Log, OpenError> {
     let options = LogOptions {
@@ -44,14 +45,14 @@ fn killed<S: LogStore>(test: &str, open: impl FnMut(&Path) -> Result<S, OpenErro
 
 #[test]
 fn a_correct_store_passes() {
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         check_memory(0, seed).unwrap();
     }
 }
 
 #[test]
 fn the_log_in_memory_passes() {
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let disk = MemoryDisk::default();
         contract::check(seed, || disk.open()).unwrap();
     }

@@ -16,7 +16,7 @@ use quorate_raft_node::{
     Durable, GroupId, Host, HostOptions, Node, NodeId, Parcel, ReadLevel, StartError,
 };
 use quorate_tcp::{TcpOptions, TcpTransport};
-use quorate_test_kit::{Process, soon, this_test, until};
+use quorate_test_kit::{Process, bound, is_thorough, soon, this_test, until};
 use tokio::task::JoinSet;
 
 use super::cluster::{FOUNDERS, propose};
@@ -154,7 +154,7 @@ async fn a_killed_host_has_every_command_once_and_no_removed_group() {
 
     let mut random = SplitMix64::new(1);
     let (mut count, mut removals) = (0, 0);
-    for _ in 0..KILLS {
+    for _ in 0..bound(4, KILLS) {
         let steps = run_and_kill(&place(KILLED), &killed, &addresses, 1 + random.index(14));
         // The step in which the last process was killed may have happened without being printed.
         let goes_on = (count + 1..=count + 2).contains(&steps[0])
@@ -166,7 +166,9 @@ async fn a_killed_host_has_every_command_once_and_no_removed_group() {
         removals += steps.iter().filter(|count| **count == 0).count();
         count = steps[steps.len() - 1];
     }
-    assert!(removals >= 3, "{removals} removals");
+    if is_thorough() {
+        assert!(removals >= 3, "{removals} removals");
+    }
 
     let (_killed, killed) = open(KILLED, &place(KILLED), killed, &addresses).await;
     is_done.store(true, Ordering::Relaxed);

@@ -20,7 +20,7 @@ use quorate_raft_node::{
     Config, Durable, Index, Message, Node, NodeId, NodeOptions, ReadLevel, StoreError,
 };
 use quorate_tcp::{TcpOptions, TcpTransport};
-use quorate_test_kit::{soon, until};
+use quorate_test_kit::{bound, is_thorough, soon, until};
 use tokio::task::JoinSet;
 
 use crate::common::AnyTransport;
@@ -133,7 +133,7 @@ async fn a_killed_member_has_every_command_once_and_in_order() {
     let (listener, place) = (&listeners[2], place(KILLED));
     let mut random = SplitMix64::new(1);
     let (mut transfers, mut installations) = (0, 0);
-    for kill in 0..KILLS {
+    for kill in 0..bound(8, KILLS) {
         let moment = Moment::of(kill, &mut random);
         let installs = moment != Moment::Installation;
         if matches!(moment, Moment::Transfer | Moment::Installation) {
@@ -167,10 +167,12 @@ async fn a_killed_member_has_every_command_once_and_in_order() {
             transfers += 1;
         }
     }
-    assert!(
-        transfers >= INTERRUPTED && installations >= INTERRUPTED,
-        "the kills interrupted {transfers} transfers and {installations} installations"
-    );
+    if is_thorough() {
+        assert!(
+            transfers >= INTERRUPTED && installations >= INTERRUPTED,
+            "the kills interrupted {transfers} transfers and {installations} installations"
+        );
+    }
     drop(steady);
 
     nodes.push(start(KILLED, &place, listener, &addresses, Ledger::open).await);

@@ -25,6 +25,7 @@ use std::println;
 use std::time::Instant;
 
 use quorate_test_kit::search::Searched;
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 use crate::Read;
 use explore::explore;
@@ -93,7 +94,20 @@ const DELETED_AND_READ: &[(u8, Ask)] = &[
     (3, Ask::Load(Read::Newest)),
 ];
 
+/// `cargo test` checks only the states that the fewest steps lead to.
 fn no_state_is_wrong(bounds: Bounds) {
+    if is_thorough() {
+        search_to_the_end(bounds);
+    } else {
+        let first = Bounds {
+            most_states: 3_000,
+            ..bounds
+        };
+        explore(first).unwrap_or_else(|wrong| panic!("{wrong}"));
+    }
+}
+
+fn search_to_the_end(bounds: Bounds) {
     let start = Instant::now();
     let explored = explore(bounds).unwrap_or_else(|wrong| panic!("{wrong}"));
     println!("{bounds:?}\n{explored:?} {:?}", start.elapsed());
@@ -142,7 +156,7 @@ fn as_large_as_one_likes() {
             _ => panic!("{setting}: no such bound"),
         }
     }
-    no_state_is_wrong(bounds);
+    search_to_the_end(bounds);
 }
 
 fn ask(text: &str) -> (u8, Ask) {
@@ -171,7 +185,7 @@ fn two_writers() {
 /// The third write takes one round.
 #[test]
 fn a_node_that_writes_again_and_one_that_interrupts_it() {
-    no_state_is_wrong(Bounds {
+    search_to_the_end(Bounds {
         rounds: 5,
         before: 2,
         asks: &[
@@ -242,10 +256,8 @@ fn a_member_that_is_replaced() {
     });
 }
 
-/// `QUORATE_PAXOS_WALKS` sets their number.
 fn walks() -> Range<u64> {
-    let count = std::env::var("QUORATE_PAXOS_WALKS").ok();
-    0..count.map_or(2_000, |count| count.parse().expect("a number"))
+    seeds(0..bound(40, 2_000))
 }
 
 #[test]

@@ -18,6 +18,7 @@ use core::time::Duration;
 use std::collections::HashMap;
 
 use quorate_clocks::{Incarnation, Instant, NodeId};
+use quorate_test_kit::bound;
 use quorate_test_kit::search::{self, Model};
 
 use super::{Config, Message, PaxosLease};
@@ -296,7 +297,7 @@ fn explore(bounds: &Bounds) -> Result<usize, String> {
         crashes: 0,
         sent: Set::default(),
     };
-    Ok(search::explore(&mut world, first, usize::MAX)?.states)
+    Ok(search::explore(&mut world, first, bound(3_000, usize::MAX))?.states)
 }
 
 const BOUNDS: Bounds = Bounds {

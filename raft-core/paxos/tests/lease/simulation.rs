@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_paxos::lease::{Config, Event, Message, PaxosLease};
 use quorate_sim::{Codec, Fault, Faults, Life, Process, World};
+use quorate_test_kit::{bound, is_thorough, seeds};
 use quorate_transport::Wire;
 
 use crate::common::onlooker::Onlooker;
@@ -87,18 +88,10 @@ fn at_most_one(world: &World<Leases>) -> Result<(), String> {
     }
 }
 
-/// `QUORATE_PAXOS_SEEDS` sets the number of seeds.
-fn seeds(default: u64) -> std::ops::Range<u64> {
-    let wanted = std::env::var("QUORATE_PAXOS_SEEDS").ok();
-    0..wanted.map_or(default, |seeds| {
-        seeds.parse().expect("QUORATE_PAXOS_SEEDS is a number")
-    })
-}
-
 #[test]
 fn one_node_at_a_time_holds_the_lease_and_one_gets_it_after_all_faults() {
     let (mut acquired, mut released) = (0, 0);
-    for seed in seeds(300) {
+    for seed in seeds(0..bound(15, 300)) {
         let mut world = world(seed, Faults::swarm(seed));
         world.run_until(END, at_most_one).unwrap();
         world.calm();
@@ -112,7 +105,9 @@ fn one_node_at_a_time_holds_the_lease_and_one_gets_it_after_all_faults() {
         acquired += world.process().acquired;
         released += world.process().released;
     }
-    assert!(acquired > 600 && released > 100, "{acquired} {released}");
+    if is_thorough() {
+        assert!(acquired > 600 && released > 100, "{acquired} {released}");
+    }
 }
 
 /// A lease relies on clocks. This also shows that the check above can fail.
@@ -135,7 +130,7 @@ fn the_lease_is_a_mutex() {
         world.run_until(END, look).unwrap();
         onlooker.saw_a_mutex()
     };
-    assert!((0..50).all(|seed| holds(seed, Faults::swarm(seed))));
+    assert!(seeds(0..50).all(|seed| holds(seed, Faults::swarm(seed))));
     let frozen = Faults::NONE.with(Fault::ClockFreezes).with(Fault::Pauses);
     assert!(!(0..50).all(|seed| holds(seed, frozen)));
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_paxos::{Cell, Expected, Outcome, Read, Ticket, Version};
 use quorate_sim::{Faults, World};
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 use super::cluster::{Cluster, FOUNDERS, Request, abandon, ask, note_ended};
 use crate::common::onlooker::Onlooker;
@@ -73,7 +74,7 @@ impl Worker {
 #[test]
 fn a_lock_in_a_register_is_a_mutex() {
     let mut acquired = 0;
-    for seed in 0..40 {
+    for seed in seeds(0..bound(4, 40)) {
         let mut world = World::new(Cluster::new(), seed, Faults::swarm(seed), FOUNDERS);
         let mut workers = FOUNDERS.map(|node| Worker {
             node,
@@ -107,5 +108,7 @@ fn a_lock_in_a_register_is_a_mutex() {
         assert!(onlooker.saw_a_mutex(), "seed {seed}");
         acquired += workers.iter().map(|worker| worker.acquired).sum::<u32>();
     }
-    assert!(acquired > 40, "{acquired}");
+    if is_thorough() {
+        assert!(acquired > 40, "{acquired}");
+    }
 }

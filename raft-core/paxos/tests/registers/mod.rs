@@ -2,37 +2,30 @@
 //! delete a few keys.
 //!
 //! The history of each key must be linearizable. When all faults have ended, every key must accept
-//! a write soon. `QUORATE_PAXOS_SEEDS=10000` runs more seeds, and `QUORATE_PAXOS_SEED=7` prints all
-//! that happens with one of them.
-// The environment sets the number of seeds.
-#![allow(clippy::disallowed_methods)]
+//! a write soon. With a single seed, as in `QUORATE_SEEDS=7..8`, the tests print all events.
 
 mod cluster;
 mod lock;
 mod retries;
 mod run;
 
+use quorate_test_kit::{bound, is_thorough, seeds};
+
 use run::{Plan, run};
 
-fn number(variable: &str) -> Option<u64> {
-    let text = std::env::var(variable).ok()?;
-    Some(text.parse().expect("a number"))
-}
-
-/// Runs the first seeds, and checks that they had all kinds of outcomes.
-fn all_hold(plan: Plan, seeds: u64) {
-    if let Some(seed) = number("QUORATE_PAXOS_SEED") {
-        let is_traced = true;
-        let outcomes = run(seed, &Plan { is_traced, ..plan });
-        return println!("{outcomes:?}");
-    }
-    let seeds = number("QUORATE_PAXOS_SEEDS").unwrap_or(seeds);
+/// Runs the seeds, and checks that they had all kinds of outcomes.
+fn all_hold(plan: Plan, count: u64) {
+    let seeds = seeds(0..bound(4, count));
+    let is_traced = seeds.end - seeds.start == 1;
+    let plan = Plan { is_traced, ..plan };
     let mut outcomes = run::Outcomes::default();
-    for seed in 0..seeds {
+    for seed in seeds.clone() {
         outcomes += run(seed, &plan).unwrap_or_else(|failure| panic!("{plan:?}: {failure}"));
     }
-    println!("{seeds} seeds of {plan:?}: {outcomes:?}");
-    outcomes.assert_varied(&plan);
+    println!("seeds {seeds:?} of {plan:?}: {outcomes:?}");
+    if is_thorough() {
+        outcomes.assert_varied(&plan);
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use quorate_clocks::NodeId;
 use quorate_paxos::Expected;
 use quorate_raft_core::QuorumSet;
 use quorate_sim::{Faults, Link, Span, World};
+use quorate_test_kit::seeds;
 
 use super::cluster::{Cluster, FOUNDERS, Request, ask, note_ended};
 
@@ -66,7 +67,7 @@ fn a_change_on_three_nodes_takes_about_as_long_as_on_one() {
 
 #[test]
 fn three_writes_of_one_key_end_on_slow_disks() {
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let mut world = World::new(Cluster::new(), seed, SLOW_DISKS, FOUNDERS);
         for node in FOUNDERS {
             let write = Request::Swap(Expected::Any, "value".into());

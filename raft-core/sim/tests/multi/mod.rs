@@ -1,10 +1,5 @@
 //! Many Raft groups on three simulated nodes. Groups go to sleep and wake up while faults happen.
 //! Each must stay safe and recover.
-//!
-//! `QUORATE_SIM_SEEDS=1000 cargo test --release -p quorate-raft-sim --test raft_sim multi::` runs
-//! more seeds.
-// Reads the number of seeds from the environment.
-#![allow(clippy::disallowed_methods)]
 
 mod judge;
 mod state;
@@ -17,6 +12,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::Role;
 use quorate_raft_core::multi::{Group, GroupId, MultiRaft};
 use quorate_sim::{Failure, Faults, Knob, Link, Schedule, Span, World};
+use quorate_test_kit::{bound, is_thorough, seeds};
 use store::{Plant, Store};
 
 const CLIENT: Knob = Knob::named("client of a group");
@@ -247,19 +243,10 @@ fn propose_on(world: &mut World<Store>, node: NodeId, group: GroupId, turn: u64)
     }
 }
 
-fn seeds(default: u64) -> std::ops::Range<u64> {
-    let number = |name: &str, default: u64| {
-        let text = std::env::var(name).ok();
-        text.map_or(default, |text| text.parse().expect("a number"))
-    };
-    let from = number("QUORATE_SIM_FROM", 0);
-    from..from + number("QUORATE_SIM_SEEDS", default)
-}
-
 #[test]
 fn thirty_groups_are_safe_recover_and_rest() {
     let mut sum = Outcome::default();
-    for seed in seeds(24) {
+    for seed in seeds(0..bound(1, 24)) {
         match run(seed, Faults::swarm(seed), Plant::Nothing) {
             Ok(outcome) => {
                 sum.dozed += outcome.dozed;
@@ -277,31 +264,33 @@ fn thirty_groups_are_safe_recover_and_rest() {
         }
     }
     println!("{sum:?}");
-    let Outcome {
-        dozed,
-        supported,
-        slept,
-        woken,
-        silences,
-        acknowledged,
-        reads,
-        lease_reads,
-        restored,
-        crashes,
-    } = sum;
-    for count in [
-        dozed,
-        supported,
-        slept,
-        woken,
-        silences,
-        acknowledged,
-        reads,
-        lease_reads,
-        restored,
-        crashes,
-    ] {
-        assert!(count > 0, "{sum:?}");
+    if is_thorough() {
+        let Outcome {
+            dozed,
+            supported,
+            slept,
+            woken,
+            silences,
+            acknowledged,
+            reads,
+            lease_reads,
+            restored,
+            crashes,
+        } = sum;
+        for count in [
+            dozed,
+            supported,
+            slept,
+            woken,
+            silences,
+            acknowledged,
+            reads,
+            lease_reads,
+            restored,
+            crashes,
+        ] {
+            assert!(count > 0, "{sum:?}");
+        }
     }
 }
 
@@ -358,11 +347,13 @@ fn planted_bugs_are_caught() {
         }),
         ..Faults::NONE
     };
-    for (plant, faults, what) in [
+    let bugs = [
         (Plant::ForgetsVotes, late, "one vote"),
         (Plant::SkipsCommands, STORM, "state machine safety"),
         (Plant::LosesGroup, Faults::NONE, "no progress"),
-    ] {
+    ];
+    // The first bug takes the most seeds.
+    for (plant, faults, what) in bugs.into_iter().skip(bound(1, 0)) {
         let caught = (0..40).find_map(|seed| {
             let failure = run(seed, faults, plant).err();
             failure.filter(|failure| failure.what.contains(what))

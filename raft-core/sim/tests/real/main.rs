@@ -26,7 +26,7 @@ use quorate_raft_node::Durable;
 use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{Lab, Program, Report, plan};
 use quorate_sim::{Failure, Faults};
-use quorate_test_kit::seeds;
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 use book::Book;
 use ledger::ledgers;
@@ -134,7 +134,9 @@ fn sweep(run: Run, usual: Range<u64>, paths: &[&str]) {
         .unwrap();
     }
     assert!(text.is_empty(), "{text}");
-    assert_eq!(sum.never(paths), [""; 0], "rare paths were never taken");
+    if is_thorough() {
+        assert_eq!(sum.never(paths), [""; 0], "rare paths were never taken");
+    }
 }
 
 const PATHS: [&str; 33] = [
@@ -176,7 +178,7 @@ const PATHS: [&str; 33] = [
 #[test]
 fn nodes_keep_their_promises() {
     let paths = ["a node finds its directory locked"];
-    sweep(nodes, 0..200, &[&PATHS[..], &paths].concat());
+    sweep(nodes, bound(6..10, 0..200), &[&PATHS[..], &paths].concat());
 }
 
 #[test]
@@ -186,7 +188,7 @@ fn hosts_keep_their_promises() {
         "a host shuts down",
         "a host refuses to found a group again",
     ];
-    sweep(hosts, 0..70, &[&PATHS[..], &paths].concat());
+    sweep(hosts, 0..bound(2, 70), &[&PATHS[..], &paths].concat());
 }
 
 #[test]
@@ -206,7 +208,7 @@ fn twins_keep_their_distance() {
         "an upgraded cluster gets an id",
         "the logs of the survivors have forked",
     ];
-    sweep(twins, 0..72, &paths);
+    sweep(twins, 0..bound(2, 72), &paths);
 }
 
 #[test]
@@ -229,7 +231,7 @@ fn ledgers_apply_each_command_once() {
         "the outcome of a write is unknown",
         "the power fails",
     ];
-    sweep(ledgers, 0..64, &paths);
+    sweep(ledgers, 0..bound(2, 64), &paths);
 }
 
 /// In this run a founder returns as a witness, and then forgets in a power failure which
@@ -249,14 +251,18 @@ fn a_witness_gets_no_snapshot_of_an_earlier_member() {
 
 #[test]
 fn three_nodes_work_for_a_minute_without_faults() {
+    let seconds = bound(6, 60);
     let plan = Plan {
         faults: Faults::NONE,
         operated: false,
-        safety: Duration::from_secs(60),
+        safety: Duration::from_secs(seconds),
         ..plan_of(0)
     };
     let report = nodes(0, &plan, None).unwrap();
-    assert!(report.paths["a command is acknowledged"] > 200, "{report}");
+    assert!(
+        report.paths["a command is acknowledged"] > 200 * seconds / 60,
+        "{report}"
+    );
     assert!(!report.paths.contains_key("a command is lost"), "{report}");
 }
 
@@ -265,7 +271,7 @@ fn a_seed_repeats_each_message_and_file_operation() {
     for (run, seed) in [nodes as Run, hosts, twins, ledgers]
         .into_iter()
         .cycle()
-        .zip(seeds(0..12))
+        .zip(seeds(0..bound(4, 12)))
     {
         let (mut first, mut second) = (Vec::new(), Vec::new());
         let reports = [&mut first, &mut second].map(|trace| run(seed, &plan_of(seed), Some(trace)));

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use quorate_raft::{App, Note, Rest, StoreError, Stored};
 use quorate_raft_sim::model::{Counter, CounterInput, CounterOutput};
 use quorate_raft_sim::{Outcome, Trial};
+use quorate_test_kit::{bound, is_thorough, seeds};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -146,7 +148,7 @@ impl Stored for Saved {
     }
 }
 
-fn run<A>(mistake: Mistake, seeds: u64, read: fn(&A) -> i64) -> Outcome
+fn run<A>(mistake: Mistake, seeds: Range<u64>, read: fn(&A) -> i64) -> Outcome
 where
     A: Stored<Command = i64, Response = i64>,
 {
@@ -162,83 +164,85 @@ where
         })
         .output(|sum, _| CounterOutput::Value(sum))
         .read(move |app, _| CounterOutput::Value(read(app)))
-        .seeds(0..seeds)
+        .seeds(seeds)
 }
 
-fn in_memory(mistake: Mistake, seeds: u64) -> Outcome {
+fn in_memory(mistake: Mistake, seeds: Range<u64>) -> Outcome {
     run(mistake, seeds, |account: &Account| match MISTAKE.get() {
         Mistake::SkippedField => account.cached,
         _ => account.sum,
     })
 }
 
-fn on_disk(mistake: Mistake, seeds: u64) -> Outcome {
+fn on_disk(mistake: Mistake, seeds: Range<u64>) -> Outcome {
     run(mistake, seeds, |saved: &Saved| saved.sum)
 }
 
 fn assert_was_tried(outcome: &Outcome) {
-    let has_faults = outcome.stats.restarts > 5 && outcome.restored > 2;
-    assert!(has_faults && outcome.reads > 50, "{outcome}");
+    if is_thorough() {
+        let has_faults = outcome.stats.restarts > 5 && outcome.restored > 2;
+        assert!(has_faults && outcome.reads > 50, "{outcome}");
+    }
 }
 
 #[test]
 fn a_correct_app_passes() {
-    assert_was_tried(&in_memory(
-        Mistake::None,
-        quorate_test_kit::seeds(0..24).end,
-    ));
+    assert_was_tried(&in_memory(Mistake::None, seeds(0..bound(2, 24))));
 }
 
 #[test]
 fn a_correct_stored_state_passes() {
-    assert_was_tried(&on_disk(Mistake::None, quorate_test_kit::seeds(0..24).end));
+    assert_was_tried(&on_disk(Mistake::None, seeds(0..bound(2, 24))));
 }
 
 #[test]
 fn a_seed_repeats_its_run() {
-    assert_eq!(in_memory(Mistake::None, 2), in_memory(Mistake::None, 2));
+    assert_eq!(
+        in_memory(Mistake::None, 0..2),
+        in_memory(Mistake::None, 0..2)
+    );
 }
 
 #[test]
 #[should_panic(expected = "determinism: ")]
 fn shared_data_is_named() {
-    in_memory(Mistake::SharedNumber, 1);
+    in_memory(Mistake::SharedNumber, 0..1);
 }
 
 #[test]
 #[should_panic(expected = "look for `#[serde(skip)]`")]
 fn a_field_that_the_snapshot_lacks_is_named() {
-    in_memory(Mistake::SkippedField, 20);
+    in_memory(Mistake::SkippedField, 0..20);
 }
 
 #[test]
 #[should_panic(expected = "have different states after entry ")]
 fn states_that_differ_after_a_while_are_found() {
-    in_memory(Mistake::LateDifference, 20);
+    in_memory(Mistake::LateDifference, 0..20);
 }
 
 #[test]
 #[should_panic(expected = "gave different responses to entry ")]
 fn stored_states_that_differ_after_a_while_are_found() {
-    on_disk(Mistake::LateDifference, 20);
+    on_disk(Mistake::LateDifference, 0..20);
 }
 
 #[test]
 #[should_panic(expected = "the apply thread panicked: too many deposits")]
 fn a_panic_in_a_member_is_named() {
-    in_memory(Mistake::LatePanic, 20);
+    in_memory(Mistake::LatePanic, 0..20);
 }
 
 #[test]
 #[should_panic(expected = "linearizability: ")]
 fn a_response_that_contradicts_the_model_is_found() {
-    in_memory(Mistake::WrongSum, 20);
+    in_memory(Mistake::WrongSum, 0..20);
 }
 
 #[test]
 #[should_panic(expected = "`commit` must save each note in the transaction of its commands")]
 fn a_note_in_another_transaction_is_found() {
-    on_disk(Mistake::TwoSteps, 1);
+    on_disk(Mistake::TwoSteps, 0..1);
 }
 
 #[test]
@@ -246,11 +250,11 @@ fn a_note_in_another_transaction_is_found() {
     expected = "`Stored::notes` must return all notes since the last one with the number 0"
 )]
 fn notes_that_are_never_deleted_are_found() {
-    on_disk(Mistake::KeepsOldNotes, 20);
+    on_disk(Mistake::KeepsOldNotes, 0..20);
 }
 
 #[test]
 #[should_panic(expected = "`copy` must include the notes")]
 fn a_copy_without_notes_is_named() {
-    on_disk(Mistake::CopyWithoutNotes, 20);
+    on_disk(Mistake::CopyWithoutNotes, 0..20);
 }

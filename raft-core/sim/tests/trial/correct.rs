@@ -8,28 +8,31 @@ use bytes::Bytes;
 use quorate_consistency::{Counter, CounterInput, CounterOutput};
 use quorate_raft_node::{Batch, Frozen, Index, RestoreError, StateMachine};
 use quorate_raft_sim::Trial;
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 use super::{Map, checksum, trial};
 
 #[test]
 fn a_correct_state_machine_passes_while_everything_happens() {
-    let outcome = trial(Map::default, Map::get).seeds(0..200);
-    assert!(
-        outcome.acknowledged > 5_000 && outcome.reads > 5_000,
-        "{outcome}"
-    );
-    // Several leaders in a run, restarts from a snapshot, and followers that receive one.
-    assert!(
-        outcome.elections > 250 && outcome.restored > 50,
-        "{outcome}"
-    );
-    let stats = outcome.stats;
-    assert!(stats.restarts > 200 && stats.partitions > 200, "{outcome}");
+    let outcome = trial(Map::default, Map::get).seeds(seeds(0..bound(5, 200)));
+    if is_thorough() {
+        assert!(
+            outcome.acknowledged > 5_000 && outcome.reads > 5_000,
+            "{outcome}"
+        );
+        // Several leaders in a run, restarts from a snapshot, and followers that receive one.
+        assert!(
+            outcome.elections > 250 && outcome.restored > 50,
+            "{outcome}"
+        );
+        let stats = outcome.stats;
+        assert!(stats.restarts > 200 && stats.partitions > 200, "{outcome}");
+    }
 }
 
 #[test]
 fn a_trial_runs_alike_inside_a_runtime() {
-    let run = || trial(Map::default, Map::get).seeds(0..5);
+    let run = || trial(Map::default, Map::get).seeds(seeds(0..bound(1, 5)));
     let runtime = tokio::runtime::Builder::new_current_thread().build();
     assert_eq!(runtime.unwrap().block_on(async { run() }), run());
 }
@@ -63,8 +66,11 @@ impl StateMachine for Large {
 
 #[test]
 fn a_large_state_passes() {
-    let outcome = trial(Large::default, |large, key| large.map.get(key)).seeds(0..20);
-    assert!(outcome.restored > 0, "{outcome}");
+    let outcome =
+        trial(Large::default, |large, key| large.map.get(key)).seeds(seeds(0..bound(1, 20)));
+    if is_thorough() {
+        assert!(outcome.restored > 0, "{outcome}");
+    }
 }
 
 /// Its snapshots have another order, and so another checksum, in each instance.
@@ -97,7 +103,7 @@ impl StateMachine for Unordered {
 #[test]
 fn the_order_of_a_snapshot_does_not_matter() {
     let read = |machine: &Unordered, key: &str| machine.0.get(key).cloned();
-    trial(Unordered::default, read).seeds(0..100);
+    trial(Unordered::default, read).seeds(seeds(0..bound(3, 100)));
 }
 
 /// Implements every method on its own.
@@ -160,7 +166,7 @@ impl StateMachine for Complete {
 
 #[test]
 fn a_state_machine_with_all_methods_passes() {
-    trial(Complete::default, |machine, key| machine.map.get(key)).seeds(0..100);
+    trial(Complete::default, |machine, key| machine.map.get(key)).seeds(seeds(0..bound(3, 100)));
 }
 
 #[derive(Default)]
@@ -198,5 +204,5 @@ fn a_single_object_can_be_judged_by_an_existing_model() {
         })
         .read(|sum, _| CounterOutput::Value(sum.0))
         .output(|sum, _| CounterOutput::Value(sum))
-        .seeds(0..100);
+        .seeds(seeds(0..bound(3, 100)));
 }

@@ -1,6 +1,7 @@
 //! State machines that keep their state on disk.
 
 use std::fs::{self, File};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::thread;
@@ -10,6 +11,7 @@ use quorate_raft_node::{
     Batch, Bytes, DurableStateMachine, Index, Position, Rest, StateMachine, StoreError, Term,
 };
 use quorate_raft_sim::{Outcome, Trial};
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 use super::{Key, Map, checksum, with_map};
 
@@ -140,61 +142,63 @@ impl DurableStateMachine for Store {
     }
 }
 
-fn run(mistake: Mistake, seeds: u64) -> Outcome {
+fn run(mistake: Mistake, seeds: Range<u64>) -> Outcome {
     // The closure need not be `Send`.
     let mistake = Rc::new(mistake);
     let trial = Trial::durable(move |directory| Store::open(directory, *mistake), Key);
     let trial = with_map(trial, |store: &Store, key| store.map.get(key));
-    trial.seeds(0..seeds)
+    trial.seeds(seeds)
 }
 
 #[test]
 fn a_correct_state_on_disk_passes() {
-    let outcome = run(Mistake::None, 50);
-    assert!(
-        outcome.stats.restarts > 20 && outcome.restored > 10,
-        "{outcome}"
-    );
+    let outcome = run(Mistake::None, seeds(0..bound(3, 50)));
+    if is_thorough() {
+        assert!(
+            outcome.stats.restarts > 20 && outcome.restored > 10,
+            "{outcome}"
+        );
+    }
 }
 
 #[test]
 #[should_panic(expected = "position: after a crash, ")]
 fn a_position_in_another_transaction_is_found() {
-    run(Mistake::TwoSteps, 1);
+    run(Mistake::TwoSteps, 0..1);
 }
 
 #[test]
 #[should_panic(expected = "position: after a crash, ")]
 fn a_position_that_is_saved_early_is_found() {
-    run(Mistake::EarlyPosition, 20);
+    run(Mistake::EarlyPosition, 0..20);
 }
 
 #[test]
 #[should_panic(expected = "position: a copy contains everything up to ")]
 fn a_position_that_skips_empty_batches_is_found() {
-    run(Mistake::SkipsEmptyBatches, 20);
+    run(Mistake::SkipsEmptyBatches, 0..20);
 }
 
 #[test]
 #[should_panic(expected = "after a crash. `sync` must make all applied batches durable")]
 fn a_sync_that_saves_nothing_is_named() {
-    run(Mistake::EmptySync, 20);
+    run(Mistake::EmptySync, 0..20);
 }
 
 #[test]
 #[should_panic(expected = "but says 0/t0. `copy` must write the whole state")]
 fn an_empty_copy_is_named() {
-    run(Mistake::EmptyCopy, 20);
+    run(Mistake::EmptyCopy, 0..20);
 }
 
 #[test]
 #[should_panic(expected = "`copy` has created \"tables\". A copy can contain only files")]
 fn a_copy_that_a_node_refuses_is_named() {
-    run(Mistake::DirectoryInCopy, 1);
+    run(Mistake::DirectoryInCopy, 0..1);
 }
 
 #[test]
 #[should_panic(expected = "members: ")]
 fn digests_that_differ_after_a_while_are_found() {
-    run(Mistake::OwnDigest, 20);
+    run(Mistake::OwnDigest, 0..20);
 }

@@ -8,6 +8,7 @@ use std::vec::Vec;
 
 use bytes::Bytes;
 use quorate_clocks::{NodeId, SplitMix64};
+use quorate_test_kit::{bound, is_thorough, seeds};
 use quorate_transport::Transmit;
 
 use super::*;
@@ -367,12 +368,14 @@ fn run(seed: u64, plant: Plant) -> Result<(u64, u64), String> {
 #[test]
 fn leases_are_safe_and_groups_recover_despite_faults() {
     let (mut supported, mut restarts) = (0, 0);
-    for seed in 0..6 {
+    for seed in seeds(0..bound(1, 6)) {
         let outcome = run(seed, Plant::Nothing);
         let (more, again) = outcome.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         (supported, restarts) = (supported + more, restarts + again);
     }
-    assert!(supported > 30 && restarts > 2, "{supported} {restarts}");
+    if is_thorough() {
+        assert!(supported > 30 && restarts > 2, "{supported} {restarts}");
+    }
 }
 
 /// Removes a leader from its node while all messages are lost. Returns whether the other nodes

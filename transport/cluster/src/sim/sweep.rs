@@ -89,6 +89,7 @@ pub(super) fn sweep(
 #[cfg(test)]
 mod tests {
     use quorate_raft_sim::{Plan, Plant, run};
+    use quorate_test_kit::bound;
 
     use super::*;
 
@@ -109,7 +110,7 @@ mod tests {
         let alone = swept(1, false, Plant::Nothing);
         assert_eq!((alone.passed, alone.failures.len()), (24, 0));
         assert!(alone.sum.outcome.acknowledged > 0);
-        for threads in [2, 5] {
+        for threads in bound(vec![5], vec![2, 5]) {
             assert_eq!(swept(threads, false, Plant::Nothing), alone);
         }
     }

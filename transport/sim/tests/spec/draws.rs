@@ -6,6 +6,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 use quorate_clocks::{Instant, NodeId};
 use quorate_sim::{EventOf, Faults, Life, Process, Schedule, Span, World, WriteOf};
+use quorate_test_kit::scaled;
 use quorate_transport::{Lane, Machine, Receipt, Transmit, Write};
 
 const STEP: Duration = Duration::from_millis(10);
@@ -114,7 +115,7 @@ fn lines(world: &World<Onlooker>, words: &[&str]) -> Vec<String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(20))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(20)))]
 
     #[test]
     fn the_order_of_polls_does_not_depend_on_what_a_node_hears(seed in any::<u64>()) {

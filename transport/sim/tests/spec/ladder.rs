@@ -4,6 +4,7 @@ use super::common::{Bug, Cluster, NODES, offer_numbers};
 use expect_test::expect;
 use quorate_clocks::{Instant, NodeId};
 use quorate_sim::{Faults, Ladder, Life, Link, Process, Span, World, WriteOf};
+use quorate_test_kit::seeds;
 use quorate_transport::{Lane, Machine, Receipt, Transmit, Write};
 
 const A: NodeId = NODES[0];
@@ -151,7 +152,7 @@ fn removed_nodes_have_a_lane_and_different_clocks_a_column() {
 /// Each message appears exactly once.
 #[test]
 fn every_message_is_drawn_once() {
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let mut world = World::new(Cluster::new(Bug::None), seed, Faults::swarm(seed), NODES);
         world.record_ladder(usize::MAX);
         offer_numbers(&mut world, 3_000, |_| Ok(())).unwrap();
@@ -169,7 +170,7 @@ fn every_message_is_drawn_once() {
 
 #[test]
 fn drawing_does_not_change_the_run() {
-    for seed in 0..10 {
+    for seed in seeds(0..10) {
         let hash = |drawn: bool| {
             let mut world = World::new(Cluster::new(Bug::None), seed, Faults::swarm(seed), NODES);
             if drawn {

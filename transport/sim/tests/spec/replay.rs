@@ -8,6 +8,7 @@ use expect_test::expect;
 use proptest::prelude::*;
 use quorate_clocks::Instant;
 use quorate_sim::{Failure, Faults, Schedule, Span, World, check_determinism, explore};
+use quorate_test_kit::scaled;
 
 fn world(bug: Bug, seed: u64, faults: Faults) -> World<Cluster> {
     World::new(Cluster::new(bug), seed, faults, NODES)
@@ -19,7 +20,7 @@ fn known(world: &World<Cluster>) -> u64 {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(32))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(32)))]
 
     /// A check that rarely runs finds the same step as one that runs after each step.
     #[test]

@@ -8,6 +8,7 @@ use expect_test::expect;
 use proptest::prelude::*;
 use quorate_clocks::{Instant, NodeId};
 use quorate_sim::{Clock, Fault, Faults, Link, Rate, Schedule, Span, Stats, World, shrink};
+use quorate_test_kit::scaled;
 
 const A: NodeId = NODES[0];
 const B: NodeId = NODES[1];
@@ -432,7 +433,7 @@ fn deliveries(faults: Faults, seed: u64) -> BTreeSet<String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(20))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(20)))]
 
     /// Switching one fault off does not change the others: every message that arrived still arrives
     /// at the same nanosecond.

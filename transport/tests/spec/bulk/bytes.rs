@@ -2,6 +2,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use proptest::prelude::*;
+use quorate_test_kit::scaled;
 use quorate_transport::bulk::{BulkMessage, Manifest, TransferId};
 use quorate_transport::{Pieces, Wire, WireError};
 
@@ -100,7 +101,7 @@ fn truncated_and_overlong_messages_are_refused() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(256))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(256)))]
 
     #[test]
     fn arbitrary_bytes_are_a_message_with_the_same_bytes_or_none(

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_clocks::{Instant, NodeId};
+use quorate_test_kit::scaled;
 use quorate_transport::Faults;
 use quorate_transport::bulk::{
     Bulk, BulkConfig, BulkEvent, BulkMessage, Manifest, SendFailure, TransferId,
@@ -269,7 +270,7 @@ fn message() -> impl Strategy<Value = BulkMessage> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(64)))]
 
     /// A third node sends random messages during a transfer between two others.
     #[test]

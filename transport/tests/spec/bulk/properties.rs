@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_clocks::{NodeId, SplitMix64};
+use quorate_test_kit::{bound, scaled, seeds};
 use quorate_transport::Faults;
 use quorate_transport::bulk::{Bulk, BulkConfig, BulkEvent, Manifest, TransferId};
 use quorate_transport::contract::{self, Cue, Plan};
@@ -22,7 +23,7 @@ fn tiny() -> BulkConfig {
 
 #[test]
 fn it_keeps_the_contract_of_a_machine() {
-    for seed in 0..40 {
+    for seed in seeds(0..bound(5, 40)) {
         let report = contract::check(
             &Plan::new(seed),
             |id| Bulk::new(tiny(), id.0 ^ seed).unwrap(),
@@ -109,7 +110,7 @@ fn faults() -> impl Strategy<Value = Faults> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(64)))]
 
     #[test]
     fn every_transfer_arrives_intact_over_a_faulty_network(

@@ -4,6 +4,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use quorate_clocks::SplitMix64;
+use quorate_test_kit::{bound, scaled};
 
 use super::super::{ContainerAction, Timed};
 use super::oracle::{Kind, Plain, judge, linearizable};
@@ -11,11 +12,9 @@ use super::subjects::{CasRegisters, PriorityQueues, Queues, Registers, Sets, Sta
 use crate::Quick;
 
 /// Multiplies the number of histories. To check many millions, run
-/// `QUORATE_SCALE=100 cargo test --release -p quorate-consistency`. Default: 1.
-#[allow(clippy::disallowed_methods)] // a test may be told how long to run
+/// `QUORATE_SCALE=100 cargo thorough --release -p quorate-consistency`. Default: 1.
 pub(super) fn scale() -> usize {
-    let scale = std::env::var("QUORATE_SCALE").ok();
-    scale.and_then(|scale| scale.parse().ok()).unwrap_or(1)
+    scaled(1) as usize
 }
 
 pub(super) type Action<S> = <<S as Subject>::Plain as Plain>::Action;
@@ -197,12 +196,12 @@ fn agrees<S: Subject>(seed: u64, most_unsuited: usize) {
         tallies.push(every::<S>(3, 4, 2));
         tallies.push(many::<S>(seed + 100, 3_000 * scale(), 10));
     } else {
-        tallies.push(every::<S>(3, 3, 2));
+        tallies.push(every::<S>(3, bound(2, 3), 2));
     }
     if scale() >= 100 {
         tallies.push(every::<S>(4, 3, 2));
     }
-    tallies.push(many::<S>(seed, 15_000 * scale(), 7));
+    tallies.push(many::<S>(seed, scaled(15_000) as usize, 7));
     decides(&tallies, most_unsuited);
 }
 

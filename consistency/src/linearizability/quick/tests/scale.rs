@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use quorate_clocks::SplitMix64;
+use quorate_test_kit::bound;
 
 use super::super::steps::steps_of;
 use super::super::{ContainerAction, RegisterAction, SetAction, Timed};
@@ -39,7 +40,11 @@ fn takes<S: Subject>(
     most: u64,
     next: impl FnMut(&mut SplitMix64, u64) -> (Action<S>, bool) + Clone,
 ) {
-    let operations = if scale() > 1 { 1_000_000 } else { 100_000 };
+    let operations = if scale() > 1 {
+        1_000_000
+    } else {
+        bound(10_000, 100_000)
+    };
     for width in [8, operations / 10] {
         let history = long::<S>(operations, width, next.clone());
         let (answer, steps) = steps_of(|| S::answer(&history));

@@ -16,7 +16,7 @@ use std::fmt::Write as _;
 use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{Report, shrink};
 use quorate_sim::Failure;
-use quorate_test_kit::seeds;
+use quorate_test_kit::{bound, is_thorough, seeds};
 
 use run::{UNDECIDED, lab, plan};
 
@@ -75,7 +75,8 @@ fn traced(seed: u64, plan: &Plan) -> (Result<Report, Failure>, Vec<String>) {
 #[test]
 fn nodes_keep_their_promises() {
     let (mut sum, mut failures) = (Report::default(), Vec::new());
-    for seed in seeds(SEEDS) {
+    let seeds = seeds(bound(0..4, SEEDS));
+    for seed in seeds.clone() {
         match run(seed, &plan(seed)) {
             Ok(report) => sum.add(&report),
             Err(failure) => failures.push(failure),
@@ -85,10 +86,12 @@ fn nodes_keep_their_promises() {
     if let Some(first) = failures.first() {
         panic!("{}", describe(first, &failures));
     }
-    assert_eq!(sum.never(PATHS), [""; 0], "rare paths were never taken");
+    if is_thorough() {
+        assert_eq!(sum.never(PATHS), [""; 0], "rare paths were never taken");
+    }
     let undecided = sum.paths.get(UNDECIDED).copied().unwrap_or_default();
     assert!(
-        undecided <= seeds(SEEDS).count() as u64 / 200,
+        undecided <= seeds.count() as u64 / 200,
         "{undecided} histories are undecided"
     );
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_clocks::Instant;
+use quorate_test_kit::scaled;
 
 use super::super::{Answer, Command, Condition, Guard, Limits, Operation, Outcome, Service};
 
@@ -187,7 +188,7 @@ fn replay(service: &mut Service, first: u64, commands: &[Command]) -> Vec<Answer
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(ProptestConfig::with_cases(scaled(200)))]
 
     /// A replica that was restored from a snapshot gives the same answers, and has the same bytes,
     /// as one that was not.
