@@ -9,20 +9,21 @@ permissions:
   contents: read
 
 jobs:
-  everything:
-    runs-on: ubuntu-latest
-    # The packages that `.ci/run` installs are Debian's. Lints and counts of instructions depend on the version of Rust.
-    container: rust:1.95-bookworm
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0
-      # The checkout belongs to a user outside of the container.
-      - run: git config --global --add safe.directory "$PWD"
-      - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run
-      - run: .ci/long
+  run:
+    strategy:
+      fail-fast: false
+      matrix:
+        # The step `published` needs data of others, which this repository does not have.
+        steps:
+          - format python planted_bugs_fit clippy docs
+          - tests
+          - pages tls
+          - thorough
+          - loom no_std
+    uses: ./.github/workflows/steps.yml
+    with:
+      command: .ci/run ${{ matrix.steps }}
+      minutes: 60
 
   oldest-compiler:
     runs-on: ubuntu-latest
@@ -45,7 +46,9 @@ jobs:
     runs-on: macos-latest
     steps:
       - uses: actions/checkout@v5
-      - run: cargo build --locked --package quorate
+      - run: cargo run --locked
+      # Signals have code of their own for macOS.
+      - run: cargo test --locked --package quorate --lib interrupts
 
   release:
     runs-on: ubuntu-latest
@@ -61,5 +64,6 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
+      - run: sudo apt-get update && sudo apt-get install -y protobuf-compiler libprotobuf-dev
       - run: cargo install cargo-semver-checks --locked
       - run: .ci/compatible

@@ -17,6 +17,7 @@ fn the_code_in_the_readme_is_in_the_example() {
         let source = tested[blocks];
         let example = fs::read_to_string(root.join(source)).unwrap();
         let block = block.split("```").next().unwrap();
+        let block = block.trim_start_matches("// src/main.rs\n");
         // The indentation may differ.
         let lines = |text: &str| -> Vec<String> {
             text.lines().map(|line| line.trim().to_owned()).collect()

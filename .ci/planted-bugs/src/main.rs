@@ -5,7 +5,7 @@
 //! # Check that each bug still fits the source. Takes a second.
 //! cargo run --manifest-path .ci/planted-bugs/Cargo.toml
 //! # Plant all bugs in a copy of the workspace, and run a command in that copy.
-//! cargo run --manifest-path .ci/planted-bugs/Cargo.toml cargo test --test demo_catches_bugs
+//! cargo run --manifest-path .ci/planted-bugs/Cargo.toml cargo thorough --test demo_catches_bugs
 //! ```
 //!
 //! The lists in `bugs/` say which text each bug replaces. If the check fails because the source has
@@ -61,6 +61,7 @@ fn run() -> Result<ExitCode, String> {
         .args(command)
         .current_dir(&copy)
         .env("QUORATE_SOURCE", root)
+        .env("QUORATE_THOROUGH", "1")
         .env("CARGO_TARGET_DIR", target.join("planted-bugs/target"))
         // Dependencies are shared with ordinary builds. Any wrapper makes cargo keep the
         // workspace's own crates apart.

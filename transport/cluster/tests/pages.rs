@@ -4,9 +4,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Links to the files of the repository begin like this where the text is also shown elsewhere.
-const REPOSITORY: &str = "https://github.com/quorate/quorate/blob/main/";
-
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
@@ -15,19 +12,24 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// All Markdown files in a folder, except those in `src`, whose links are for rustdoc.
-fn pages(folder: &Path) -> Vec<PathBuf> {
+/// All files with one of the `endings`, except those in the `skipped` folders.
+fn files(folder: &Path, endings: &[&str], skipped: &[&str]) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
-        let is_skipped = ["target", "src", ".git"].map(|name| path.ends_with(name));
-        if path.is_dir() && !is_skipped.contains(&true) {
-            found.extend(pages(&path));
-        } else if path.extension().is_some_and(|ending| ending == "md") {
+        let ending = path.extension().unwrap_or_default();
+        if path.is_dir() && !skipped.iter().any(|name| path.ends_with(name)) {
+            found.extend(files(&path, endings, skipped));
+        } else if endings.iter().any(|wanted| ending == *wanted) {
             found.push(path);
         }
     }
     found
+}
+
+/// All Markdown files in a folder, except those in `src`, whose links are for rustdoc.
+fn pages(folder: &Path) -> Vec<PathBuf> {
+    files(folder, &["md"], &["target", "src", ".git"])
 }
 
 /// The anchor that GitHub gives to a line, if it is a heading.
@@ -40,11 +42,10 @@ fn anchor(line: &str) -> Option<String> {
 
 fn leads_somewhere(page: &Path, link: &str) -> bool {
     let (file, heading) = link.split_once('#').unwrap_or((link, ""));
-    let target = match file.strip_prefix(REPOSITORY) {
-        Some(file) => root().join(file),
-        None if file.contains("://") => return true,
-        None if file.is_empty() => page.to_owned(),
-        None => page.with_file_name(file),
+    let target = match file {
+        "" => page.to_owned(),
+        _ if file.contains("://") => return true,
+        _ => page.with_file_name(file),
     };
     let has_heading = |text: String| text.lines().filter_map(anchor).any(|it| it == heading);
     target.exists() && (heading.is_empty() || has_heading(read(&target)))
@@ -91,4 +92,49 @@ fn the_code_of_each_guide_is_in_its_example() {
             );
         }
     }
+}
+
+/// Whether a line names Quorate at a public host. The project has no address there.
+fn names_an_address(line: &str) -> bool {
+    let hosts = [
+        "github.com/",
+        "github.com:",
+        "docs.rs/",
+        "docs.rs/crate/",
+        "crates.io/crates/",
+    ];
+    let mut names = line.match_indices("quorate");
+    names.any(|(at, _)| hosts.iter().any(|host| line[..at].ends_with(host)))
+}
+
+/// Whether a line takes one of our crates from elsewhere than the reader's checkout.
+fn fetches_a_crate(line: &str) -> bool {
+    line.split(['`', '&']).any(|code| {
+        let code = code.trim_start_matches([' ', '/', '!', '$']);
+        let is_command = code.starts_with("cargo add ") || code.starts_with("cargo install ");
+        let is_dependency = code.split_once(" = ").is_some_and(|(name, source)| {
+            name.starts_with("quorate") && source.starts_with(['"', '{'])
+        });
+        (is_dependency || is_command && code.contains(" quorate")) && !code.contains("path")
+    })
+}
+
+#[test]
+fn no_page_comment_or_manifest_names_an_address_that_we_do_not_have() {
+    assert!(names_an_address("[tcp](https://docs.rs/quorate-tcp)"));
+    assert!(fetches_a_crate("$ cargo add tokio quorate-tcp"));
+    assert!(fetches_a_crate("//! quorate-tcp = \"0.1\""));
+
+    let mut found = Vec::new();
+    for file in files(&root(), &["md", "rs", "toml"], &["target", ".git"]) {
+        let ending = file.extension().unwrap();
+        for line in read(&file).lines().map(str::trim) {
+            let is_code = ending == "rs" && !line.starts_with("//") && !line.contains("doc = ");
+            // Cargo itself checks the dependencies in a manifest.
+            if !is_code && (names_an_address(line) || ending != "toml" && fetches_a_crate(line)) {
+                found.push(format!("{}: {line}", file.display()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "name a path in the checkout: {found:#?}");
 }

@@ -1,0 +1,28 @@
+name: Long
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  long:
+    strategy:
+      fail-fast: false
+      matrix:
+        steps:
+          - pages
+          - release long_histories
+          - planted_bugs
+          - planted_in_drivers
+          - exactly_once failovers
+          - hot_paths
+          - rolling_deploy upgrade
+          - outside lowest_versions newest_versions
+    uses: ./.github/workflows/steps.yml
+    with:
+      command: .ci/long ${{ matrix.steps }}
+      minutes: 120

@@ -1,0 +1,30 @@
+name: Steps
+
+on:
+  workflow_call:
+    inputs:
+      command:
+        type: string
+        required: true
+      minutes:
+        type: number
+        required: true
+
+jobs:
+  steps:
+    runs-on: ubuntu-latest
+    container:
+      # The packages that `.ci/run tools` installs are Debian's. Lints and counts of instructions depend on the version of Rust.
+      image: rust:1.95-bookworm
+      # Tests wait until orphans have ended, and keep files in shared memory.
+      options: --init --shm-size 2g
+    timeout-minutes: ${{ inputs.minutes }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      # The checkout belongs to a user outside of the container.
+      - run: git config --global --add safe.directory "$PWD"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/run tools
+      - run: ${{ inputs.command }}
