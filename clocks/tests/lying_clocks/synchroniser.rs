@@ -192,8 +192,8 @@ fn all_machines_hold_the_true_time_while_a_minority_of_sources_lies() {
     }
     if is_thorough() {
         widths.sort();
-        // The interval is also narrow: at most the sources' errors, a round trip, and the drift since
-        // then.
+        // The interval is also narrow: at most the sources' errors, a round trip, and the drift
+        // since then.
         assert!(
             widths[widths.len() / 2] < MILLI * 8,
             "{:?}",
