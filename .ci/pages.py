@@ -163,8 +163,8 @@ def follow(page: str, kind: str, shell: Shell) -> int:
 def main() -> None:
     if sys.argv[1:] not in (["tests"], ["optimised"], ["others"]):
         sys.exit(__doc__)
-    # A script's background jobs ignore Ctrl-C, and the commands would inherit that.
-    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
+    # A script's background jobs ignore SIGINT and SIGQUIT, and the commands would inherit that.
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
         signal.signal(number, signal.default_int_handler)
     count = 0
     for page in PAGES:
