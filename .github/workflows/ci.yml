@@ -14,15 +14,16 @@ jobs:
       fail-fast: false
       matrix:
         # The step `published` needs data of others, which this repository does not have.
-        steps:
-          - format python planted_bugs_fit clippy docs
-          - tests
-          - pages tls
-          - thorough
-          - loom no_std
+        command:
+          - .ci/run format python planted_bugs_fit clippy
+          - .ci/run tests
+          - .ci/run pages
+          - .ci/run thorough
+          - .ci/run loom no_std
+          - .ci/long docs tls outside
     uses: ./.github/workflows/steps.yml
     with:
-      command: .ci/run ${{ matrix.steps }}
+      command: ${{ matrix.command }}
       minutes: 60
 
   oldest-compiler:

@@ -21,7 +21,7 @@ jobs:
           - exactly_once failovers
           - hot_paths
           - rolling_deploy upgrade
-          - outside lowest_versions newest_versions
+          - lowest_versions newest_versions
     uses: ./.github/workflows/steps.yml
     with:
       command: .ci/long ${{ matrix.steps }}
