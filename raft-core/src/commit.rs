@@ -75,6 +75,7 @@ impl Raft {
         let mut next = self.peers.iter();
         self.membership().reached(|id| {
             if id == me {
+                debug_assert!(self.counts(me), "only a seated disk stands for election");
                 return own;
             }
             // Members and peers are both sorted, so it is usually the next peer.
@@ -82,7 +83,9 @@ impl Raft {
                 Some(peer) if peer.id == id => Some(peer),
                 _ => self.peers.iter().find(|peer| peer.id == id),
             };
-            peer.map_or_else(T::default, &of_peer)
+            debug_assert!(peer.is_none_or(|peer| peer.counts == self.counts(id)));
+            peer.filter(|peer| peer.counts)
+                .map_or_else(T::default, &of_peer)
         })
     }
 
@@ -121,7 +124,14 @@ impl Raft {
             return by_quorum;
         }
         let own = (self.config.id, self.gate.durable_index());
-        let peers = self.peers.iter().map(|peer| (peer.id, peer.matched));
+        let held = |peer: &Progress| {
+            if peer.counts {
+                peer.matched
+            } else {
+                Index::ZERO
+            }
+        };
+        let peers = self.peers.iter().map(|peer| (peer.id, held(peer)));
         // Witnesses do not count, because they hold no commands.
         let holders = peers
             .chain([own])

@@ -7,7 +7,7 @@ use quorate_clocks::NodeId;
 
 use crate::progress::Unanswered;
 use crate::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, ENTRY_HEADER_BYTES, membership_len};
-use crate::{Membership, StartError, membership};
+use crate::{Founding, Membership, StartError, membership};
 
 /// The settings of one member. Use the same on every member, except for `id` and `election_delay`.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -30,15 +30,17 @@ pub struct Config {
     pub election_timeout: Duration,
     /// The time between heartbeats of an idle leader. Default: 100 ms.
     pub heartbeat_interval: Duration,
-    /// Whether this member, at its first start as a founder, waits until a majority of the *other*
-    /// founders know its disk. Default: false.
-    ///
-    /// By default as many founders as an election needs are enough. Then one rare case remains: two
-    /// of three founders acknowledge commands while the third has never run, one of the two loses
-    /// its disk, and the other is down when the third starts. The lost disk and the third then
-    /// found a second cluster. With this setting, three of three founders or four of five must be
-    /// up at the first start.
+    /// When this member founds a cluster, if it is a founder on an empty disk and has an
+    /// [`Identity`](crate::Identity). Default: [`Founding::Auto`].
+    pub founding: Founding,
+    /// Whether [`Founding::Auto`] also needs a majority of the *other* founders: three of three
+    /// founders, or four of five. Then a single lost disk never leads to a second cluster.
+    /// Default: false.
     pub strict_founding: bool,
+    /// An empty disk whose id is taken or removed waits for a seat, and is not rejected. For a
+    /// driver that asks for the replacement itself.
+    #[doc(hidden)]
+    pub waits_for_seat: bool,
     /// Additional time that this member waits before it stands for election. Default: zero.
     ///
     /// Set it to a few election timeouts for a member that should lead only if no other can.
@@ -110,7 +112,7 @@ pub struct Config {
 }
 
 crate::saved::saved!(struct Config {
-    id, founders, election_timeout, heartbeat_interval, strict_founding, election_delay, leases, clock_drift_ppm, zones, log_regression, max_command_bytes, max_append_bytes, max_appends_in_flight, max_bytes_in_flight, max_uncommitted_bytes, window_bytes, max_committed_bytes, max_reads, max_outbox, max_promotion_lag, max_snapshot_bytes, snapshot_chunk_bytes
+    id, founders, election_timeout, heartbeat_interval, founding, strict_founding, waits_for_seat, election_delay, leases, clock_drift_ppm, zones, log_regression, max_command_bytes, max_append_bytes, max_appends_in_flight, max_bytes_in_flight, max_uncommitted_bytes, window_bytes, max_committed_bytes, max_reads, max_outbox, max_promotion_lag, max_snapshot_bytes, snapshot_chunk_bytes
 });
 
 /// What a member does if its disk has lost entries that it had acknowledged.
@@ -198,7 +200,9 @@ impl Config {
             founders,
             election_timeout: Duration::from_millis(500),
             heartbeat_interval: Duration::from_millis(100),
+            founding: Founding::Auto,
             strict_founding: false,
+            waits_for_seat: false,
             election_delay: Duration::ZERO,
             leases: true,
             clock_drift_ppm: 10_000,

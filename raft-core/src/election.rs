@@ -113,14 +113,17 @@ impl Raft {
     /// A node whose disk has lost acknowledged entries may not stand until it has them again.
     pub(crate) fn may_stand(&self) -> bool {
         let me = self.config.id;
-        // An earlier member with this id was removed before the entry that admitted this disk.
+        // A member that joins replays the memberships of an earlier member with its id. Those have
+        // another disk, or without seats, precede the entry that admitted this one.
         let own_from = self.admitted_since().prev();
         let mut memberships = self.log.members().since(self.commit.max(own_from));
-        memberships.any(|membership| membership.can_lead(me))
+        memberships.any(|membership| membership.can_lead(me) && self.counts_in(membership, me))
+            && (self.counts(me) || !self.membership().contains(me))
             // A witness lacks the commands, also without an identity.
             && !self.log.members().has_witness(me)
             && self.log.last() >= self.lost
-            && self.may_stand_on_this_disk()
+            && self.is_admitted()
+            && self.has_reached_admission()
     }
 
     /// Starts a new term, votes for itself, and requests votes.
@@ -219,6 +222,7 @@ impl Raft {
         self.peers.clear();
         self.transfer = None;
         self.role = Role::Follower;
+        self.recount();
         self.fail_reads();
         self.reset_election_timer();
     }
@@ -263,6 +267,7 @@ impl Raft {
         // §9.6). A grant promises nothing, and several nodes can get one.
         let granted = request.term > self.hard_state.term
             && self.is_up_to_date(request.last)
+            && !self.is_older_copy(from)
             && !self.is_bound_to_a_leader();
         // A refusal has this node's term, so that a pre-candidate with an old term catches up.
         let term = if granted {
@@ -299,6 +304,7 @@ impl Raft {
             && matches!(self.role, Role::Follower | Role::PreCandidate)
             && self.leader.is_none()
             && self.hard_state.vote.is_none_or(|vote| vote == from)
+            && (self.hard_state.vote.is_none() || self.has_voted_for_disk_of(from))
             && self.is_up_to_date(request.last)
             && !is_bound;
         if granted {
@@ -313,6 +319,7 @@ impl Raft {
                     vote: Some(from),
                     ..self.hard_state
                 });
+                self.note_voted_disk(from);
             }
             self.reset_election_timer();
         }
@@ -395,7 +402,7 @@ impl Raft {
     }
 
     fn take_vote(&mut self, from: NodeId, granted: bool) {
-        if self.membership().is_voter(from) && !self.knows_other_disk(from) {
+        if self.membership().is_voter(from) && !self.is_older_copy(from) {
             self.votes.insert(from, granted);
         } else {
             self.counters.0.dropped_messages += 1;
@@ -403,7 +410,7 @@ impl Raft {
     }
 
     fn has_won(&self) -> bool {
-        let granted = |id| self.votes.get(&id) == Some(&true);
+        let granted = |id| self.votes.get(&id) == Some(&true) && self.counts(id);
         self.membership().is_quorum(granted)
     }
 

@@ -266,8 +266,7 @@ pub enum ChangeError {
         matched: Index,
         last: Index,
     },
-    /// The membership can record that a founder came back only once the leader knows the version of
-    /// all members.
+    /// Never returned.
     #[error(
         "{id} was a founder. To add it again, first start {unmet}, which has never reached this leader, or remove {unmet}; or \
          add a node with a new id"
@@ -285,10 +284,11 @@ pub enum ChangeError {
     TooManyForOutbox { members: usize, limit: usize },
     #[error("the log has reached the last index; start a new cluster from a snapshot")]
     LogFull,
-    /// Without its address in the membership, nobody would connect to the new member.
+    /// Without its address in the membership, nobody would connect to the new member. Only a
+    /// cluster without an id can have a member that is so old.
     #[error(
-        "cannot record the address of {id}: {member} has never reached this leader, or runs a version that cannot read addresses. First \
-         start or upgrade {member}, or remove it"
+        "cannot record the address of {id}: {member} runs a version that cannot read addresses. First \
+         upgrade {member}, or remove it"
     )]
     AddressNotRecorded { id: NodeId, member: NodeId },
 }

@@ -182,7 +182,7 @@ impl Raft {
     #[inline(never)]
     pub(crate) fn handle_read_request(&mut self, from: NodeId, request: ReadRequest) {
         let leads = self.role == Role::Leader && request.term == self.hard_state.term;
-        if !leads || !self.register_forwarded(from, request.number) {
+        if !leads || self.is_paused || !self.register_forwarded(from, request.number) {
             self.answer_read(from, request.number, None);
         }
     }

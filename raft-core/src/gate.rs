@@ -386,6 +386,15 @@ impl Gate {
     }
 
     #[inline]
+    /// Drops the waiting messages for a node, except greetings.
+    pub(crate) fn drop_answers_to(&mut self, to: NodeId) {
+        let stays =
+            |it: &Transmit<Message>| it.to != to || matches!(it.message, Message::Greeting(_));
+        self.ready.retain(stays);
+        self.gated.retain(|(_, transmit)| stays(transmit));
+        self.acks.retain_mut(|ack| ack.to != to);
+    }
+
     pub(crate) fn has_transmit(&self) -> bool {
         let gated = self.gated.front().map(|(after, _)| after);
         let ack = self.acks.front().map(|ack| &ack.after);

@@ -129,6 +129,7 @@ mod relay;
 mod replication;
 mod saved;
 mod snapshot;
+mod tagged;
 mod transfer;
 mod uncompared;
 
@@ -148,5 +149,5 @@ pub use {
 #[doc(no_inline)]
 pub use {
     admission::*, cause::*, config::*, entries::*, entry::*, error::*, event::*, explain::*,
-    membership::*, message::*, status::*,
+    membership::*, message::*, status::*, tagged::Tagged,
 };

@@ -69,7 +69,7 @@ struct Inner {
     witnesses: Vec<NodeId>,
     /// All voters and learners, sorted.
     members: Vec<NodeId>,
-    /// `==` ignores the records, because quorums do not depend on them.
+    /// `==` ignores the records.
     records: Uncompared<Records>,
 }
 
@@ -242,12 +242,6 @@ impl Membership {
         &self.inner.witnesses
     }
 
-    /// Whether these two are the only voters, in both halves of a joint membership together.
-    pub(crate) fn is_pair(&self, one: NodeId, other: NodeId) -> bool {
-        let voters = self.members().iter().filter(|id| self.is_voter(**id));
-        voters.eq([&one.min(other), &one.max(other)])
-    }
-
     /// All members, by id.
     pub fn members(&self) -> &[NodeId] {
         &self.inner.members
@@ -270,7 +264,7 @@ impl Membership {
         &self.inner.records.0.removed
     }
 
-    /// The id of the cluster, if a leader has [drawn one](crate::admission#clusters).
+    /// The id of the cluster, if this membership [records it](crate::admission#founding).
     pub fn cluster(&self) -> Option<ClusterId> {
         self.records().lineage.map(|lineage| lineage.id)
     }

@@ -7,8 +7,10 @@ use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_transport::bulk::BulkMessage;
 
+use crate::admission::Starts;
 use crate::membership::Lineage;
-use crate::{DiskId, Entries, Index, Membership, Position, Term};
+use crate::tagged::any;
+use crate::{DiskId, Entries, Index, Membership, Position, Tagged, Term};
 
 /// A message between two members. [`wire`](crate::wire) encodes it.
 ///
@@ -72,16 +74,23 @@ pub enum Message {
     /// Asks a member what it has, and for its vote, for [`Raft::recover`](crate::Raft::recover).
     Survey(Survey),
     SurveyReply(Box<SurveyReply>),
+    /// Any message except a greeting, between two members with an [`Identity`](crate::Identity).
+    Tagged(Tagged),
 }
 
 impl Message {
-    /// Whether this is one of the messages that a member exchanges with nodes that it does not
-    /// trust, or before it is admitted.
-    pub(crate) const fn needs_no_trust(&self) -> bool {
-        matches!(
-            self,
-            Self::Introduction(_) | Self::Greeting(_) | Self::Survey(_) | Self::SurveyReply(_)
-        )
+    /// Whether this is a [`Message::Transfer`], with or without a tag.
+    #[doc(hidden)]
+    #[inline]
+    pub const fn is_transfer(&self) -> bool {
+        matches!(self, any!(Transfer(_)))
+    }
+
+    /// Whether this message goes between two drivers, beside Raft.
+    #[doc(hidden)]
+    #[inline]
+    pub const fn is_for_driver(&self) -> bool {
+        matches!(self, any!(Transfer(_)) | any!(Digest(_)))
     }
 }
 
@@ -297,8 +306,7 @@ pub struct Introduction {
     /// The disk that the sender knows under the receiver's id.
     pub your_disk: Option<DiskId>,
     pub decision: Admission,
-    /// Index of the membership behind `decision` and `your_disk`; zero if the sender only learned
-    /// the disk from an introduction.
+    /// Index of the membership behind `decision` and `your_disk`.
     pub decided_at: Index,
 }
 
@@ -310,7 +318,7 @@ pub struct Greeting {
     pub(crate) credentials: Credentials,
 }
 
-#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Credentials {
     pub(crate) cluster: Option<Lineage>,
     /// `cluster` is the first id in the sender's log, and may still be lost.
@@ -322,6 +330,16 @@ pub(crate) struct Credentials {
     pub(crate) answer: u64,
     /// A quorum has confirmed that the sender leads, after the question had arrived.
     pub(crate) is_confirmed: bool,
+    /// `None` from a version without tags.
+    pub(crate) origin: Option<Origin>,
+}
+
+/// The age of the sender's disk, and its part in the founding.
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+pub(crate) struct Origin {
+    pub(crate) starts: Starts,
+    pub(crate) backs: Option<(NodeId, DiskId)>,
+    pub(crate) charter: Option<Membership>,
 }
 
 impl Credentials {

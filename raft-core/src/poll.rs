@@ -18,7 +18,7 @@ impl Raft {
     pub fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
         if self.admission.is_some() {
             let may_send = self.next_peer.0 != ALL_SENT || self.gate.has_transmit();
-            return if may_send { self.poll_trusted() } else { None };
+            return if may_send { self.poll_tagged() } else { None };
         }
         self.poll_any()
     }

@@ -22,6 +22,8 @@ const MAX_PATIENCE: u32 = 32;
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Progress {
     pub(crate) id: NodeId,
+    /// The result of [`Raft::counts`](crate::Raft::counts).
+    pub(crate) counts: bool,
     /// A witness is sent no commands.
     pub(crate) is_witness: bool,
     /// The follower has lost acknowledged entries and must become a learner.
@@ -46,7 +48,7 @@ pub(crate) struct Progress {
 }
 
 crate::saved::saved!(struct Progress {
-    id, is_witness, is_doubted, matched, next, mode, sent_commit, answered, round, marks, still, patience
+    id, counts, is_witness, is_doubted, matched, next, mode, sent_commit, answered, round, marks, still, patience
 });
 
 /// What a follower is being sent.
@@ -90,6 +92,7 @@ impl Progress {
     pub(crate) fn new(id: NodeId, next: Index, now: Instant) -> Self {
         Self {
             id,
+            counts: true,
             is_witness: false,
             is_doubted: false,
             matched: Index::ZERO,

@@ -21,9 +21,9 @@ impl Raft {
     /// still be committed after this node has lost its leadership.
     pub fn propose(&mut self, command: Bytes, now: Instant) -> Result<Position, ProposeError> {
         self.advance(now);
-        if self.role != Role::Leader {
+        if self.role != Role::Leader || self.is_paused {
             return Err(ProposeError::NotLeader {
-                leader: self.leader,
+                leader: self.leader.filter(|_| !self.is_paused),
                 command,
             });
         }

@@ -14,7 +14,7 @@
 //! | linearizable reads (§8, thesis §6.4) | `reads`, `forward` |
 //! | proposals on members that do not lead | `relay` |
 //! | leadership transfer (thesis §3.10) | `transfer` |
-//! | who may take part, and the recovery of a lost quorum | `admission` |
+//! | who counts, and the recovery of a lost quorum | `admission` |
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -32,6 +32,7 @@ use crate::progress::{Mode, Progress};
 use crate::propose::Proposals;
 use crate::reads::Reads;
 use crate::snapshot::Incoming;
+use crate::tagged::any;
 use crate::transfer::Transfer;
 use crate::uncompared::Uncompared;
 use crate::{
@@ -135,6 +136,8 @@ pub struct Raft {
     /// The clusters and disks of the members. Empty without an [`Identity`](crate::Identity): then
     /// every node is trusted.
     pub(crate) admission: Summarized,
+    /// This leader refuses commands and reads: see [`Status::paused_by`](crate::Status::paused_by).
+    pub(crate) is_paused: bool,
     pub(crate) counters: Uncompared<Counters>,
     /// Only used by `poll_write_ref` and `poll_event_ref`.
     pub(crate) lent: Uncompared<Lent>,
@@ -144,7 +147,7 @@ pub struct Raft {
 }
 
 crate::saved::saved!(struct Raft {
-    config, others, random, now, hard_state, hard_state_gate, log, gate, commit, applied, role, leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at, quorum_check_at, reads, permits_until, transfer, forwarded, proposals, marks, incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, standing_changed, cause, admission, counters, lent, next_peer
+    config, others, random, now, hard_state, hard_state_gate, log, gate, commit, applied, role, leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at, quorum_check_at, reads, permits_until, transfer, forwarded, proposals, marks, incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, standing_changed, cause, admission, is_paused, counters, lent, next_peer
 });
 
 impl Raft {
@@ -243,6 +246,7 @@ impl Raft {
             standing_changed: false,
             cause: Cause::Started,
             admission: Summarized::default(),
+            is_paused: false,
             counters: Uncompared::default(),
             lent: Uncompared::default(),
             next_peer: Uncompared::default(),
@@ -261,39 +265,38 @@ impl Raft {
             return;
         }
         if self.admission.is_some()
-            && !self.admission.surely_reaches(from)
-            && !message.needs_no_trust()
-            && !self.check_trust(from)
+            && self.admission.surely_reaches(from) != Some(message.tag())
+            && !self.accepts(from, &message)
         {
             self.counters.0.dropped_messages += 1;
             return;
         }
         match message {
-            Message::Append(append) => self.handle_append(from, append),
-            Message::AppendReply(reply) => self.handle_append_reply(from, reply),
-            Message::Commit(commit) => self.handle_commit(from, commit),
-            Message::PreVote(request) => self.handle_pre_vote(from, request),
-            Message::PreVoteReply(reply) => self.handle_pre_vote_reply(from, reply),
-            Message::Vote(request) => self.handle_vote(from, request),
-            Message::VoteReply(reply) => self.handle_vote_reply(from, reply),
-            Message::TimeoutNow(timeout) => self.handle_timeout_now(from, timeout),
-            Message::ReadRequest(request) => self.handle_read_request(from, request),
-            Message::ReadReply(reply) => self.handle_read_reply(from, reply),
-            Message::Heartbeat(heartbeat) => self.handle_heartbeat(from, heartbeat),
-            Message::HeartbeatReply(reply) => self.handle_heartbeat_reply(from, reply),
-            Message::SnapshotChunk(chunk) => self.handle_snapshot_chunk(from, *chunk),
-            Message::SnapshotReply(reply) => self.handle_snapshot_reply(from, reply),
-            Message::ProposeRequest(request) => self.handle_propose_request(from, request),
-            Message::ProposeReply(reply) => self.handle_propose_reply(from, reply),
+            any!(Append(append)) => self.handle_append(from, append),
+            any!(AppendReply(reply)) => self.handle_append_reply(from, reply),
+            any!(Commit(commit)) => self.handle_commit(from, commit),
+            any!(PreVote(request)) => self.handle_pre_vote(from, request),
+            any!(PreVoteReply(reply)) => self.handle_pre_vote_reply(from, reply),
+            any!(Vote(request)) => self.handle_vote(from, request),
+            any!(VoteReply(reply)) => self.handle_vote_reply(from, reply),
+            any!(TimeoutNow(timeout)) => self.handle_timeout_now(from, timeout),
+            any!(ReadRequest(request)) => self.handle_read_request(from, request),
+            any!(ReadReply(reply)) => self.handle_read_reply(from, reply),
+            any!(Heartbeat(heartbeat)) => self.handle_heartbeat(from, heartbeat),
+            any!(HeartbeatReply(reply)) => self.handle_heartbeat_reply(from, reply),
+            any!(SnapshotChunk(chunk)) => self.handle_snapshot_chunk(from, *chunk),
+            any!(SnapshotReply(reply)) => self.handle_snapshot_reply(from, reply),
+            any!(ProposeRequest(request)) => self.handle_propose_request(from, request),
+            any!(ProposeReply(reply)) => self.handle_propose_reply(from, reply),
             Message::Introduction(introduction) => {
                 self.handle_introduction(from, &introduction, None)
             }
             Message::Greeting(greeting) => {
                 self.handle_introduction(from, &greeting.introduction, Some(&greeting.credentials))
             }
-            Message::Survey(survey) => self.handle_survey(from, survey),
-            Message::SurveyReply(reply) => self.handle_survey_reply(from, *reply),
-            Message::Transfer(_) | Message::Digest(_) => self.counters.0.dropped_messages += 1,
+            any!(Survey(survey)) => self.handle_survey(from, survey),
+            any!(SurveyReply(reply)) => self.handle_survey_reply(from, *reply),
+            any!(Transfer(_)) | any!(Digest(_)) => self.counters.0.dropped_messages += 1,
         }
         self.report_role();
     }
@@ -309,7 +312,7 @@ impl Raft {
             self.record_news();
             self.ask_peers();
             self.continue_recovery();
-            self.admission.summarize(&self.others);
+            self.summarize();
         }
         if self.role == Role::Leader {
             if self.now >= self.quorum_check_at {

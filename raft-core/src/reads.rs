@@ -24,9 +24,9 @@ impl Raft {
     #[inline]
     pub fn read(&mut self, now: Instant) -> Result<ReadTicket, ReadError> {
         self.advance(now);
-        if self.role != Role::Leader {
+        if self.role != Role::Leader || self.is_paused {
             return Err(ReadError::NotLeader {
-                leader: self.leader,
+                leader: self.leader.filter(|_| !self.is_paused),
             });
         }
         let ticket = self.next_read_ticket()?;
@@ -46,9 +46,9 @@ impl Raft {
     /// * drivers read the clock after a message has arrived, not before, and
     /// * the read ends before [`LeasePermit::until`].
     pub fn lease_read(&mut self, now: Instant) -> Result<LeasePermit, ReadError> {
-        if self.role != Role::Leader {
+        if self.role != Role::Leader || self.is_paused {
             return Err(ReadError::NotLeader {
-                leader: self.leader,
+                leader: self.leader.filter(|_| !self.is_paused),
             });
         }
         let until = self.lease_until();

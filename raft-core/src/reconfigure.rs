@@ -158,14 +158,7 @@ impl Raft {
         if !self.log.has_room() {
             return Err(ChangeError::LogFull);
         }
-        // Use a term in which no leader has appended entries, as far as is known.
-        let term = self.hard_state.term.next();
-        self.become_follower(term, None, Cause::MembershipForced);
-        let index = self.log.last().index;
-        self.proposals
-            .begin_after(Position { term, index }, self.applied);
-        let membership = self.with_forced_records(&membership);
-        let position = self.append_own(Payload::Membership(membership));
+        let position = self.append_forced(self.with_forced_records(&membership, None));
         self.leader_heard = None;
         // The operator has accepted the loss.
         self.lost = Position::ZERO;
@@ -174,6 +167,17 @@ impl Raft {
         self.election_at = self.now;
         self.report_role();
         Ok(position)
+    }
+
+    /// Appends a membership without being the leader.
+    pub(crate) fn append_forced(&mut self, membership: Membership) -> Position {
+        // Use a term in which no leader has appended entries, as far as is known.
+        let term = self.hard_state.term.next();
+        self.become_follower(term, None, Cause::MembershipForced);
+        let index = self.log.last().index;
+        self.proposals
+            .begin_after(Position { term, index }, self.applied);
+        self.append_own(Payload::Membership(membership))
     }
 
     /// Checks whether this node can start any membership change.
@@ -194,6 +198,10 @@ impl Raft {
         }
         let index = self.log.members().changed_at();
         if index > self.commit {
+            return Err(ChangeError::Pending { index });
+        }
+        if self.awaits_binding() {
+            let index = self.membership_index();
             return Err(ChangeError::Pending { index });
         }
         if !self.log.has_room() {
@@ -227,9 +235,6 @@ impl Raft {
         }
         let last = self.log.last().index;
         for &id in target.members() {
-            if let Some(unmet) = self.needed_to_add_again(id) {
-                return Err(ChangeError::Unmet { id, unmet });
-            }
             let is_witness = target.is_witness(id);
             if current.contains(id) && is_witness != current.is_witness(id) {
                 return Err(ChangeError::WitnessForGood { id });
@@ -311,6 +316,7 @@ impl Raft {
             let leaves = peer.is_witness && !membership.contains(peer.id);
             peer.is_witness = leaves || membership.is_witness(peer.id);
         }
+        self.recount();
     }
 
     /// Completes a committed membership change: forgets removed members, leaves a joint membership,
@@ -337,7 +343,7 @@ impl Raft {
             // Only a committed joint membership may be left (§6). Otherwise the old and the new
             // voters could each elect a leader. If this leader fails first, the next one gets here
             // through `advance_commit`.
-            if membership.leaves_alone() && self.log.has_room() {
+            if membership.leaves_alone() && self.log.has_room() && !self.awaits_binding() {
                 let left = self.with_records(&membership.left(), &BTreeMap::new());
                 self.append_own(Payload::Membership(left));
             }

@@ -49,7 +49,7 @@ pub struct Status {
     /// Whether this member votes and acknowledges entries. One with a new disk must be
     /// [admitted](crate::admission) first.
     pub is_admitted: bool,
-    /// The founders that do not know this member's disk yet. See [`Raft::unaware_founders`].
+    /// The founders that have not taken part yet. See [`Raft::unaware_founders`].
     pub unaware_founders: Vec<NodeId>,
     /// Why the other members do not let this one take part.
     pub rejected: Option<Rejection>,
@@ -57,9 +57,15 @@ pub struct Status {
     pub conflicts: Vec<Conflict>,
     /// Messages dropped because they were stale, unknown or malformed, or because a queue was full.
     pub dropped_messages: u64,
-    /// The id of the cluster, once this member knows that it is committed. A
-    /// [recovery](Raft::recover) changes it.
+    /// The id of the cluster, once this member has adopted it. A [recovery](Raft::recover) changes
+    /// it.
     pub cluster: Option<ClusterId>,
+    /// The id before the last recovery.
+    pub previous_cluster: Option<ClusterId>,
+    /// On a leader, a founder that has never been seated, and answers from another cluster with the
+    /// same founders. This cluster was then probably founded on lost disks. The leader refuses
+    /// commands and reads until that node stops, or is removed from the members.
+    pub paused_by: Option<NodeId>,
 }
 
 /// A leader's view of another member.
@@ -167,6 +173,8 @@ impl Raft {
             conflicts: self.conflicts(),
             dropped_messages: self.counters().dropped_messages,
             cluster: self.adopted().map(|lineage| lineage.id),
+            previous_cluster: self.adopted().and_then(|lineage| lineage.previous),
+            paused_by: self.is_paused.then(|| self.paused_by()).flatten(),
         }
     }
 

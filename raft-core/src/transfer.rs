@@ -74,8 +74,9 @@ impl Raft {
     /// }
     /// ```
     pub fn successor(&self) -> Option<NodeId> {
-        let can_lead =
-            |peer: &&Progress| self.membership().can_lead(peer.id) && self.is_active(peer);
+        let can_lead = |peer: &&Progress| {
+            self.membership().can_lead(peer.id) && peer.counts && self.is_active(peer)
+        };
         // `max_by_key` returns the last maximum. Reversed, that is the member with the lowest id.
         let voters = self.peers.iter().filter(can_lead).rev();
         // Prefer a member in `Replicate`: it has not been unreachable lately.

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Explanation, Membership, MembershipChange, Position, Recovery, Term};
+use quorate_raft_core::{
+    Explanation, Founding, Membership, MembershipChange, Position, Recovery, Term,
+};
 use tokio::sync::oneshot;
 
 use crate::read::ReadWork;
@@ -63,6 +65,8 @@ pub(crate) enum Command<S: Replicated> {
     ForgetLeader {
         reply: oneshot::Sender<bool>,
     },
+    SetFounding(Founding),
+    SuggestAddress(NodeId, String),
     Explain {
         reply: oneshot::Sender<Explanation>,
     },

@@ -7,6 +7,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Membership, Message, Raft};
 use quorate_transport::{Refused, Transmit, Transport};
 
+use crate::addresses::{AddressBook, Clue};
 use crate::driver::Outlet;
 
 /// How long a removed member, or a node that is no member yet, stays connected. A removed member
@@ -17,15 +18,17 @@ const CHECK_EVERY: Duration = Duration::from_millis(50);
 
 pub(crate) struct Contacts<T> {
     pub(crate) transport: T,
+    book: AddressBook,
     /// When each node was last seen as a member, or last told its address.
     connected: BTreeMap<NodeId, Instant>,
     next_check: Instant,
 }
 
 impl<T> Contacts<T> {
-    pub(crate) const fn new(transport: T) -> Self {
+    pub(crate) fn new(transport: T, election_timeout: Duration) -> Self {
         Self {
             transport,
+            book: AddressBook::new(election_timeout),
             connected: BTreeMap::new(),
             next_check: Instant::ORIGIN,
         }
@@ -66,18 +69,27 @@ impl<T: Transport<Message = Message>> Contacts<T> {
         self.next_check = now + CHECK_EVERY;
         for id in self.take_strangers(raft.membership(), raft.config().id, raft.leader(), now) {
             self.transport.disconnect(id);
+            self.book.forget(id);
         }
     }
 }
 
 impl<T: Transport<Message = Message>> Outlet for Contacts<T> {
-    fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
+    fn send(&mut self, transmit: Transmit<Message>, now: Instant) -> Result<(), Refused<Message>> {
+        // After a refusal, the core asks until the peer answers.
+        if matches!(&transmit.message, Message::Greeting(it) if it.introduction.wants_answer) {
+            self.note(transmit.to, Clue::Silence, now);
+        }
         self.transport.send(transmit)
     }
 
-    fn connect(&mut self, peer: NodeId, address: &str, now: Instant) {
-        self.transport.connect(peer, address);
-        self.connected.insert(peer, now);
+    fn note(&mut self, peer: NodeId, clue: Clue<'_>, now: Instant) {
+        if let Some(address) = self.book.note(peer, clue, now) {
+            self.transport.connect(peer, address);
+        }
+        if matches!(clue, Clue::Address(_, address) if !address.is_empty()) {
+            self.connected.insert(peer, now);
+        }
     }
 }
 
@@ -88,7 +100,7 @@ mod tests {
     #[test]
     fn strangers_are_forgotten_after_a_while_but_not_by_a_member_that_is_behind() {
         let [one, two, three] = [1, 2, 3].map(NodeId);
-        let mut contacts = Contacts::new(());
+        let mut contacts = Contacts::new((), Duration::ZERO);
         let start = Instant::ORIGIN;
         contacts.connected = [(one, start), (two, start)].into();
         let joining = Membership::default();

@@ -112,6 +112,12 @@ impl<S: Replicated> Inbox<S> {
         pushed
     }
 
+    /// Adds a rare command without an answer, even if the inbox is full.
+    pub(crate) fn post(&self, command: Command<S>) {
+        self.permits.forget_permits(1);
+        let _ = self.push(command);
+    }
+
     fn push(&self, command: Command<S>) -> Result<(), Stopped> {
         let mut state = lock(&self.state);
         if !state.takes_commands {

@@ -81,6 +81,19 @@ impl<S: Replicated> Node<S> {
         }
     }
 
+    /// Replaces [`Config::founding`](crate::Config::founding), for a program that first looks for a
+    /// running cluster.
+    #[doc(hidden)]
+    pub fn set_founding(&self, founding: crate::Founding) {
+        self.inbox().post(Command::SetFounding(founding));
+    }
+
+    /// Offers an address to try while `peer` is silent. On a host, it serves all groups.
+    #[doc(hidden)]
+    pub fn suggest_address(&self, peer: NodeId, address: String) {
+        self.inbox().post(Command::SuggestAddress(peer, address));
+    }
+
     /// Explains why there is no leader, what a commit waits for, or why a member lags. Print the
     /// result with `Display`.
     pub fn explain(&self) -> impl Future<Output = Result<Explanation, Stopped>> + Send + use<S> {

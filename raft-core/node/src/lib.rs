@@ -220,6 +220,7 @@
 #[doc = include_str!("changing_code.md")]
 pub mod changing_code {}
 
+mod addresses;
 mod alone;
 mod anywhere;
 mod apply;
@@ -279,9 +280,9 @@ pub use quorate_raft_core::DiskState;
 pub use quorate_raft_core::multi::{GroupId, Parcel};
 /// Types from the Raft core, so that you need not depend on it.
 pub use quorate_raft_core::{
-    ChangeError, ClusterId, Config, Contact, DiskId, Entry, Explanation, Index, LogRegression,
-    Membership, MembershipChange, MembershipError, Message, Payload, Position, QuorumSet,
-    RecoverError, Recovery, Rejection, Role, Status, Term, TransferError, Transition,
+    ChangeError, ClusterId, Config, Conflict, Contact, DiskId, Entry, Explanation, Founding, Index,
+    LogRegression, Membership, MembershipChange, MembershipError, Message, Payload, Position,
+    QuorumSet, RecoverError, Recovery, Rejection, Role, Status, Term, TransferError, Transition,
 };
 /// For [`Node::start`] on a log with your own settings, and for [`Node::open_with_store`].
 pub use quorate_raft_log::{

@@ -191,7 +191,7 @@ where
     let alone = Alone {
         member: parts.member,
         recorder: Recorder::new(parts.raft, options.flight_recorder.as_ref(), env.files()),
-        contacts: Contacts::new(transport),
+        contacts: Contacts::new(transport, options.raft.election_timeout),
         common: Common::new(pools, Arc::new(options)),
         proof: Arc::default(),
     };

@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Config, Index};
+use quorate_raft_core::{DiskId, DiskRecord};
 use quorate_raft_node::{
-    Membership, Memory, Node, NodeOptions, QuorumSet, RestoreError, StateMachine,
+    Log, LogOptions, Membership, Memory, Node, NodeOptions, QuorumSet, RestoreError, StateMachine,
 };
 use quorate_test_kit::soon;
 
@@ -38,7 +39,12 @@ async fn no_snapshot_is_taken_before_the_membership_is_known() {
     let directory = tempfile::tempdir().unwrap();
     let (founder, joining) = (NodeId(1), NodeId(2));
     let taken = Arc::new(AtomicUsize::new(0));
-    // The other founder never starts, so the log gets no membership with the id of the cluster.
+    // The founder comes from an earlier release, and the other one never starts. So the log gets no
+    // membership with the id of the cluster.
+    let path = directory.path().join(founder.to_string());
+    let (mut log, _) = Log::open(&path, LogOptions::default()).unwrap();
+    log.remember(&DiskRecord::of_member(DiskId(1))).unwrap();
+    drop(log);
     let absent = NodeId(3);
     let mut first = Config::joining(founder);
     first.founders = Membership::new(QuorumSet::weighted([(founder, 2), (absent, 1)]).unwrap());

@@ -16,7 +16,9 @@ async fn the_members_of_a_new_cluster_know_its_id_and_each_others_addresses() {
     let cluster = with_addresses();
     for at in 0..3 {
         let status = cluster
-            .wait_status(at, "an id", |status| status.raft.cluster.is_some())
+            .wait_status(at, "an id", |status| {
+                status.raft.membership.cluster().is_some()
+            })
             .await;
         let contacts = status.raft.membership.contacts().iter();
         let addresses = Vec::from_iter(contacts.map(|(_, contact)| &contact.client_address));

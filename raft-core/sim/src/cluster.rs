@@ -466,8 +466,8 @@ impl Process for Cluster {
 
     /// Encodes and decodes every message.
     fn carry(&mut self, node: NodeId, to: NodeId, mut message: Message) -> Option<Message> {
-        if let Message::Vote(_) | Message::VoteReply(_) | Message::AppendReply(_) = message {
-            let message = message.clone();
+        if let "vote" | "vote_reply" | "append_reply" = message.name() {
+            let message = message.clone().untagged();
             self.record.note(Seen::Said { node, to, message });
         }
         if self.plant != Plant::Nothing {

@@ -17,6 +17,7 @@ use quorate_raft_core::{
 /// ```
 pub fn label(message: &Message) -> String {
     match message {
+        Message::Tagged(_) => label(&message.clone().untagged()),
         Message::PreVote(vote) => request("pre-vote", vote),
         Message::Vote(vote) => request("vote", vote),
         Message::PreVoteReply(vote) => reply("pre-vote", vote),

@@ -1,83 +1,84 @@
-//! Who may take part: the members recognise each other's clusters and disks before they exchange
-//! anything else.
+//! Who counts in a quorum.
 //!
-//! Two mistakes of operators would otherwise go unnoticed. Founders that are started with different
-//! lists elect two leaders. A member whose disk was lost comes back under its old id, has forgotten
-//! its vote and the entries that it acknowledged, and helps to elect a leader that lacks them. The
-//! rules:
+//! Raft assumes that an id always stands for the same disk, in one cluster. Operators break that: a
+//! volume is lost, a replaced directory is started again, an address leads to another cluster. So
+//! with [`Raft::identify`], each disk has a random [`DiskId`], and each cluster a
+//! [`ClusterId`](crate::ClusterId). Nodes name both in *greetings*.
 //!
-//! 1. Each disk has a random [`DiskId`]. Members send an [`Introduction`](crate::Introduction)
-//!    before any other message, and send nothing else to a node whose founders differ, or that they
-//!    know on another disk.
-//! 2. A member remembers durably the first disk that it hears of for each id, before it says so.
-//!    One that is added again must introduce itself again.
-//! 3. A founder on a new disk neither votes nor acknowledges entries until as many founders know
-//!    its disk as an election needs, or with
-//!    [`Config::strict_founding`](crate::Config::strict_founding) a majority of the others. One
-//!    that knows another disk is enough to stop it. Founders that came back on a new disk do not
-//!    count: they know none from before. Once a founder has left the cluster, the others can also
-//!    commit a membership with that disk, and rule 4 applies. That needs a quorum without this
-//!    founder, and every member must have introduced itself once.
-//! 4. A later member on a new disk does the same until a leader says that the membership has this
-//!    disk. It does not stand for election before its log has reached that membership: an older one
-//!    may contain this id alone. Its vote in the leader's term is for that leader. One of only two
-//!    voters may say it without a leader, as neither can lead alone.
-//! 5. A membership records the disk of each member. It gives a known id another disk only in two
-//!    steps: the member is removed, and that is committed; then it is added again. A candidate
-//!    whose log still names the old disk does not count the vote of the new one, which may lack
-//!    entries that the old one had.
+//! A member's *seat* is its [`Contact::disk`](crate::Contact::disk) in the newest membership of the
+//! log, committed or not. A seat without a disk is *open*. It adds to the size of the quorum.
 //!
-//! Without rule 2 or 3, a founder can vote on its first disk, lose it, and vote again in the same
-//! term.
+//! | | rule | code |
+//! |---|---|---|
+//! | 1 | **Only the seated disk counts**, for elections, commits, reads and leases. A node asks that about itself, too. One exception: the only seated voter counts open seats if it is in every quorum, as one of two voters is | `counts` and `lone_seat` in `seats.rs` |
+//! | 2 | Only an entry binds an open seat, and its leader has committed in its term. A bound seat stays until the member is removed. Adding an id makes an open seat | `may_bind`, `next_seat` and `awaits_binding` in `seats.rs` |
+//! | 3 | A message has a 32-bit [tag](crate::Tagged), a hash of both disks. It is dropped unless the tag fits the sender's last greeting. A greeting from another disk discards the answers so far | `accepts` and `forget_answers` in `filter.rs` |
+//! | 4 | A disk adopts one cluster, once and durably, before it handles Raft's messages. It takes them only from that cluster | `adopt` and `stranger` in `cluster.rs`, `hears` in `filter.rs` |
+//! | 5 | A vote is repeated only to the same disk, and not after a restart | `has_voted_for_disk_of` in `seats.rs` |
 //!
-//! # Clusters
+//! So Raft runs on pairs of an id and a disk, and a new disk is a new member to it. Only an
+//! operator's [`recover`](Raft::recover) or [`force_membership`](Raft::force_membership), and
+//! clusters without an id (`legacy.rs`), go beyond these rules.
 //!
-//! Two clusters can have the same founders, and an address can lead to a node of the other one. So
-//! a cluster has a [`ClusterId`]:
+//! Everything else is advice. It decides how soon the right disk is seated, and whether a wrong one
+//! is told to stop. Wrong advice can stop a member, but loses no entry:
 //!
-//! 6. A leader appends a membership with a new id, and with all disks and addresses, once all
-//!    members are admitted and can read it. A later leader keeps the id that its log contains.
-//! 7. A member adopts the id when it is committed. A new member gets it with its admission. One
-//!    that was admitted before an id was committed, by an entry that was lost, takes it from the
-//!    leader that admitted it, or from a disk that its membership records.
-//! 8. Nodes with different ids are strangers: they report a [`Conflict`], and save nothing about
-//!    each other. A member may have missed the newest id, so it is no stranger if the membership
-//!    with that id records its disk. A new disk is no stranger either. Nodes that cannot read the
-//!    id are refused.
-//! 9. After a broken connection, a member sends a node nothing but greetings, until the node has
-//!    answered one. So entries and votes never reach a stranger that has taken over the address.
-//!    This relies on [`Raft::handle_unreachable`].
-//! 10. Only a leader of its own cluster ends an admitted member, and only after a quorum has
-//!     confirmed the leader since the member asked. Without an id, a member believes only that it
-//!     was removed, and only a committed voter on the disk that it knows.
-//! 11. A [recovery](Raft::recover) draws a new id. A lost member that returns with the id before
-//!     that one does not vote while it reaches a member of the successor.
+//! - A leader invites the empty disk that greets it for an open seat, and then binds the seat.
+//! - A node on another disk or of another cluster is reported as a [`Conflict`].
+//! - Only a leader of its own cluster ends an admitted member, after a quorum has confirmed the
+//!   leader. An empty founder also ends if a member without a leader knows another disk for its id.
+//! - A member that a recovery has given up does not vote while it reaches a survivor.
 //!
-//! Two clusters that both lack an id can still mix, and one without an id may not tell a member
-//! that it was removed. A member that has missed the id stays a stranger if all those disks are
-//! gone: it needs an empty disk. A copy of a whole disk looks like the original. Rule 9 does not
-//! hold for the groups of a [`MultiRaft`](crate::MultiRaft), which share their connections and
-//! heartbeats.
+//! # Founding
+//!
+//! The *charter* is the first membership, with seats and a new cluster id. It precedes any vote,
+//! and the first leader appends it. [`Founding`] says how many founders are enough.
+//!
+//! 1. An empty founder that hears enough empty ones durably *backs* the disk of the lowest id.
+//! 2. It changes that only to follow that disk's own choice, or if that disk is lost.
+//! 3. A founder that backs no other one, and has enough backers, writes the charter with their
+//!    disks. The other seats are open.
+//! 4. A founder that hears a member of a cluster does not found.
+//!
+//! # Limits
+//!
+//! - Two empty founders beside a silent third cannot tell the first day from two lost disks. With
+//!   [`Founding::Auto`] they found a second cluster, which never mixes with the first. Its leader
+//!   [pauses](crate::Status::paused_by) while the third answers.
+//! - A founder that has never run is no spare. If 1 and 2 found a cluster, and 1 is lost before 3
+//!   is seated, the cluster needs a recovery.
+//! - An older copy of a disk is the same disk, and can lose committed entries. Leave the
+//!   [`DiskRecord`] out of backups. A member recognises a copy only if it has seen a later start.
+//! - Messages from and to version 0.1.0 have no tag, and are taken for those of the last greeting.
+//!   So the rules hold fully only when all members are upgraded.
 
 mod cluster;
+mod conflict;
 mod contacts;
+mod copies;
+mod filter;
+mod founding;
 mod introduce;
+mod legacy;
 mod meet;
 mod peers;
 mod record;
 mod recovery;
+mod seats;
 mod summary;
 mod survivors;
 mod verdict;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, NodeId};
 
+pub use self::conflict::Conflict;
+pub(crate) use self::copies::Starts;
+pub use self::founding::Founding;
 use self::introduce::Purpose;
 use self::peers::{Peer, Peers};
 pub use self::record::{DiskRecord, DiskState};
@@ -85,8 +86,9 @@ use self::recovery::Attempt;
 pub use self::recovery::Recovery;
 pub(crate) use self::summary::Summarized;
 use self::verdict::PendingVerdict;
+use crate::membership::Records;
 use crate::progress::Progress;
-use crate::{ClusterId, DiskId, Event, Index, Membership, Raft, Rejection, Role};
+use crate::{DiskId, Event, Index, Raft, Rejection, Role, Term};
 
 /// What a member tells the others about itself: its disk and its addresses.
 ///
@@ -103,7 +105,7 @@ use crate::{ClusterId, DiskId, Event, Index, Membership, Raft, Rejection, Role};
 /// let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
 /// let mut raft = Raft::new(config, Recovered::default(), 0, now)?;
 /// raft.identify(identity, now);
-/// // The first message asks the other founders whether they know this disk.
+/// // The first message greets the other founders.
 /// assert!(raft.poll_transmit().is_none(), "after the record is durable");
 /// # Ok::<(), quorate_raft_core::StartError>(())
 /// ```
@@ -139,11 +141,17 @@ struct AdmissionState {
     newest: u64,
     /// The last change that is durable.
     durable: u64,
-    /// Nodes to answer once `record` is durable.
+    /// The last change that greetings must wait for.
+    promised: u64,
+    /// The change that adopted the cluster, if that happened since the start.
+    adoption: u64,
+    /// Nodes to greet once `promised` is durable.
     owed: BTreeSet<NodeId>,
     peers: Peers,
-    /// The founders that know this disk.
-    confirmed: BTreeSet<NodeId>,
+    /// The term of the last vote since the start, and the disk that got it.
+    vote: Option<(Term, Option<DiskId>)>,
+    /// Since when this founder has enough backers.
+    backed_since: Option<Instant>,
     started: Instant,
     rejected: Option<Rejection>,
     /// A disk, an address or the membership has changed. The leader may have to record that.
@@ -162,13 +170,8 @@ struct AdmissionState {
 }
 
 crate::saved::saved!(struct AdmissionState {
-    record, address, client_address, newest, durable, owed, peers, confirmed, started, rejected, has_news, stands, spared_until, verdicts, superseded, recovery
+    record, address, client_address, newest, durable, promised, adoption, owed, peers, vote, backed_since, started, rejected, has_news, stands, spared_until, verdicts, superseded, recovery
 });
-
-/// How long a new founder waits for a founder that can be reached and does not answer, in election
-/// timeouts. For one that cannot be reached it waits a single one, so that connections have time to
-/// open.
-const PATIENCE: u32 = 10;
 
 impl Raft {
     /// The entry with which this disk was admitted, or zero. Earlier memberships can name an
@@ -181,7 +184,17 @@ impl Raft {
     }
 
     pub(crate) fn has_reached_admission(&self) -> bool {
-        self.log.last().index >= self.admitted_since()
+        let me = self.config.id;
+        self.log.last().index >= self.admitted_since() || self.seats().seat(me) == self.disk_of(me)
+    }
+
+    /// Whether this disk has not adopted a cluster yet.
+    fn is_new(&self) -> bool {
+        (self.disk_record()).is_some_and(|record| record.state == DiskState::New)
+    }
+
+    fn peer(&self, id: NodeId) -> Option<&Peer> {
+        self.admission.as_ref()?.peers.get(id)
     }
 
     /// Lets the members recognise this member's disk and cluster. Call it directly after
@@ -199,18 +212,26 @@ impl Raft {
             address,
             client_address,
         } = identity;
-        if !self.config.founders.members().is_empty() {
-            record.founders = self.config.founders.clone();
+        let (me, founders) = (self.config.id, &self.config.founders);
+        // `==` ignores the seats, so a charter stays.
+        if !founders.members().is_empty() && record.founders != *founders {
+            record.founders = founders.with_records(Records::default());
         }
+        let random = self.random.next_u64();
+        let starts = copies::next_start(record.starts.get(&me), random ^ record.disk.0 as u64);
+        record.starts.insert(me, starts);
         self.admission = Summarized::new(AdmissionState {
             record,
             address,
             client_address,
-            newest: 1,
+            newest: 0,
             durable: 0,
+            promised: 1,
+            adoption: 0,
             owed: BTreeSet::new(),
-            peers: Peers::new(self.now, self.random.next_u64()),
-            confirmed: BTreeSet::new(),
+            peers: Peers::new(self.now, random),
+            vote: None,
+            backed_since: None,
             started: self.now,
             rejected: None,
             has_news: false,
@@ -222,7 +243,7 @@ impl Raft {
         });
         self.remember();
         self.adopt_committed();
-        self.found_if_known();
+        self.continue_founding();
     }
 
     /// Confirms that the record with this number, or a later one, is durable.
@@ -233,14 +254,17 @@ impl Raft {
             return;
         };
         own.durable = own.durable.max(number.min(own.newest));
-        if own.durable == own.newest {
-            let purpose = |to| {
-                let asks = own.peers.get(to).is_some_and(Peer::is_due);
-                (to, if asks { Purpose::Ask } else { Purpose::Tell })
-            };
-            let owed = core::mem::take(&mut own.owed).into_iter().map(purpose);
-            for (to, purpose) in owed.collect::<Vec<_>>() {
-                self.introduce(to, purpose);
+        let is_alone = self.config.founders.members() == [self.config.id];
+        if (1..=own.durable).contains(&own.adoption) {
+            own.adoption = 0;
+            if own.stands || is_alone {
+                self.election_at = self.now;
+            }
+        }
+        if own.durable >= own.promised {
+            for to in core::mem::take(&mut own.owed) {
+                let asks = self.peer(to).is_some_and(|peer| self.must_ask(peer));
+                self.introduce(to, if asks { Purpose::Ask } else { Purpose::Tell });
             }
         }
         self.report_role();
@@ -256,28 +280,8 @@ impl Raft {
         self.admission.as_ref().map(|own| &own.record)
     }
 
-    /// The founders that do not know this disk yet. If this disk is lost before they do, and most
-    /// of them are down, the rest could found a second cluster.
-    pub fn unaware_founders(&self) -> Vec<NodeId> {
-        let Some(own) = self.admission.as_ref() else {
-            return Vec::new();
-        };
-        // Once the membership has changed, it records the disks.
-        let is_founding = self.membership_index() == Index::ZERO;
-        let founders = self.config.founders.members().iter().copied();
-        let is_unaware = |id: &NodeId| *id != self.config.id && !own.confirmed.contains(id);
-        founders
-            .filter(|id| is_founding && is_unaware(id))
-            .collect()
-    }
-
     pub(crate) fn rejection(&self) -> Option<&Rejection> {
         self.admission.as_ref()?.rejected.as_ref()
-    }
-
-    pub(crate) fn conflicts(&self) -> Vec<Conflict> {
-        let own = self.admission.as_ref();
-        own.map_or_else(Vec::new, |own| own.peers.conflicts())
     }
 
     /// Whether this member has nothing to save, answer or record. A node that is down does not
@@ -291,9 +295,12 @@ impl Raft {
             let is_new_learner = |peer: &Progress| {
                 peer.matched == Index::ZERO && !self.membership().is_voter(peer.id)
             };
-            !own.has_news && own.verdicts.is_empty() && !self.peers.iter().any(is_new_learner)
+            !own.has_news
+                && !self.is_paused
+                && own.verdicts.is_empty()
+                && !self.peers.iter().any(is_new_learner)
         } else {
-            self.leader.is_some_and(|leader| own.peers.reaches(leader))
+            self.leader.is_some_and(|leader| self.reaches(leader))
         };
         has_settled && own.is_admitted() && own.durable == own.newest && own.recovery.is_none()
     }
@@ -304,19 +311,12 @@ impl Raft {
         self.admission.is_some() && (!self.admission.is_surely_settled() || wants_id())
     }
 
-    /// Whether this member may stand for election, as far as its disk decides that.
-    pub(crate) fn may_stand_on_this_disk(&self) -> bool {
-        let Some(own) = self.admission.as_ref() else {
-            return true;
-        };
-        own.is_admitted() && self.has_reached_admission()
-    }
-
-    /// Asks the driver to save the record.
+    /// Asks the driver to save the record, which has changed.
     fn remember(&mut self) {
-        let Some(own) = self.admission.as_ref() else {
+        let Some(own) = self.admission.as_mut() else {
             return;
         };
+        own.newest += 1;
         let event = Event::Remember {
             record: Box::new(own.record.clone()),
             number: own.newest,
@@ -324,30 +324,22 @@ impl Raft {
         self.replace_event(|event| matches!(event, Event::Remember { .. }), event);
     }
 
-    /// Changes the record, and asks the driver to save it.
+    /// Changes the record. No greeting leaves until the change is durable.
     fn note(&mut self, change: impl FnOnce(&mut DiskRecord)) {
         if let Some(own) = self.admission.as_mut() {
             change(&mut own.record);
-            own.newest += 1;
+            own.promised = own.newest + 1;
             self.remember();
+            self.recount();
         }
     }
 
     fn admit(&mut self, since: Index) {
-        self.note(|record| record.state = DiskState::Admitted { since });
-        let Some(own) = self.admission.as_mut() else {
-            return;
-        };
-        let is_alone = self.config.founders.members() == [self.config.id];
-        if core::mem::take(&mut own.stands) || is_alone {
-            self.election_at = self.now;
+        self.note(|record| (record.state, record.backs) = (DiskState::Admitted { since }, None));
+        if let Some(own) = self.admission.as_mut() {
+            own.peers.renew_questions();
         }
-        own.peers.renew_questions();
-        // The peers still believe that this member is not admitted.
-        let peers: Vec<NodeId> = own.peers.iter().map(|peer| peer.id).collect();
-        for id in peers {
-            self.introduce(id, Purpose::Tell);
-        }
+        self.tell_all();
     }
 
     /// Lets this member take part on a disk that the others do not know, because an operator has
@@ -361,7 +353,7 @@ impl Raft {
     pub(crate) fn stand_when_admitted(&mut self) {
         if let Some(own) = self.admission.as_mut() {
             own.stands = true;
-            self.found_if_known();
+            self.continue_founding();
         }
     }
 
@@ -380,158 +372,14 @@ impl Raft {
         }
         self.push_event(Event::Rejected(cause));
     }
-
-    /// Admits a founder on a new disk once enough other founders know the disk (rule 3).
-    ///
-    /// Also waits for the others that can be reached, because they may have been started with
-    /// another list.
-    fn found_if_known(&mut self) {
-        let Some(own) = self.admission.as_ref() else {
-            return;
-        };
-        let founders = &self.config.founders;
-        if own.record.state != DiskState::New
-            || own.rejected.is_some()
-            || founders.members().is_empty()
-        {
-            return;
-        }
-        let me = self.config.id;
-        let voters = founders.members().iter().copied();
-        let others: Vec<NodeId> = voters
-            .filter(|id| founders.is_voter(*id) && *id != me)
-            .collect();
-        let confirmed = others
-            .iter()
-            .filter(|id| own.confirmed.contains(id))
-            .count();
-        let is_enough = if self.config.strict_founding {
-            confirmed > others.len() / 2 || others.is_empty()
-        } else {
-            founders.is_quorum(|id| id == me || own.confirmed.contains(&id))
-        };
-        let waited = self.now.since(own.started);
-        // A founder without others may have had members before, and lost its disk. Within this time
-        // they connect to its address, and reject it.
-        let alone_for = self.config.election_timeout * 5 / 2;
-        if others.is_empty() && !own.address.is_empty() && !own.stands && waited < alone_for {
-            return;
-        }
-        let may_answer = |id: &&NodeId| {
-            let timeouts = if own.peers.is_reachable(**id) {
-                PATIENCE
-            } else {
-                1
-            };
-            !own.confirmed.contains(id) && waited < self.config.election_timeout * timeouts
-        };
-        if is_enough && !others.iter().any(|id| may_answer(&id)) {
-            self.admit(Index::ZERO);
-        }
-    }
 }
 
 impl AdmissionState {
     const fn is_admitted(&self) -> bool {
         matches!(self.record.state, DiskState::Admitted { .. })
+            && self.durable >= self.adoption
             && self.rejected.is_none()
             && self.superseded.is_none()
-    }
-
-    /// Whether no leader had to admit this disk.
-    fn is_on_first_disk(&self) -> bool {
-        let since = Index::ZERO;
-        self.record.state == DiskState::New || self.record.state == DiskState::Admitted { since }
-    }
-}
-
-/// Why a member ignores another node.
-///
-/// ```
-/// use quorate_clocks::NodeId;
-/// use quorate_raft_core::{Conflict, DiskId};
-///
-/// let conflict = Conflict::OtherDisk {
-///     peer: NodeId(2),
-///     known: DiskId(0x91c0_3f2a << 96),
-///     found: DiskId(0x7f3a_9c01 << 96),
-/// };
-/// assert_eq!(
-///     conflict.to_string(),
-///     "n2 runs on disk 7f3a9c01, but took part on disk 91c03f2a: its votes are lost, so it does not count. Remove it from the \
-///      cluster, then add it again, or a new member"
-/// );
-/// ```
-#[derive(Clone, Debug, Eq, Hash, PartialEq, thiserror::Error)]
-#[non_exhaustive]
-#[allow(missing_docs)]
-pub enum Conflict {
-    #[error(
-        "there are two clusters: {peer} was started with the founders {theirs}, and this member with {ours}. They ignore each \
-         other. Decide which one stays, and let the members of the other join it with empty disks"
-    )]
-    OtherFounders {
-        peer: NodeId,
-        ours: Membership,
-        theirs: Membership,
-    },
-    #[error(
-        "{peer} runs on disk {found}, but took part on disk {known}: its votes are lost, so it does not count. Remove it from the \
-         cluster, then add it again, or a new member"
-    )]
-    OtherDisk {
-        peer: NodeId,
-        known: DiskId,
-        found: DiskId,
-    },
-    /// An id is `None` if that cluster has none yet.
-    #[error(
-        "a node with the id {peer} belongs to {}, and this member to {}. They ignore each other. Check the address and the data \
-         directory of both",
-        named(*theirs),
-        named(*ours)
-    )]
-    OtherCluster {
-        peer: NodeId,
-        ours: Option<ClusterId>,
-        theirs: Option<ClusterId>,
-    },
-    #[error(
-        "{peer} has recovered the cluster without this member, as cluster {by}. This member does not vote while it reaches {peer}. If the \
-         recovery was a mistake, stop the members of {by}. Otherwise stop this one"
-    )]
-    Superseded { peer: NodeId, by: ClusterId },
-    #[error(
-        "{peer} runs a version that cannot read the id of this cluster, so it does not count. Upgrade it"
-    )]
-    OldVersion { peer: NodeId },
-}
-
-fn named(cluster: Option<ClusterId>) -> String {
-    cluster.map_or_else(
-        || "a cluster without an id".into(),
-        |id| format!("the cluster {id}"),
-    )
-}
-
-crate::saved::saved!(enum Conflict {
-    0 => OtherFounders { peer, ours, theirs },
-    1 => OtherDisk { peer, known, found },
-    2 => OtherCluster { peer, ours, theirs },
-    3 => Superseded { peer, by },
-    4 => OldVersion { peer },
-});
-
-impl Conflict {
-    /// The other node.
-    pub const fn peer(&self) -> NodeId {
-        match self {
-            Self::OtherFounders { peer, .. }
-            | Self::OtherDisk { peer, .. }
-            | Self::OtherCluster { peer, .. }
-            | Self::Superseded { peer, .. }
-            | Self::OldVersion { peer } => *peer,
-        }
     }
 }
 

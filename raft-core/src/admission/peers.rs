@@ -1,19 +1,27 @@
-//! What this member knows of each other node, from its introductions.
+//! What each other node has said in its greetings. Judgements are not stored, because they would
+//! outlive their facts.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 
+use super::Starts;
+use crate::membership::Lineage;
 use crate::message::Credentials;
-use crate::{Conflict, DiskId, Index, Introduction, Membership};
+use crate::wire::{GREETINGS_SINCE, TAGS_SINCE};
+use crate::{ClusterId, Conflict, DiskId, DiskRecord, Index, Introduction, Membership};
 
 /// The list also has nodes that are not members, because they may become members.
 const MAX_PEERS: usize = 2 * Membership::MAX_MEMBERS;
 
 /// The number of unanswered introductions after which a node that is no member is forgotten.
 const MAX_ASKED: u32 = 20;
+
+/// The number of unanswered introductions after which a node counts as silent.
+const SILENT_AFTER: u32 = 8;
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Peers {
@@ -31,39 +39,99 @@ crate::saved::saved!(struct Peers {
     list, ask_at, wait, question
 });
 
-#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Peer {
     pub(super) id: NodeId,
-    pub(super) trust: Trust,
-    /// The disk of its last introduction.
-    pub(super) disk: Option<DiskId>,
-    /// The membership that admitted the disk, as of the last introduction.
-    pub(super) admitted_since: Option<Index>,
+    pub(super) said: Option<Said>,
+    /// The transport says that the node runs a version without introductions.
+    pub(super) cannot_greet: bool,
+    /// The last address that was passed to the driver. While the node [answers](Self::answers) and
+    /// is not doubted, it is that of the last greeting.
     pub(super) address: String,
     pub(super) client_address: String,
-    /// The last message could not be sent. When the node can be reached again, it may have another
-    /// disk, and may not know this member's address.
-    is_unreachable: bool,
-    /// The number of introductions that it was sent since it last sent one.
+    /// The last message could not be sent.
+    pub(super) is_unreachable: bool,
+    /// A message has arrived that does not fit the last greeting.
+    pub(super) is_doubted: bool,
+    /// The number of times that it was asked since its last greeting.
     asked: u32,
     pub(super) link: Link,
     /// A nonce. A greeting that repeats it proves that the node receives this member's messages.
     pub(super) question: u64,
-    /// The nonce of the node's last greeting, which this member repeats. `None` if it has sent
-    /// none, or runs a version without greetings.
-    pub(super) answer: Option<u64>,
-    /// The disk of the last stranger that was reported under this id.
+    /// The last conflict, and the disk of the last second process, so that each is reported once.
+    pub(super) reported: Option<Box<Conflict>>,
     pub(super) impostor: Option<DiskId>,
 }
 
 crate::saved::saved!(struct Peer {
-    id, trust, disk, admitted_since, address, client_address, is_unreachable, asked, link, question, answer, impostor
+    id, said, cannot_greet, address, client_address, is_unreachable, is_doubted, asked, link, question, reported, impostor
 });
+
+/// The content of a greeting.
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+pub(super) struct Said {
+    /// The version of the messages.
+    pub(super) wire: u8,
+    pub(super) disk: DiskId,
+    pub(super) admitted_since: Option<Index>,
+    /// The sender's founders, if both sides know theirs and the lists differ.
+    pub(super) other_founders: Option<Membership>,
+    pub(super) cluster: Option<Lineage>,
+    /// The first id in the sender's log, if the sender has not adopted it yet.
+    pub(super) uncommitted: Option<ClusterId>,
+    /// The sender's membership has this disk.
+    pub(super) seats_me: bool,
+    /// [`Introduction::your_disk`] is this disk.
+    pub(super) knows_me: bool,
+    pub(super) backs: Option<(NodeId, DiskId)>,
+    pub(super) starts: Option<Starts>,
+    /// The sender's nonce, which this member repeats.
+    pub(super) question: u64,
+    /// The nonce that the sender has repeated. `None` in a version without nonces.
+    pub(super) answer: Option<u64>,
+}
+
+crate::saved::saved!(struct Said {
+    wire, disk, admitted_since, other_founders, cluster, uncommitted, seats_me, knows_me, backs, starts, question, answer
+});
+
+impl Said {
+    pub(super) fn new(told: &Introduction, more: Option<&Credentials>, own: &DiskRecord) -> Self {
+        let origin = more.and_then(|more| more.origin.as_ref());
+        let are_known = !own.founders.members().is_empty() && !told.founders.members().is_empty();
+        let uncommitted = more.and_then(|more| more.cluster.filter(|_| more.is_uncommitted));
+        Self {
+            wire: match (more, origin) {
+                (_, Some(_)) => TAGS_SINCE,
+                (Some(_), None) => GREETINGS_SINCE,
+                (None, None) => GREETINGS_SINCE - 1,
+            },
+            disk: told.disk,
+            admitted_since: told.admitted_since,
+            other_founders: (are_known && own.founders != told.founders)
+                .then(|| told.founders.clone()),
+            cluster: more.and_then(Credentials::claim),
+            uncommitted: uncommitted.map(|lineage| lineage.id),
+            seats_me: more.is_some_and(|more| more.recorded == Some(own.disk)),
+            knows_me: told.your_disk == Some(own.disk),
+            backs: origin.and_then(|origin| origin.backs),
+            starts: origin.map(|origin| origin.starts),
+            question: more.map_or(0, |more| more.question),
+            answer: more.map(|more| more.answer),
+        }
+    }
+
+    /// Whether the sender's disk belongs to no cluster yet.
+    pub(super) const fn is_new(&self) -> bool {
+        self.admitted_since.is_none() && self.cluster.is_none()
+    }
+}
 
 /// What is known of the process that gets the messages for a node. After a broken connection, it
 /// may be another one.
-#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) enum Link {
+    #[default]
     Unknown,
     /// The node has introduced itself, but messages for it may go elsewhere.
     Heard,
@@ -77,40 +145,16 @@ crate::saved::saved!(enum Link {
     2 => Checked,
 });
 
-#[derive(Clone, Debug, Eq, Hash, PartialEq)]
-pub(super) enum Trust {
-    /// The node has not introduced itself.
-    Unknown,
-    /// The node runs a version without introductions. It is trusted.
-    Old,
-    /// The node belongs to this cluster, and is trusted.
-    Met,
-    /// The node belongs to another cluster, or its disk is not the one that took part.
-    InConflict(Conflict),
-}
-
-crate::saved::saved!(enum Trust {
-    0 => Unknown,
-    1 => Old,
-    2 => Met,
-    3 => InConflict(conflict),
-});
-
 impl Peer {
-    #[inline]
-    pub(super) const fn is_trusted(&self) -> bool {
-        matches!(self.trust, Trust::Met | Trust::Old)
+    /// Whether the last greeting was sent after the current question.
+    pub(super) fn is_fresh(&self) -> bool {
+        let is_answer = |said: &Said| said.answer.is_none_or(|answer| answer == self.question);
+        self.said.as_ref().is_some_and(is_answer)
     }
 
-    /// Whether Raft's messages may go to this node (rule 9).
-    #[inline]
-    pub(super) const fn is_reached(&self) -> bool {
-        self.is_trusted() && matches!(self.link, Link::Checked)
-    }
-
-    /// Whether this node has to be sent an introduction.
-    pub(super) const fn is_due(&self) -> bool {
-        !self.is_reached() || self.is_unreachable
+    /// Whether the sender of the last greeting gets this member's messages, and still answers.
+    pub(super) fn answers(&self) -> bool {
+        self.link == Link::Checked && self.asked < SILENT_AFTER
     }
 }
 
@@ -138,69 +182,26 @@ impl Peers {
         self.list.iter()
     }
 
-    pub(super) fn conflicts(&self) -> Vec<Conflict> {
-        let conflicts = self.list.iter().filter_map(|peer| match &peer.trust {
-            Trust::InConflict(conflict) => Some(conflict.clone()),
-            _ => None,
-        });
-        conflicts.collect()
+    pub(super) fn said(&self, id: NodeId) -> Option<&Said> {
+        self.get(id)?.said.as_ref()
     }
 
-    /// Whether a node could not be reached, or its messages wait for the check of its link.
-    pub(super) fn has_unreachable(&self) -> bool {
-        let waits = |peer: &Peer| peer.is_trusted() && !peer.is_reached();
-        self.list
-            .iter()
-            .any(|peer| peer.is_unreachable || waits(peer))
-    }
-
-    /// Whether a node has to be sent an introduction, or one of `members` is unknown.
-    pub(super) fn has_question(&self, members: &[NodeId]) -> bool {
-        self.list.iter().any(Peer::is_due) || members.iter().any(|id| self.get(*id).is_none())
-    }
-
-    /// Whether Raft's messages may come from a node.
-    #[inline]
-    pub(super) fn trusts(&self, id: NodeId) -> bool {
-        // A cluster is small, so this is faster than a binary search.
-        let peer = self.list.iter().find(|peer| peer.id == id);
-        peer.is_some_and(Peer::is_trusted)
-    }
-
-    /// Whether Raft's messages may go to a node.
-    #[inline]
-    pub(super) fn reaches(&self, id: NodeId) -> bool {
-        let peer = self.list.iter().find(|peer| peer.id == id);
-        peer.is_some_and(Peer::is_reached)
-    }
-
-    /// Adds a node that has to introduce itself. Returns false if it is known.
-    pub(super) fn add(&mut self, id: NodeId, now: Instant) -> bool {
-        let Err(at) = self.list.binary_search_by_key(&id, |peer| peer.id) else {
-            return false;
-        };
-        if self.list.len() >= MAX_PEERS {
-            return false;
+    /// Finds a node, or adds it as one that has to introduce itself. `None` if the list is full.
+    pub(super) fn entry(&mut self, id: NodeId, now: Instant) -> Option<&mut Peer> {
+        if let Err(at) = self.list.binary_search_by_key(&id, |peer| peer.id)
+            && self.list.len() < MAX_PEERS
+        {
+            let peer = Peer {
+                id,
+                question: next(&mut self.question),
+                ..Peer::default()
+            };
+            // A host keeps thousands of these lists.
+            self.list.reserve_exact(1);
+            self.list.insert(at, peer);
+            self.ask_soon(now);
         }
-        let peer = Peer {
-            id,
-            trust: Trust::Unknown,
-            disk: None,
-            admitted_since: None,
-            address: String::new(),
-            client_address: String::new(),
-            is_unreachable: false,
-            asked: 0,
-            link: Link::Unknown,
-            question: next(&mut self.question),
-            answer: None,
-            impostor: None,
-        };
-        // A host keeps thousands of these lists.
-        self.list.reserve_exact(1);
-        self.list.insert(at, peer);
-        self.ask_soon(now);
-        true
+        self.get_mut(id)
     }
 
     /// Forgets the nodes that are no members if the list is full. Those that still run introduce
@@ -211,55 +212,37 @@ impl Peers {
         }
     }
 
-    /// Does not trust a node until it has introduced itself again.
-    pub(super) fn forget(&mut self, id: NodeId, now: Instant) {
-        if let Some(peer) = self.get_mut(id) {
-            peer.trust = Trust::Unknown;
+    /// Asks a node for a new greeting.
+    pub(super) fn doubt(&mut self, id: NodeId, now: Instant) {
+        if let Some(peer) = self.entry(id, now)
+            && !core::mem::replace(&mut peer.is_doubted, true)
+        {
             self.ask_soon(now);
         }
     }
 
-    /// Like [`forget`](Self::forget), for all trusted nodes except those that `stays` names.
-    pub(super) fn forget_others(&mut self, stays: impl Fn(&Peer) -> bool, now: Instant) {
-        let others = self
-            .list
-            .iter()
-            .filter(|peer| peer.is_trusted() && !stays(peer));
-        for id in others.map(|peer| peer.id).collect::<Vec<_>>() {
-            self.forget(id, now);
-        }
-    }
-
-    /// Stores what a node says of itself, except its address. Returns true if its disk, its
-    /// admission and its trust are unchanged.
-    pub(super) fn meet(
-        &mut self,
-        id: NodeId,
-        said: &Introduction,
-        credentials: Option<&Credentials>,
-        trust: Trust,
-    ) -> bool {
+    /// Stores a greeting.
+    pub(super) fn meet(&mut self, id: NodeId, said: Said, client_address: &str) {
         let Some(peer) = self.get_mut(id) else {
-            return true;
+            return;
         };
-        let is_same_disk = peer.disk == Some(said.disk);
-        let is_same =
-            is_same_disk && peer.admitted_since.is_some() == said.admitted_since.is_some();
-        let before = core::mem::replace(&mut peer.trust, trust);
-        let has_answered = credentials.is_none_or(|theirs| theirs.answer == peer.question);
-        let stays_checked = is_same_disk && peer.link == Link::Checked;
-        peer.link = if has_answered || stays_checked {
+        let is_same_disk = peer.said.as_ref().is_some_and(|it| it.disk == said.disk);
+        peer.said = Some(said);
+        peer.link = if peer.is_fresh() || is_same_disk && peer.link == Link::Checked {
             Link::Checked
         } else {
             Link::Heard
         };
-        peer.answer = credentials.map(|theirs| theirs.question);
-        peer.disk = Some(said.disk);
-        peer.admitted_since = said.admitted_since;
-        peer.is_unreachable = false;
+        (peer.cannot_greet, peer.is_unreachable, peer.is_doubted) = (false, false, false);
         peer.asked = 0;
-        peer.client_address.clone_from(&said.client_address);
-        is_same && before == peer.trust
+        peer.client_address = client_address.into();
+    }
+
+    pub(super) fn renew_question(&mut self, id: NodeId) {
+        let question = next(&mut self.question);
+        if let Some(peer) = self.get_mut(id) {
+            peer.question = question;
+        }
     }
 
     /// Changes all questions, so that answers in flight no longer count.
@@ -269,23 +252,17 @@ impl Peers {
         }
     }
 
-    pub(super) fn is_reachable(&self, id: NodeId) -> bool {
-        self.get(id).is_some_and(|peer| !peer.is_unreachable)
-    }
-
     pub(super) fn note_unreachable(&mut self, id: NodeId, now: Instant) {
-        let question = next(&mut self.question);
-        let Some(peer) = self.get_mut(id) else {
-            return;
-        };
-        let was_reached = peer.is_reached();
-        (peer.is_unreachable, peer.link, peer.question) = (true, Link::Unknown, question);
-        if was_reached {
-            self.ask_soon(now);
+        self.renew_question(id);
+        if let Some(peer) = self.get_mut(id) {
+            peer.is_unreachable = true;
+            if core::mem::take(&mut peer.link) == Link::Checked {
+                self.ask_soon(now);
+            }
         }
     }
 
-    /// Notes that a node is being sent an introduction.
+    /// Notes that a node is being asked for a greeting.
     pub(super) fn note_asked(&mut self, id: NodeId) {
         if let Some(peer) = self.get_mut(id) {
             peer.asked = peer.asked.saturating_add(1);
@@ -308,7 +285,7 @@ impl Peers {
     ) {
         self.wait = (self.wait * 2).clamp(first, longest);
         self.ask_at = now + self.wait;
-        let is_silent = |peer: &Peer| !peer.is_reached() && peer.asked > MAX_ASKED;
+        let is_silent = |peer: &Peer| !peer.cannot_greet && peer.asked > MAX_ASKED;
         self.list
             .retain(|peer| !is_silent(peer) || members.contains(peer.id));
     }

@@ -1,14 +1,19 @@
 //! What a disk remembers about itself.
 
+use alloc::collections::BTreeMap;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_clocks::NodeId;
 use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
-use super::Disks;
-use crate::membership::Lineage;
+use super::{Disks, Starts};
+use crate::membership::{Lineage, Records};
 use crate::wire::{decode_membership, encode_membership, invalid, put_lineage, take_lineage};
-use crate::{ClusterId, DiskId, Index, Membership};
+use crate::{ClusterId, Contact, DiskId, Index, Membership};
+
+/// Maximum number of members whose starts fit into a record.
+pub(super) const MAX_STARTS: usize = Records::MAX_REMOVED / 2;
 
 /// What a member's disk remembers besides the log. [`Event::Remember`](crate::Event::Remember) asks
 /// to save it.
@@ -30,15 +35,21 @@ pub struct DiskRecord {
     pub disk: DiskId,
     /// Whether the member may vote and acknowledge entries on this disk.
     pub state: DiskState,
-    /// The founders of the cluster. Empty until the member knows them.
+    /// The founders of the cluster. Empty until the member knows them. On the disks that have
+    /// founded it, this is the [charter](crate::admission#founding).
     pub founders: Membership,
-    /// The first disk that this member has heard of for each other member.
+    /// The committed seats of the other members. In a cluster without an id, the first disk that
+    /// this member has heard of for each.
     pub others: Disks,
     pub(crate) lineage: Option<Lineage>,
+    /// The founder that this new disk backs.
+    pub(super) backs: Option<(NodeId, DiskId)>,
+    /// The starts of this member and of the others.
+    pub(super) starts: BTreeMap<NodeId, Starts>,
 }
 
 crate::saved::saved!(struct DiskRecord {
-    disk, state, founders, others, lineage
+    disk, state, founders, others, lineage, backs, starts
 });
 
 /// Whether a member may vote and acknowledge entries on its disk.
@@ -76,6 +87,8 @@ impl DiskRecord {
             founders: Membership::default(),
             others: Disks::new(),
             lineage: None,
+            backs: None,
+            starts: BTreeMap::new(),
         }
     }
 
@@ -88,15 +101,23 @@ impl DiskRecord {
         }
     }
 
-    /// The id of the cluster, once this member knows that it is committed.
+    /// The id of the cluster, once this disk has adopted it.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.lineage.map(|lineage| lineage.id)
+    }
+
+    pub(super) fn charter(&self) -> Option<&Membership> {
+        self.founders.cluster().map(|_| &self.founders)
     }
 
     /// Appends the record to `out`: the disk 16, the state 1 and 8, the founders as on the wire,
     /// the number of other disks 4, then the id 8 and the disk 16 of each. With a
     /// [`cluster`](Self::cluster), 128 is added to the state, and the cluster follows as in a
     /// membership.
+    ///
+    /// The records of the founders carry what earlier releases must be able to skip. Without a
+    /// cluster, their only contact is the backed founder. Their list of removed members holds pairs
+    /// of an id and a count of starts.
     pub fn encode(&self, out: &mut BytesMut) {
         out.put_u128_le(self.disk.0);
         let (state, since) = match self.state {
@@ -106,7 +127,13 @@ impl DiskRecord {
         };
         out.put_u8(state | self.lineage.map_or(0, |_| HAS_CLUSTER));
         out.put_u64_le(since.0);
-        encode_membership(&self.founders, out);
+        let mut records = self.founders.records().clone();
+        if let Some((id, disk)) = self.backs {
+            records.contacts = [(id, Contact::on(disk))].into();
+        }
+        let starts = self.starts.iter().take(MAX_STARTS);
+        records.removed = starts.flat_map(|(&id, &it)| [id, NodeId(it)]).collect();
+        encode_membership(&self.founders.with_records(records), out);
         out.put_u32_le(u32::try_from(self.others.len()).unwrap_or(u32::MAX));
         for (id, disk) in &self.others {
             out.put_u64_le(id.0);
@@ -142,6 +169,9 @@ impl DiskRecord {
             }
         };
         let founders = decode_membership(bytes)?;
+        let mut records = founders.records().clone();
+        let starts = core::mem::take(&mut records.removed);
+        let backed = records.contacts.pop_if(|_| founders.cluster().is_none());
         let count = bytes.try_get_u32_le().map_err(truncated)?;
         let mut others = Disks::new();
         for _ in 0..count {
@@ -155,9 +185,11 @@ impl DiskRecord {
         Ok(Self {
             disk,
             state,
-            founders,
+            founders: founders.with_records(records),
             others,
             lineage,
+            backs: backed.and_then(|(id, contact)| Some((id, contact.disk?))),
+            starts: starts.chunks_exact(2).map(|it| (it[0], it[1].0)).collect(),
         })
     }
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 
 use super::introduce::Purpose;
+use super::peers::{Link, Peer};
 use super::survivors::Survivors;
 use crate::membership::sorted;
 use crate::{
@@ -49,7 +50,7 @@ pub(super) struct Attempt {
     /// Sorted. `None` stands for all that do not answer.
     lost: Option<Vec<NodeId>>,
     command: Option<Bytes>,
-    replies: BTreeMap<NodeId, SurveyReply>,
+    pub(super) replies: BTreeMap<NodeId, SurveyReply>,
     pub(super) ask_at: Instant,
     until: Instant,
 }
@@ -140,10 +141,13 @@ impl Raft {
     fn judge_attempt(&mut self, attempt: &mut Attempt) -> Result<Option<Recovery>, RecoverError> {
         let (me, is_over) = (self.config.id, self.now >= attempt.until);
         let own = self.report(me, attempt.survey);
+        let ids = attempt.replies.keys().copied().chain([me]);
+        let disks = &ids.filter_map(|id| Some((id, self.disk_of(id)?))).collect();
         let (committed, _) = Survivors {
             me,
             own: &own,
             others: &attempt.replies,
+            disks,
         }
         .committed();
         // Each survivor must say whether it holds this entry, so the own report is made again.
@@ -153,6 +157,7 @@ impl Raft {
             me,
             own: &own,
             others: &attempt.replies,
+            disks,
         };
         let (lost, vote_in) = (attempt.lost.as_deref(), attempt.survey.vote_in);
         // When the survey ends, fix the set of lost members and start the vote. From then on, the
@@ -186,12 +191,19 @@ impl Raft {
         Ok(None)
     }
 
+    /// Whether surveys go from and to a node. Unlike Raft's messages, they need no admitted disks.
+    pub(super) fn surveys(&self, id: NodeId) -> bool {
+        let can_read = |peer: &Peer| peer.said.as_ref().is_some_and(|it| it.answer.is_some());
+        let peer = self.peer(id).filter(|peer| peer.link == Link::Checked);
+        peer.is_some_and(|peer| can_read(peer) && self.conflict(peer).is_none())
+    }
+
     /// Also asks nodes that this log does not name yet. Greets the silent members: one that runs an
     /// older version answers only that.
     fn send_survey(&mut self, survivors: &Survivors<'_>, survey: Survey) {
         let peers = self.admission.peers();
         let mut asked = survivors.asked();
-        asked.extend(peers.filter(|peer| peer.is_reached()).map(|peer| peer.id));
+        asked.extend(peers.map(|peer| peer.id).filter(|id| self.surveys(*id)));
         for id in asked {
             let mut contacts = survivors
                 .all()
@@ -199,12 +211,9 @@ impl Raft {
             let Some(own) = self.admission.as_mut() else {
                 return;
             };
-            let is_new = own.peers.add(id, self.now);
-            if own
-                .peers
-                .get(id)
-                .is_some_and(|peer| peer.is_reached() && peer.answer.is_some())
-            {
+            let is_new = own.peers.get(id).is_none();
+            own.peers.entry(id, self.now);
+            if self.surveys(id) {
                 self.reply_after_term(id, Message::Survey(survey));
             }
             if let Some(contact) = contacts.next().filter(|_| is_new) {
@@ -228,12 +237,7 @@ impl Raft {
 
     #[inline(never)]
     pub(crate) fn handle_survey(&mut self, from: NodeId, survey: Survey) {
-        if !self
-            .admission
-            .as_ref()
-            .is_some_and(|own| own.peers.reaches(from))
-        {
-            self.check_trust(from);
+        if !self.surveys(from) {
             self.counters.0.dropped_messages += 1;
             return;
         }
@@ -250,7 +254,6 @@ impl Raft {
     pub(crate) fn handle_survey_reply(&mut self, from: NodeId, reply: SurveyReply) {
         if let Some(own) = self.admission.as_mut()
             && let Some(attempt) = &mut own.recovery
-            && own.peers.trusts(from)
             && reply.to.number == attempt.survey.number
             && attempt
                 .replies
@@ -291,7 +294,9 @@ impl Raft {
             to,
             term: self.hard_state.term,
             leader: self.leader,
-            membership: self.membership().clone(),
+            membership: self
+                .membership()
+                .with_records(self.seats().records().clone()),
             last: self.log.last(),
             commit: self.log.position_at(self.commit).unwrap_or_default(),
             holds_committed: to.committed.index <= self.log.start().index
@@ -329,9 +334,9 @@ impl Raft {
             .into_iter()
             .filter(|id| !members.contains(*id))
             .collect();
-        let members = self
-            .with_recovered_records(&members)
-            .ok_or(RecoverError::NoIdentity)?;
+        let disk = self.disk_record().ok_or(RecoverError::NoIdentity)?.disk;
+        let lineage = self.next_id(disk);
+        let members = self.with_forced_records(&members, Some(lineage));
 
         let (term, index) = (self.hard_state.term, self.log.last().index);
         // Everything that can fail is above, so a failed recovery leaves the log unchanged.

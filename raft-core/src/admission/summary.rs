@@ -1,5 +1,5 @@
 //! The answers that each message and each poll needs from the [`AdmissionState`], kept inside the
-//! [`Raft`](crate::Raft).
+//! [`Raft`].
 //!
 //! The admission state and its peers are on the heap. A host with thousands of groups would miss
 //! the cache for both in each turn.
@@ -10,8 +10,10 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_transport::WireError;
 
 use super::AdmissionState;
-use super::peers::Peer;
+use super::peers::{Peer, Said};
+use crate::Raft;
 use crate::saved::{Saved, Source, Target};
+use crate::tagged::Tag;
 use crate::uncompared::Uncompared;
 
 /// The number of peers in a summary: all of a cluster of five. The admission state answers for
@@ -20,7 +22,8 @@ const MAX_REACHED: usize = 4;
 
 /// The admission state of a member, if it has an [`Identity`](crate::Identity).
 ///
-/// Every mutable access drops the summary, so a summary is never outdated.
+/// Every mutable access drops the summary. A change of the membership or the role makes such an
+/// access, so a summary is never outdated.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Summarized {
     own: Option<Box<AdmissionState>>,
@@ -31,6 +34,7 @@ pub(crate) struct Summarized {
 struct Summary {
     /// Peers that this member exchanges Raft's messages with. The first `count` are valid.
     reached: [NodeId; MAX_REACHED],
+    tags: [Tag; MAX_REACHED],
     count: u8,
     /// This member is admitted, has met all members, and has no question for any node while it
     /// knows a leader.
@@ -39,18 +43,31 @@ struct Summary {
     idle_until: Instant,
 }
 
+impl Raft {
+    /// Makes the summary if there is none.
+    pub(crate) fn summarize(&mut self) {
+        let fresh = || self.admission.as_ref().map(|own| Summary::new(own, self));
+        if self.admission.summary.0.is_none() {
+            self.admission.summary.0 = fresh();
+        } else {
+            debug_assert_eq!(self.admission.summary.0, fresh());
+        }
+    }
+}
+
 impl Summary {
-    fn new(own: &AdmissionState, others: &[NodeId]) -> Self {
+    fn new(own: &AdmissionState, raft: &Raft) -> Self {
         let (mut reached, mut count) = ([NodeId::default(); MAX_REACHED], 0);
-        let is_reached = |peer: &&Peer| own.is_admitted() && peer.is_reached();
-        for (id, peer) in reached.iter_mut().zip(own.peers.iter().filter(is_reached)) {
-            *id = peer.id;
+        let mut tags = [Tag::NONE; MAX_REACHED];
+        let peers = own.peers.iter().filter(|peer| raft.sends_to(peer));
+        for ((id, tag), peer) in reached.iter_mut().zip(&mut tags).zip(peers) {
+            (*id, *tag) = (peer.id, raft.tag_of(peer.id));
             count += 1;
         }
         let is_settled = own.is_admitted()
             && own.recovery.is_none()
             && own.verdicts.is_empty()
-            && !own.peers.has_question(others);
+            && !raft.must_ask_any();
         let idle_until = if is_settled && !own.has_news && own.superseded.is_none() {
             own.peers.ask_at
         } else {
@@ -58,6 +75,7 @@ impl Summary {
         };
         Self {
             reached,
+            tags,
             count,
             is_settled,
             idle_until,
@@ -87,35 +105,21 @@ impl Summarized {
         self.own.iter().flat_map(|own| own.peers.iter())
     }
 
+    pub(super) fn heard(&self) -> impl Iterator<Item = &Said> {
+        self.peers().filter_map(|peer| peer.said.as_ref())
+    }
+
     pub(super) fn as_mut(&mut self) -> Option<&mut AdmissionState> {
         self.summary.0 = None;
         self.own.as_deref_mut()
     }
 
-    /// Makes the summary if there is none. `others` are the other members; a change of them also
-    /// changes the admission state.
-    pub(crate) fn summarize(&mut self, others: &[NodeId]) {
-        let fresh = || self.own.as_deref().map(|own| Summary::new(own, others));
-        if self.summary.0.is_none() {
-            self.summary.0 = fresh();
-        } else {
-            debug_assert_eq!(self.summary.0, fresh());
-        }
-    }
-
-    /// Returns true only if this member is admitted, trusts `id` and may send to it. Without a
-    /// summary it returns false.
+    /// The tag of the messages from and to `id`, if the summary shows that they pass both ways.
     #[inline]
-    pub(crate) fn surely_reaches(&self, id: NodeId) -> bool {
-        let reaches = self.summary.0.as_ref().is_some_and(|summary| {
-            let mut reached = summary.reached.iter().take(summary.count.into());
-            reached.any(|reached| *reached == id)
-        });
-        let is_right = |own: &AdmissionState| {
-            own.is_admitted() && own.peers.trusts(id) && own.peers.reaches(id)
-        };
-        debug_assert!(!reaches || self.as_ref().is_some_and(is_right));
-        reaches
+    pub(crate) fn surely_reaches(&self, id: NodeId) -> Option<Tag> {
+        let summary = self.summary.0.as_ref()?;
+        let at = summary.reached.iter().position(|reached| *reached == id)?;
+        (at < summary.count.into()).then_some(summary.tags[at])
     }
 
     /// See [`Summary::is_settled`]. Without a summary it returns false.

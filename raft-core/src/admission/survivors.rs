@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use quorate_clocks::NodeId;
 
+use super::Disks;
 use crate::{Position, RecoverError, SurveyReply};
 
 /// The newest answer of each survivor, and that of the member that recovers.
@@ -13,6 +14,7 @@ pub(super) struct Survivors<'a> {
     pub(super) me: NodeId,
     pub(super) own: &'a SurveyReply,
     pub(super) others: &'a BTreeMap<NodeId, SurveyReply>,
+    pub(super) disks: &'a Disks,
 }
 
 impl Survivors<'_> {
@@ -51,14 +53,20 @@ impl Survivors<'_> {
         }
         // Play an ordinary election for each survivor, with the rule of §5.4.1.
         let would_win = |(id, candidate): (NodeId, &SurveyReply)| {
+            let seats = &candidate.membership;
+            let counts = |voter| {
+                let is_legacy = seats.cluster().is_none() && seats.seat(voter).is_none();
+                is_legacy || seats.counts(id, voter, self.disks.get(&voter).copied())
+            };
             let would_vote = |voter| {
-                self.all().any(|(id, reply)| {
-                    id == voter && reply.is_admitted && reply.last <= candidate.last
-                })
+                counts(voter)
+                    && self.all().any(|(id, reply)| {
+                        id == voter && reply.is_admitted && reply.last <= candidate.last
+                    })
             };
             let stands =
                 candidate.is_admitted && candidate.has_state && candidate.membership.can_lead(id);
-            stands && candidate.membership.is_quorum(would_vote)
+            stands && counts(id) && seats.is_quorum(would_vote)
         };
         if self.all().any(would_win) {
             return Err(RecoverError::HasQuorum);

@@ -1,13 +1,14 @@
-//! Verdicts: the leader tells an admitted member that it was removed, or that its id has another
-//! disk. The member then stops for good (rule 10).
+//! What a member tells a node about its seat: that it may take it, that another disk has it, or
+//! that the node was removed. The last two are *verdicts*, and stop the node.
 
 use alloc::vec::Vec;
 
 use quorate_clocks::NodeId;
 
 use super::introduce::Purpose;
+use super::peers::{Link, Peer};
 use crate::message::Credentials;
-use crate::{Admission, DiskState, Index, Introduction, Raft, Rejection, Role};
+use crate::{Admission, Conflict, DiskId, Index, Introduction, Raft, Rejection, Role};
 
 /// A node that waits for a verdict.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
@@ -22,16 +23,87 @@ crate::saved::saved!(struct PendingVerdict {
     id, question, round
 });
 
-// On the leader.
+// On the sender.
 impl Raft {
-    /// Starts a round of heartbeats if this leader has a verdict for an admitted node. The verdict
-    /// is sent when a quorum has answered, like a read: a deposed leader may not know that the node
-    /// was added again.
-    pub(super) fn prepare_verdict(&mut self, id: NodeId, said: &Introduction, question: u64) {
-        let (decision, disk, _) = self.decision_for(id);
+    /// Whether nothing is decided without this member, as without one of two voters.
+    pub(super) fn is_in_every_quorum(&self) -> bool {
+        let me = self.config.id;
+        self.may_stand() && !self.membership().is_quorum(|id| id != me)
+    }
+
+    /// The part of [`decide`](Self::decide) that may be sent to a node.
+    ///
+    /// Invariant: no member stops because of another cluster. A node of version 2 believes any
+    /// sender, so the sender must check the cluster too.
+    pub(super) fn decision_for(&self, id: NodeId) -> (Admission, Option<DiskId>) {
+        let nothing = (Admission::Undecided, None);
+        // After a broken connection, a node of another cluster may have the address.
+        let peer = self.peer(id).filter(|peer| peer.link != Link::Unknown);
+        let Some(said) = peer
+            .and_then(|peer| peer.said.as_ref())
+            .filter(|_| !self.is_new())
+        else {
+            return nothing;
+        };
+        match (self.objection(id, said), self.decide(id, said.disk)) {
+            (None, decision) => decision,
+            // Tell a node on the wrong disk only if that is harmless in another cluster: the node
+            // is not admitted, or it checks the cluster itself.
+            (Some(Conflict::OtherDisk { .. }), decision)
+                if said.is_new() || said.answer.is_some() =>
+            {
+                decision
+            }
+            // The node may have been removed before the cluster had an id. It believes that only if
+            // it knows this member's disk.
+            (Some(Conflict::OtherCluster { theirs: None, .. }), (Admission::Removed, _)) => {
+                (Admission::Removed, None)
+            }
+            _ => nothing,
+        }
+    }
+
+    /// What this member says to `id` on `disk`, and the disk that it names.
+    fn decide(&self, id: NodeId, disk: DiskId) -> (Admission, Option<DiskId>) {
+        let (newest, known) = (self.membership(), self.known_disk(id));
+        let is_committed = self.membership_index() <= self.commit;
+        let speaks = self.may_bind() || self.leader.is_none() && self.is_in_every_quorum();
+        if !newest.contains(id) {
+            // Without records, only the log shows who was a member.
+            let was_member = newest.removed().contains(&id)
+                || self.log.members().iter().any(|(_, it)| it.contains(id));
+            if speaks && was_member && is_committed {
+                return (Admission::Removed, None);
+            }
+            return (Admission::Undecided, None);
+        }
+        if known.is_some_and(|known| known != disk) || self.may_confirm(id) {
+            return (Admission::Undecided, known);
+        }
+        let may_invite = if self.lacks_id() {
+            known.is_some() && !self.is_founder(id)
+        } else {
+            self.claim().is_some()
+        };
+        // Another leader may undo the change that added a learner, and then call it removed.
+        if speaks && may_invite && (is_committed || newest.is_voter(id)) {
+            (Admission::Member, Some(disk))
+        } else {
+            (Admission::Undecided, None)
+        }
+    }
+
+    /// Starts a round of heartbeats if this leader has a verdict for a node. The verdict is sent
+    /// when a quorum has answered, like a read: a deposed leader may not know that the node was
+    /// added again.
+    pub(super) fn prepare_verdict(&mut self, id: NodeId) {
+        let Some(said) = self.peer(id).and_then(|peer| peer.said.as_ref()) else {
+            return;
+        };
+        let (question, (decision, disk)) = (said.question, self.decision_for(id));
         let is_adverse =
             decision == Admission::Removed || disk.is_some_and(|disk| disk != said.disk);
-        if self.role != Role::Leader || !is_adverse || said.admitted_since.is_none() {
+        if self.role != Role::Leader || !is_adverse || said.answer.is_none() {
             return;
         }
         let round = self.reads.round() + 1;
@@ -56,7 +128,7 @@ impl Raft {
     #[inline(never)]
     pub(crate) fn send_verdicts(&mut self, confirmed: u64) {
         let own = self.admission.as_ref();
-        if own.is_none_or(|own| own.verdicts.is_empty()) {
+        if own.is_none_or(|own| own.verdicts.is_empty()) || self.membership_index() > self.commit {
             return;
         }
         let Some(own) = self.admission.as_mut() else {
@@ -64,8 +136,8 @@ impl Raft {
         };
         let is_asked = |open: &PendingVerdict| {
             own.peers
-                .get(open.id)
-                .is_some_and(|peer| peer.answer == Some(open.question))
+                .said(open.id)
+                .is_some_and(|said| said.question == open.question)
         };
         let done = own.verdicts.extract_if(.., |open| open.round <= confirmed);
         for open in done.filter(is_asked).collect::<Vec<_>>() {
@@ -74,56 +146,63 @@ impl Raft {
     }
 }
 
-// On an admitted member.
+// On the receiver.
 impl Raft {
-    /// Ends this member if the introduction has a verdict of its own cluster. `answers` says that
-    /// it repeats the current question.
+    /// Ends this member if the greeting has a verdict that it must believe.
     pub(super) fn hear_verdict(
         &mut self,
         peer: NodeId,
-        said: &Introduction,
+        told: &Introduction,
         credentials: Option<&Credentials>,
-        answers: bool,
     ) {
         let Some(own) = self.admission.as_ref() else {
             return;
         };
-        let DiskState::Admitted { since } = own.record.state else {
-            return;
-        };
-        let is_confirmed = credentials.is_none_or(|theirs| theirs.is_confirmed && answers);
-        if !is_confirmed || said.decided_at <= since {
+        if self.is_new() && self.config.waits_for_seat {
             return;
         }
-        let theirs = credentials.and_then(Credentials::claim);
-        let ours = self.adopted();
-        let is_own_cluster = if ours.is_some() {
-            ours == theirs
+        let is_fresh = own.peers.get(peer).is_some_and(Peer::is_fresh);
+        let is_confirmed = is_fresh && credentials.is_none_or(|theirs| theirs.is_confirmed);
+        let (believes_disk, believes_removal) = if self.is_new() {
+            let is_founder = !self.config.founders.members().is_empty();
+            let leader = told.leader.as_ref().map(|(leader, _)| *leader);
+            // Earlier releases confirm no verdict for a new disk.
+            let confirms = credentials.is_some_and(|theirs| theirs.origin.is_some());
+            let is_sure = if confirms {
+                is_confirmed
+            } else {
+                leader == Some(peer)
+            };
+            // A member that joins waits until a leader adds its id again.
+            (
+                is_sure || is_founder && is_fresh && leader.is_none(),
+                is_sure && is_founder,
+            )
         } else {
-            // A voter that has recovered the cluster speaks for another one.
-            let committed = self.log.members().at(self.commit);
-            committed.is_some_and(|members| members.is_voter(peer))
-                && self.known_disk(peer).0 == Some(said.disk)
-                && theirs.is_none_or(|theirs| theirs.recoveries == 0)
+            let is_sure = is_confirmed && self.is_own_cluster(peer, told.disk, credentials);
+            let is_later = told.decided_at > self.admitted_since() && self.now >= own.spared_until;
+            (is_sure && self.adopted().is_some(), is_sure && is_later)
         };
-        if !is_own_cluster {
-            return;
-        }
         let found = own.record.disk;
-        if let Some(known) = said
-            .your_disk
-            .filter(|known| *known != found && ours.is_some())
-        {
+        let is_removed =
+            told.decision == Admission::Removed && !self.is_member_since(told.decided_at);
+        if let Some(known) = told.your_disk.filter(|it| *it != found && believes_disk) {
             self.reject(Rejection::OtherDisk { peer, found, known });
-        } else if self.is_called_removed(said) && self.now >= own.spared_until {
+        } else if is_removed && believes_removal {
             self.reject(Rejection::Removed { by: peer });
         }
     }
 
-    /// Whether an introduction says that this member was removed, and this log has no later
-    /// committed membership with it.
-    pub(super) fn is_called_removed(&self, said: &Introduction) -> bool {
-        said.decision == Admission::Removed && !self.is_member_since(said.decided_at)
+    fn is_own_cluster(&self, peer: NodeId, disk: DiskId, theirs: Option<&Credentials>) -> bool {
+        let (ours, theirs) = (self.adopted(), theirs.and_then(Credentials::claim));
+        if ours.is_some() {
+            return ours == theirs;
+        }
+        // A voter that has recovered the cluster speaks for another one.
+        let committed = self.log.members().at(self.commit);
+        committed.is_some_and(|members| members.is_voter(peer))
+            && self.known_disk(peer) == Some(disk)
+            && theirs.is_none_or(|theirs| theirs.recoveries == 0)
     }
 
     /// Whether a committed membership at this entry or a later one has this member.

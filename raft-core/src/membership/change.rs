@@ -17,11 +17,9 @@ use crate::{Index, Membership, MembershipError, QuorumSet};
 /// they change in between. So if two operators each remove one of three members, only the first
 /// succeeds.
 ///
-/// Give each new member a new id if you can. A removed id can return on an empty disk, but the
-/// others may take it for the earlier member, and stop it with a [`Rejection`](crate::Rejection).
-/// The causes are a late message from or to that member, a leader that has missed the removal, and
-/// a lost change that added it as a voter. So the other voters must be a quorum without it. If it
-/// is stopped, remove it if it is a member, empty its disk, and add it again.
+/// A removed id can be added again, on an empty disk. With [identities](crate::admission), the
+/// first disk that answers gets its seat, so stop the earlier member before. Without them, Raft
+/// cannot tell the two members apart: give each new member a new id.
 ///
 /// ```
 /// use quorate_clocks::NodeId;
@@ -163,7 +161,9 @@ impl MembershipChange {
 
     /// Accepts new voters that have not caught up.
     ///
-    /// Until they have, the cluster tolerates fewer failures than its size suggests, or none.
+    /// Until they have, the cluster tolerates fewer failures than its size suggests, or none. With
+    /// [identities](crate::admission), a new voter counts once a leader has seated it. If the
+    /// seated voters are no quorum and the leader fails before that, the cluster needs a recovery.
     #[must_use]
     pub const fn even_if_behind(mut self) -> Self {
         self.even_if_behind = true;

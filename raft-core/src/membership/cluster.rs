@@ -6,7 +6,7 @@ use quorate_clocks::SplitMix64;
 
 use crate::DiskId;
 
-/// Tells a cluster from others with the same name and the same members. A leader draws it, and a
+/// Tells a cluster from others with the same name and the same members. A founder draws it, and a
 /// [recovery](crate::Raft::recover) draws a new one.
 ///
 /// ```
@@ -46,3 +46,13 @@ pub(crate) struct Lineage {
 crate::saved::saved!(struct Lineage {
     id, recoveries, previous
 });
+
+impl Lineage {
+    pub(crate) const fn first(id: ClusterId) -> Self {
+        Self {
+            id,
+            recoveries: 0,
+            previous: None,
+        }
+    }
+}

@@ -42,16 +42,24 @@ impl fmt::Display for DiskId {
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub struct Contact {
-    /// The only disk on which the member votes and acknowledges entries. `None` if it is not known
-    /// yet.
+    /// The member's [seat](crate::admission): the only disk whose votes and acknowledgements count.
+    /// `None` while the seat is open.
     pub disk: Option<DiskId>,
-    /// Whether the member was added after the founding. Then the leader admits its disk; the other
-    /// founders admit that of a founder.
+    /// Whether the member was added after the founding.
     pub has_joined: bool,
     /// The address for other members, such as `host:port`. Empty if unknown.
     pub address: String,
     /// The address for clients. Raft does not use it. Empty if unknown.
     pub client_address: String,
+}
+
+impl Contact {
+    pub(crate) fn on(disk: DiskId) -> Self {
+        Self {
+            disk: Some(disk),
+            ..Self::default()
+        }
+    }
 }
 
 /// What a membership records besides the rights of the members.

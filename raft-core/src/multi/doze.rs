@@ -19,6 +19,7 @@ use super::support::GrantedSupport;
 use super::{NOWHERE, Place};
 use crate::marks::NO_MARK;
 use crate::progress::Progress;
+use crate::tagged::Tag;
 use crate::{Config, Heartbeat, HeartbeatReply, Index, Raft, Role, Term};
 
 /// How long a dozing member waits for another member before it wakes: half an election timeout, so
@@ -59,6 +60,7 @@ pub(super) struct DozingLeader {
 #[derive(Clone, Debug)]
 struct Follower {
     id: NodeId,
+    tag: Tag,
     /// Three marks of the follower: the newest one, the newest one when the awaited round was sent,
     /// and the newest proved one.
     mark: u64,
@@ -100,6 +102,7 @@ impl DozingLeader {
             .filter(|peer| peer.round < round);
         let followers = raft.peers.iter().map(|peer| Follower {
             id: peer.id,
+            tag: raft.tag_of(peer.id),
             mark: peer.marks.newest().unwrap_or(NO_MARK),
             held: peer.marks.newest().unwrap_or(NO_MARK),
             proved: peer.marks.proved().0,
@@ -130,8 +133,13 @@ impl DozingLeader {
 
     /// The present followers.
     pub(super) fn followers(&self) -> impl Iterator<Item = NodeId> {
+        self.tags().map(|(id, _)| id)
+    }
+
+    /// The present followers, with the tags of their messages.
+    pub(super) fn tags(&self) -> impl Iterator<Item = (NodeId, Tag)> {
         let followers = self.absent.present(&self.followers);
-        followers.map(|follower| follower.id)
+        followers.map(|follower| (follower.id, follower.tag))
     }
 
     /// Whether a node has an absent follower.
@@ -146,7 +154,7 @@ impl DozingLeader {
 
     /// Begins a round of heartbeats.
     #[inline]
-    pub(super) fn beat(&mut self, now: Instant, mut send: impl FnMut(NodeId, Heartbeat)) {
+    pub(super) fn beat(&mut self, now: Instant, mut send: impl FnMut(NodeId, Tag, Heartbeat)) {
         self.round += 1;
         let is_awaited = self.is_answered();
         if is_awaited {
@@ -172,7 +180,7 @@ impl DozingLeader {
                 mark: follower.proved,
                 mark_commit,
             };
-            send(follower.id, heartbeat);
+            send(follower.id, follower.tag, heartbeat);
         }
         if self.is_answered() {
             // There are no followers to wait for.
@@ -182,9 +190,14 @@ impl DozingLeader {
 
     /// Handles the reply to a heartbeat. Returns the group that most likely comes next in the
     /// message, or nothing if an awake member must handle the reply.
-    pub(super) fn handle_reply(&mut self, from: NodeId, reply: &HeartbeatReply) -> Option<Place> {
+    pub(super) fn handle_reply(
+        &mut self,
+        from: NodeId,
+        tag: Tag,
+        reply: &HeartbeatReply,
+    ) -> Option<Place> {
         let mut followers = self.followers.iter_mut().enumerate();
-        let (at, follower) = followers.find(|(_, follower)| follower.id == from)?;
+        let (at, follower) = followers.find(|(_, it)| (it.id, it.tag) == (from, tag))?;
         if reply.term != self.term || reply.round > self.round || self.absent.has(at) {
             return None;
         }
@@ -322,6 +335,7 @@ pub(super) struct DozingFollower {
     /// The last entry, which is committed.
     last: Index,
     pub(super) leader: NodeId,
+    pub(super) tag: Tag,
     /// When the leader was last heard.
     pub(super) heard: Instant,
     pub(super) used_at: Instant,
@@ -356,6 +370,7 @@ impl DozingFollower {
             term: raft.hard_state.term,
             last: raft.commit,
             leader: raft.leader.unwrap_or_default(),
+            tag: raft.tag_of(raft.leader.unwrap_or_default()),
             heard: raft.leader_heard.unwrap_or(Instant::ORIGIN),
             used_at,
             made: raft.marks.newest_made(),

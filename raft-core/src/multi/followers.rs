@@ -7,9 +7,10 @@ use super::peers::{Peer, Peers};
 use crate::Raft;
 use crate::progress::{Mode, Progress};
 
-/// Whether a follower has the whole log, as far as its leader knows.
+/// Whether a follower counts and has the whole log, as far as its leader knows.
 pub(super) fn is_up_to_date(raft: &Raft, peer: &Progress) -> bool {
     matches!(&peer.mode, Mode::Replicate { in_flight } if in_flight.is_empty())
+        && peer.counts
         && peer.matched == raft.log.last().index
 }
 

@@ -222,6 +222,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         standing_changed: _,
         cause,
         admission,
+        is_paused: _,
         counters,
         lent: _,
         next_peer: _,
@@ -357,6 +358,7 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
         let mode = resting_mode(take(from));
         let matched = Index(add_difference(last, take(from)));
         Progress {
+            counts: raft.counts(id),
             is_witness: raft.membership().is_witness(id),
             mode,
             matched,

@@ -66,9 +66,10 @@ impl MultiRaft {
         let State::DozingLeader(leader) = &mut slot.state else {
             return false;
         };
-        leader.beat(now, |to, heartbeat| {
+        leader.beat(now, |to, tag, heartbeat| {
             let heartbeat = GroupHeartbeat {
                 group,
+                tag,
                 heartbeat,
                 asks_to_sleep: false,
             };
@@ -98,7 +99,7 @@ impl MultiRaft {
             guess = next.unwrap_or(NOWHERE);
             if next.is_none() {
                 self.wake(place);
-                self.handle_reply(place, from, beat.reply, beat.sleeps);
+                self.handle_reply(place, from, beat);
             }
         }
     }
@@ -117,7 +118,7 @@ impl MultiRaft {
             return None;
         }
         match &mut slot.state {
-            State::DozingLeader(leader) => leader.handle_reply(from, &beat.reply),
+            State::DozingLeader(leader) => leader.handle_reply(from, beat.tag, &beat.reply),
             // A late reply, from before the support.
             State::SupportedLeader(leader) => (leader.term == beat.reply.term).then_some(NOWHERE),
             // The late or repeated reply of a follower that went to sleep, as this leader did.
@@ -231,7 +232,7 @@ impl MultiRaft {
             } else {
                 guess = NOWHERE;
                 self.wake(place);
-                self.handle_heartbeat(place, from, beat.heartbeat, beat.asks_to_sleep);
+                self.handle_heartbeat(place, from, beat);
             }
         }
         for reply in self.peers.add_replies(from, replies, self.now) {
@@ -254,12 +255,13 @@ impl MultiRaft {
             return None;
         };
         let may_sleep = beat.asks_to_sleep && self.config.hibernate_after.is_some();
-        if slot.group != beat.group || may_sleep {
+        if slot.group != beat.group || follower.tag != beat.tag || may_sleep {
             return None;
         }
         let reply = follower.answer(from, &beat.heartbeat, &mut self.random, self.now)?;
         let reply = GroupReply {
             group: beat.group,
+            tag: beat.tag,
             reply,
             sleeps: false,
         };

@@ -60,9 +60,10 @@ use super::awake::{Awake, SleepRequest};
 use super::followers::{Absent, is_absent, is_up_to_date};
 use super::frozen::{Frozen, Stored};
 use super::group::State;
+use super::parcel::{GroupHeartbeat, GroupReply};
 use super::{MultiRaft, Place};
 use crate::progress::Progress;
-use crate::{Heartbeat, HeartbeatReply, Message, Raft, Role};
+use crate::{Message, Raft, Role};
 
 /// Queues with a larger capacity, and a wheel that had more timers, are freed when they become
 /// empty.
@@ -163,25 +164,20 @@ impl MultiRaft {
     }
 
     /// Handles a heartbeat for an awake group.
-    pub(super) fn handle_heartbeat(
-        &mut self,
-        place: Place,
-        from: NodeId,
-        heartbeat: Heartbeat,
-        asks_to_sleep: bool,
-    ) {
+    pub(super) fn handle_heartbeat(&mut self, place: Place, from: NodeId, beat: &GroupHeartbeat) {
+        let (heartbeat, tag) = (beat.heartbeat, beat.tag);
         let hibernates = self.config.hibernate_after.is_some();
         let Some(awake) = self.groups.awake(place) else {
             return;
         };
         let raft = &mut awake.raft;
-        raft.handle_message(from, Message::Heartbeat(heartbeat), self.now);
+        raft.handle_message(from, Message::Heartbeat(heartbeat).with_tag(tag), self.now);
         let follows = raft.role == Role::Follower
             && raft.leader == Some(from)
             && raft.hard_state.term == heartbeat.term;
         let is_up_to_date =
             raft.commit == heartbeat.commit && raft.log.last().index == heartbeat.commit;
-        awake.sleep_request = if asks_to_sleep && hibernates && follows && is_up_to_date {
+        awake.sleep_request = if beat.asks_to_sleep && hibernates && follows && is_up_to_date {
             let round = heartbeat.round;
             SleepRequest::Accepted { round }
         } else {
@@ -191,23 +187,18 @@ impl MultiRaft {
     }
 
     /// Handles the reply to a heartbeat for an awake group.
-    pub(super) fn handle_reply(
-        &mut self,
-        place: Place,
-        from: NodeId,
-        reply: HeartbeatReply,
-        sleeps: bool,
-    ) {
+    pub(super) fn handle_reply(&mut self, place: Place, from: NodeId, beat: &GroupReply) {
+        let (reply, tag) = (beat.reply, beat.tag);
         let Some(awake) = self.groups.awake(place) else {
             return;
         };
         let raft = &mut awake.raft;
-        raft.handle_message(from, Message::HeartbeatReply(reply), self.now);
+        raft.handle_message(from, Message::HeartbeatReply(reply).with_tag(tag), self.now);
         let at = raft.peers.iter().position(|peer| peer.id == from);
         let is_of_term = raft.hard_state.term == reply.term;
         let mut has_agreed = false;
         if let (Some(at), SleepRequest::Sent { round, agreed, .. }) = (at, &mut awake.sleep_request)
-            && (sleeps && is_of_term && *round == reply.round)
+            && (beat.sleeps && tag == raft.tag_of(from) && is_of_term && *round == reply.round)
         {
             *agreed |= 1 << at;
             has_agreed = true;

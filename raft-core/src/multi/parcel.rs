@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
 
+use crate::tagged::Tag;
 use crate::{Heartbeat, HeartbeatReply, Message, Term};
 
 /// The id of a group. It must be the same on all members, and must never be reused for another
@@ -102,6 +103,7 @@ impl Beats {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(super) struct GroupHeartbeat {
     pub(super) group: GroupId,
+    pub(super) tag: Tag,
     pub(super) heartbeat: Heartbeat,
     /// The leader asks the follower to go to sleep.
     pub(super) asks_to_sleep: bool,
@@ -111,6 +113,7 @@ pub(super) struct GroupHeartbeat {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(super) struct GroupReply {
     pub(super) group: GroupId,
+    pub(super) tag: Tag,
     pub(super) reply: HeartbeatReply,
     /// The follower sleeps now.
     pub(super) sleeps: bool,
@@ -135,6 +138,7 @@ pub(super) struct SupportChange {
     /// The first round that contains the change.
     pub(super) round: u64,
     pub(super) group: GroupId,
+    pub(super) tag: Tag,
     /// The term of the leader. `0` ends the support.
     pub(super) term: Term,
 }

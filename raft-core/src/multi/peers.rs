@@ -12,6 +12,7 @@ use super::parcel::{GroupHeartbeat, GroupReply, SupportReply};
 use super::support::{GrantedSupport, RequestedSupport};
 use super::{Beats, GroupId, Parcel};
 use crate::Term;
+use crate::tagged::Tag;
 
 /// Up to this many peers, a linear search is faster than a binary one.
 const FEW: usize = 4;
@@ -328,10 +329,17 @@ impl Peers {
 /// Support that this node requests for the groups that it leads.
 impl Peers {
     /// Requests support for a group, starting with the next round.
-    pub(super) fn request_support(&mut self, of: NodeId, group: GroupId, term: Term, now: Instant) {
+    pub(super) fn request_support(
+        &mut self,
+        of: NodeId,
+        group: GroupId,
+        term: Term,
+        tag: Tag,
+        now: Instant,
+    ) {
         self.requests_support = true;
         let round = self.round;
-        self.get(of, now).requested.begin(group, term, round);
+        self.get(of, now).requested.begin(group, term, tag, round);
     }
 
     /// Ends the support of a group, starting with the next round.

@@ -8,7 +8,8 @@ use super::group::{EVENT, TRANSMIT, WRITE};
 use super::node::InFlight;
 use super::parcel::{GroupHeartbeat, GroupReply};
 use super::{GroupPersist, MultiEvent, MultiRaft, NOWHERE, Parcel, Place};
-use crate::{Message, Role};
+use crate::Role;
+use crate::tagged::any;
 
 /// Later instants count as this one. Otherwise the next deadline would overflow and be due at once,
 /// forever.
@@ -156,26 +157,29 @@ impl MultiRaft {
         let mut may_sleep = matches!(awake.sleep_request, SleepRequest::Sent { .. });
         while let Some(transmit) = awake.raft.poll_transmit() {
             let Transmit { to, lane, message } = transmit;
+            let tag = message.tag();
             let full = match message {
-                Message::Heartbeat(heartbeat) => {
+                any!(Heartbeat(heartbeat)) => {
                     let asks_to_sleep = matches!(
                         awake.sleep_request,
                         SleepRequest::Sent { round, .. } if round == heartbeat.round
                     ) && heartbeat.commit == awake.raft.commit;
                     let heartbeat = GroupHeartbeat {
+                        tag,
                         group,
                         heartbeat,
                         asks_to_sleep,
                     };
                     self.peers.add_heartbeat(to, heartbeat, self.now)
                 }
-                Message::HeartbeatReply(reply) => {
+                any!(HeartbeatReply(reply)) => {
                     let round = reply.round;
                     let agrees = awake.sleep_request == SleepRequest::Accepted { round };
                     // The leader relies on this flag, so set it only if the follower can sleep now.
                     let sleeps = agrees && awake.raft.is_quiet();
                     may_sleep |= sleeps;
                     let reply = GroupReply {
+                        tag,
                         group,
                         reply,
                         sleeps,

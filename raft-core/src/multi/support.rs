@@ -41,6 +41,7 @@ use quorate_clocks::Instant;
 use super::GroupId;
 use super::parcel::{SupportChange, SupportReply, SupportRound};
 use crate::Term;
+use crate::tagged::Tag;
 
 /// Limit of [`GrantedSupport::answered`]. A proof that takes more rounds than this is too old to be
 /// useful.
@@ -100,20 +101,30 @@ impl RequestedSupport {
     }
 
     /// Requests support for a group, starting with `round`.
-    pub(super) fn begin(&mut self, group: GroupId, term: Term, round: u64) {
+    pub(super) fn begin(&mut self, group: GroupId, term: Term, tag: Tag, round: u64) {
         if self.is_idle() {
             // No round was sent while idle, so none is overdue.
             self.awaited.0 = self.answered;
         }
         self.groups += 1;
-        self.changes.push_back(SupportChange { round, group, term });
+        self.changes.push_back(SupportChange {
+            round,
+            group,
+            tag,
+            term,
+        });
     }
 
     /// Ends the support of a group, starting with `round`.
     pub(super) fn end(&mut self, group: GroupId, round: u64) {
         self.groups = self.groups.saturating_sub(1);
-        let term = Term::ZERO;
-        self.changes.push_back(SupportChange { round, group, term });
+        let (term, tag) = (Term::ZERO, Tag::NONE);
+        self.changes.push_back(SupportChange {
+            round,
+            group,
+            tag,
+            term,
+        });
     }
 
     /// The send time of the round whose reply is missing.

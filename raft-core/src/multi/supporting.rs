@@ -11,6 +11,7 @@ use super::group::State;
 use super::parcel::{SupportReply, SupportRound};
 use super::{GroupId, MultiRaft, NOWHERE, Place};
 use crate::Term;
+use crate::tagged::Tag;
 
 /// The leaders' side.
 impl MultiRaft {
@@ -39,8 +40,9 @@ impl MultiRaft {
                 .is_none_or(|after| after.saturating_sub(unused) > timeout);
             if stays && leader.followers().all(|id| self.peers.can_request(id)) {
                 leader.support_since = self.peers.next_round();
-                for id in leader.followers() {
-                    self.peers.request_support(id, slot.group, leader.term, now);
+                for (id, tag) in leader.tags() {
+                    self.peers
+                        .request_support(id, slot.group, leader.term, tag, now);
                 }
             } else {
                 // With support, the member is frozen when the support is granted.
@@ -187,7 +189,7 @@ impl MultiRaft {
             }
             match change.term {
                 Term::ZERO => self.end_supporting(from, change.group),
-                term => self.begin_supporting(from, change.group, term, round.round),
+                term => self.begin_supporting(from, change.group, term, change.tag, round.round),
             }
         }
         let max_beats = self.config.max_beats;
@@ -201,7 +203,14 @@ impl MultiRaft {
     }
 
     /// A node requests support for a group that it leads.
-    fn begin_supporting(&mut self, leader: NodeId, group: GroupId, term: Term, round: u64) {
+    fn begin_supporting(
+        &mut self,
+        leader: NodeId,
+        group: GroupId,
+        term: Term,
+        tag: Tag,
+        round: u64,
+    ) {
         let place = self.groups.place(group);
         if let Some(place) = place {
             self.doze_as_follower(place, Duration::ZERO);
@@ -211,7 +220,7 @@ impl MultiRaft {
         let timeout = self.config.groups.election_timeout;
         match state {
             Some(State::DozingFollower(follower))
-                if (follower.leader, follower.term) == (leader, term) =>
+                if (follower.leader, follower.term, follower.tag) == (leader, term, tag) =>
             {
                 if core::mem::replace(&mut follower.support_since, round) == 0 {
                     let followed_at = core::mem::replace(&mut follower.followed_at, NOWHERE);

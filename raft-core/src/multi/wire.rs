@@ -7,13 +7,14 @@
 //! | part | bytes |
 //! |---|---|
 //! | incarnation of the sender | 8 |
-//! | flags: 1 watching, 2 has a support round, 4 has a support reply | 1 |
+//! | flags: 1 watching, 2 has a support round, 4 has a support reply, 8 has tags | 1 |
 //! | numbers of heartbeats, replies and wake-ups | 1 to 10 each |
 //! | heartbeat | flags 1 (1 asks to sleep, 2 has a mark), group, term, commit, round; with a mark: mark (8), its commit |
 //! | reply | flags 1 (1 sleeps, 2 has a mark), group, term, round; with a mark: mark (8) |
 //! | wake-up | group |
 //! | support round | epoch (8), round, differences from there to the answered and the proved round, number of changes; each change: difference from the round to its own, group, term |
 //! | support reply | epoch (8), round, number of withdrawn groups, these groups |
+//! | with flag 8, which needs version 4 | the tag of each heartbeat, reply and change: 4, zero for none |
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -25,6 +26,8 @@ use quorate_transport::{Pieces, Wire, WireError};
 
 use super::parcel::{GroupHeartbeat, GroupReply, SupportChange, SupportReply, SupportRound};
 use super::{Beats, GroupId, Parcel};
+use crate::tagged::Tag;
+use crate::wire::TAGS_SINCE;
 use crate::wire::{invalid, put_varint, take_varint};
 use crate::{Heartbeat, HeartbeatReply, Index, Message, Term};
 
@@ -33,6 +36,7 @@ const BEATS: u8 = 64;
 const WATCHING: u8 = 1;
 const SUPPORT_ROUND: u8 = 2;
 const SUPPORT_REPLY: u8 = 4;
+const TAGS: u8 = 8;
 
 const SLEEP: u8 = 1;
 const MARK: u8 = 2;
@@ -66,7 +70,7 @@ impl Wire for Parcel {
             Self::Group { message, .. } => 8 + message.encoded_len(),
             Self::Beats(beats) => {
                 let mut count = Count(0);
-                put_beats(beats, &mut count);
+                put_beats(Self::VERSION, beats, &mut count);
                 count.0
             }
         }
@@ -83,7 +87,7 @@ impl Wire for Parcel {
                 out.put_u64_le(group.0);
                 message.encode_version(version, out);
             }
-            Self::Beats(beats) => put_beats(beats, out),
+            Self::Beats(beats) => put_beats(version, beats, out),
         }
     }
 
@@ -109,7 +113,7 @@ impl Wire for Parcel {
             let message = Message::decode(version, kind, body)?;
             return Ok(Self::Group { group, message });
         }
-        let beats = take_beats(&mut reader)?;
+        let beats = take_beats(version, &mut reader)?;
         match reader.rest().len() {
             0 => Ok(Self::Beats(Box::new(beats))),
             left => Err(WireError::Trailing { left }),
@@ -119,14 +123,14 @@ impl Wire for Parcel {
 
 /// Where [`put_beats`] writes: to a buffer, or to a [`Count`] of the bytes.
 trait Out {
-    fn flags(&mut self, flags: u8);
+    fn byte(&mut self, byte: u8);
     fn fixed(&mut self, value: u64);
     fn number(&mut self, value: u64);
 }
 
 impl Out for BytesMut {
-    fn flags(&mut self, flags: u8) {
-        self.put_u8(flags);
+    fn byte(&mut self, byte: u8) {
+        self.put_u8(byte);
     }
 
     fn fixed(&mut self, value: u64) {
@@ -141,7 +145,7 @@ impl Out for BytesMut {
 struct Count(usize);
 
 impl Out for Count {
-    fn flags(&mut self, _: u8) {
+    fn byte(&mut self, _: u8) {
         self.0 += 1;
     }
 
@@ -163,12 +167,39 @@ struct Last {
     round: u64,
 }
 
-fn put_beats(beats: &Beats, out: &mut impl Out) {
+fn tags(beats: &Beats) -> impl Iterator<Item = Tag> {
+    let changes = beats.support_round.iter().flat_map(|round| &round.changes);
+    let heartbeats = beats.heartbeats.iter().map(|it| it.tag);
+    let replies = beats.replies.iter().map(|it| it.tag);
+    heartbeats.chain(replies).chain(changes.map(|it| it.tag))
+}
+
+fn take_tags(beats: &mut Beats, from: &mut Reader<'_>) -> Result<(), WireError> {
+    let changes = beats
+        .support_round
+        .iter_mut()
+        .flat_map(|it| &mut it.changes);
+    let heartbeats = beats.heartbeats.iter_mut().map(|it| &mut it.tag);
+    let replies = beats.replies.iter_mut().map(|it| &mut it.tag);
+    for tag in heartbeats
+        .chain(replies)
+        .chain(changes.map(|it| &mut it.tag))
+    {
+        *tag = Tag(from.u32()?);
+    }
+    if tags(beats).all(|tag| tag == Tag::NONE) {
+        return Err(invalid("all tags of the heartbeats are zero".into()));
+    }
+    Ok(())
+}
+
+fn put_beats(version: u8, beats: &Beats, out: &mut impl Out) {
     out.fixed(beats.incarnation);
     let watching = u8::from(beats.is_watching) * WATCHING;
     let round = u8::from(beats.support_round.is_some()) * SUPPORT_ROUND;
     let reply = u8::from(beats.support_reply.is_some()) * SUPPORT_REPLY;
-    out.flags(watching | round | reply);
+    let has_tags = version >= TAGS_SINCE && tags(beats).any(|tag| tag != Tag::NONE);
+    out.byte(watching | round | reply | (u8::from(has_tags) * TAGS));
     out.number(beats.heartbeats.len() as u64);
     out.number(beats.replies.len() as u64);
     out.number(beats.wakes.len() as u64);
@@ -190,11 +221,17 @@ fn put_beats(beats: &Beats, out: &mut impl Out) {
         out.number(reply.withdrawn.len() as u64);
         put_groups(&reply.withdrawn, out);
     }
+    if has_tags {
+        tags(beats)
+            .flat_map(|tag| tag.0.to_le_bytes())
+            .for_each(|byte| out.byte(byte));
+    }
 }
 
-fn take_beats(from: &mut Reader<'_>) -> Result<Beats, WireError> {
+fn take_beats(version: u8, from: &mut Reader<'_>) -> Result<Beats, WireError> {
     let incarnation = from.u64()?;
-    let flags = take_flags(from, WATCHING | SUPPORT_ROUND | SUPPORT_REPLY)?;
+    let tags = u8::from(version >= TAGS_SINCE) * TAGS;
+    let flags = take_flags(from, WATCHING | SUPPORT_ROUND | SUPPORT_REPLY | tags)?;
     let heartbeats = take_varint(from)?;
     let replies = take_varint(from)?;
     let wakes = take_varint(from)?;
@@ -208,7 +245,7 @@ fn take_beats(from: &mut Reader<'_>) -> Result<Beats, WireError> {
     last = Last::default();
     let replies = (0..replies).map(|_| take_reply(from, &mut last));
     let replies = replies.collect::<Result<_, _>>()?;
-    Ok(Beats {
+    let mut beats = Beats {
         incarnation,
         is_watching: flags & WATCHING != 0,
         heartbeats,
@@ -222,7 +259,11 @@ fn take_beats(from: &mut Reader<'_>) -> Result<Beats, WireError> {
             0 => None,
             _ => Some(take_support_reply(from)?),
         },
-    })
+    };
+    if flags & TAGS != 0 {
+        take_tags(&mut beats, from)?;
+    }
+    Ok(beats)
 }
 
 fn put_heartbeat(beat: &GroupHeartbeat, last: &mut Last, out: &mut impl Out) {
@@ -234,7 +275,7 @@ fn put_heartbeat(beat: &GroupHeartbeat, last: &mut Last, out: &mut impl Out) {
         mark_commit,
     } = beat.heartbeat;
     let has_mark = (mark, mark_commit) != (0, Index::ZERO);
-    out.flags((u8::from(beat.asks_to_sleep) * SLEEP) | (u8::from(has_mark) * MARK));
+    out.byte((u8::from(beat.asks_to_sleep) * SLEEP) | (u8::from(has_mark) * MARK));
     out.number(difference(last.group, beat.group.0));
     out.number(difference(last.term, term.0));
     out.number(difference(last.commit, commit.0));
@@ -268,6 +309,7 @@ fn take_heartbeat(from: &mut Reader<'_>, last: &mut Last) -> Result<GroupHeartbe
     }
     Ok(GroupHeartbeat {
         group: GroupId(last.group),
+        tag: Tag::NONE,
         heartbeat: Heartbeat {
             term: Term(last.term),
             commit: Index(last.commit),
@@ -282,7 +324,7 @@ fn take_heartbeat(from: &mut Reader<'_>, last: &mut Last) -> Result<GroupHeartbe
 fn put_reply(beat: &GroupReply, last: &mut Last, out: &mut impl Out) {
     let HeartbeatReply { term, round, mark } = beat.reply;
     let has_mark = mark != 0;
-    out.flags((u8::from(beat.sleeps) * SLEEP) | (u8::from(has_mark) * MARK));
+    out.byte((u8::from(beat.sleeps) * SLEEP) | (u8::from(has_mark) * MARK));
     out.number(difference(last.group, beat.group.0));
     out.number(difference(last.term, term.0));
     out.number(difference(last.round, round));
@@ -306,6 +348,7 @@ fn take_reply(from: &mut Reader<'_>, last: &mut Last) -> Result<GroupReply, Wire
     }
     Ok(GroupReply {
         group: GroupId(last.group),
+        tag: Tag::NONE,
         reply: HeartbeatReply {
             term: Term(last.term),
             round: last.round,
@@ -346,6 +389,7 @@ fn take_support_round(from: &mut Reader<'_>) -> Result<SupportRound, WireError> 
         Ok(SupportChange {
             round,
             group: GroupId(last.group),
+            tag: Tag::NONE,
             term: Term(last.term),
         })
     });

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::Receipt;
 
-use crate::{Entries, Index, Membership, MembershipChange, Message, Raft, Snapshot};
+use crate::{Entries, Founding, Index, Membership, MembershipChange, Message, Raft, Snapshot};
 
 #[derive(Clone, Debug)]
 pub(super) enum Call {
@@ -41,6 +41,7 @@ pub(super) enum Call {
     Unsupported(NodeId),
     Full(NodeId),
     Recover(Option<Vec<NodeId>>, Option<Bytes>),
+    SetFounding(Founding),
 }
 
 crate::saved::saved!(enum Call {
@@ -72,6 +73,7 @@ crate::saved::saved!(enum Call {
     25 => Unsupported(peer),
     26 => Full(to),
     27 => Recover(lost, command),
+    28 => SetFounding(founding),
 });
 
 impl Call {
@@ -115,6 +117,7 @@ impl Call {
             Self::SetZones(zones) => raft.set_zones(zones, now),
             Self::Remembered(number) => raft.remembered(number, now),
             Self::Unsupported(peer) => raft.handle_unsupported(peer, now),
+            Self::SetFounding(founding) => raft.set_founding(founding, now),
             Self::Full(to) => raft.handle_full(to, now),
             Self::Recover(lost, command) => return some(raft.recover(lost, command, now)),
         }

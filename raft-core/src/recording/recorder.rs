@@ -207,6 +207,7 @@ impl RecordedRaft {
         forget_leader() -> bool, Call::ForgetLeader;
         install_snapshot(snapshot: Snapshot) -> Result<(), InstallError>, Call::InstallSnapshot(snapshot.clone());
         set_zones(zones: BTreeMap<NodeId, u32>) -> (), Call::SetZones(zones.clone());
+        set_founding(founding: crate::Founding) -> (), Call::SetFounding(founding);
         remembered(number: u64) -> (), Call::Remembered(number);
         handle_unsupported(peer: NodeId) -> (), Call::Unsupported(peer);
         handle_full(to: NodeId) -> (), Call::Full(to);

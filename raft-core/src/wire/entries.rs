@@ -27,6 +27,10 @@ pub fn entries_len(entries: &Entries) -> usize {
 /// Appends entries to `out`.
 pub fn encode_entries(entries: &Entries, out: &mut BytesMut) {
     put_count(entries, out);
+    put_records(entries, out);
+}
+
+pub(super) fn put_records(entries: &Entries, out: &mut BytesMut) {
     for (entry, count) in entries.batches().flat_map(Batch::records) {
         put_entry_header(entry, count, out);
         match entry.payload {
@@ -63,8 +67,17 @@ pub(super) fn put_entry_header(entry: EntryRef<'_>, count: u32, out: &mut BytesM
 pub fn decode_entries(bytes: &mut Bytes) -> Result<Entries, WireError> {
     let count = take_count(&mut Reader::new(bytes), ENTRY_HEADER_BYTES)?;
     bytes.advance(4);
+    take_records(bytes, Some(count))
+}
+
+/// Without a `count`, the records end with the bytes.
+#[inline]
+pub(super) fn take_records(bytes: &mut Bytes, count: Option<usize>) -> Result<Entries, WireError> {
     let mut entries = Collector::default();
-    for _ in 0..count {
+    for _ in 0..count.unwrap_or(usize::MAX) {
+        if count.is_none() && bytes.is_empty() {
+            break;
+        }
         let header = Reader::new(bytes).array::<ENTRY_HEADER_BYTES>()?;
         bytes.advance(ENTRY_HEADER_BYTES);
         let header = &mut Reader::new(&header);

@@ -9,12 +9,16 @@
 //! | the sender's addresses, for members and for clients | length 1 and text each |
 //! | with flag 4, the receiver's disk | 16 |
 //! | with flag 8, the leader and its address | 8, length 1 and text |
-//! | with flag 64, further flags: 1 has a cluster, 2 its id is not committed, 4 records the receiver's disk, 8 a quorum has confirmed | 1 |
+//! | with flag 64, further flags: 1 has a cluster, 2 its id is not committed, 4 records the receiver's disk, 8 a quorum has confirmed, 16 counts its starts, 32 backs a founder, 64 has the charter | 1 |
 //! | with flag 64, the question and the answer | 8, 8 |
 //! | with further flag 1, the cluster | as in a membership |
 //! | with further flag 4, the recorded disk | 16 |
+//! | with further flag 16, the count of starts | 8 |
+//! | with further flags 16 and 32, the backed founder and its disk | 8, 16 |
+//! | with further flags 16 and 64, the charter | as in an entry |
 //!
 //! Version 2 has no flag 64. For a node of that version, a greeting is encoded as its introduction.
+//! Version 3 has no further flag above 8.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -28,7 +32,8 @@ use super::fields::{invalid, put_text, take_text, text};
 use super::membership::{
     encode_membership, lineage_len, membership_len, put_lineage, take_lineage, take_membership,
 };
-use crate::message::Credentials;
+use super::{GREETINGS_SINCE, TAGS_SINCE};
+use crate::message::{Credentials, Origin};
 use crate::{Admission, DiskId, Greeting, Index, Introduction, Message, Term};
 
 const ADMITTED: u8 = 1;
@@ -43,9 +48,9 @@ const CLUSTER: u8 = 1;
 const UNCOMMITTED: u8 = 2;
 const RECORDED: u8 = 4;
 const CONFIRMED: u8 = 8;
-
-/// The first version with greetings.
-pub(super) const GREETINGS_SINCE: u8 = 3;
+const ORIGIN: u8 = 16;
+const BACKS: u8 = 32;
+const CHARTER: u8 = 64;
 
 const fn flag(is_set: bool, flag: u8) -> u8 {
     if is_set { flag } else { 0 }
@@ -59,6 +64,11 @@ pub(super) fn greeting_len(greeting: &Greeting) -> usize {
         + 17
         + cluster.map_or(0, lineage_len)
         + recorded.map_or(0, |_| 16)
+        + greeting.credentials.origin.as_ref().map_or(0, origin_len)
+}
+
+fn origin_len(origin: &Origin) -> usize {
+    8 + origin.backs.map_or(0, |_| 24) + origin.charter.as_ref().map_or(0, membership_len)
 }
 
 pub(super) fn introduction_len(introduction: &Introduction) -> usize {
@@ -108,11 +118,17 @@ pub(super) fn put_introduction(
 }
 
 fn put_credentials(credentials: &Credentials, out: &mut BytesMut) {
+    let origin = credentials.origin.as_ref();
+    let backs = origin.and_then(|origin| origin.backs);
+    let charter = origin.and_then(|origin| origin.charter.as_ref());
     out.put_u8(
         flag(credentials.cluster.is_some(), CLUSTER)
             | flag(credentials.is_uncommitted, UNCOMMITTED)
             | flag(credentials.recorded.is_some(), RECORDED)
-            | flag(credentials.is_confirmed, CONFIRMED),
+            | flag(credentials.is_confirmed, CONFIRMED)
+            | flag(origin.is_some(), ORIGIN)
+            | flag(backs.is_some(), BACKS)
+            | flag(charter.is_some(), CHARTER),
     );
     out.put_u64_le(credentials.question);
     out.put_u64_le(credentials.answer);
@@ -122,11 +138,36 @@ fn put_credentials(credentials: &Credentials, out: &mut BytesMut) {
     if let Some(disk) = credentials.recorded {
         out.put_u128_le(disk.0);
     }
+    if let Some(origin) = origin {
+        out.put_u64_le(origin.starts);
+    }
+    if let Some((founder, disk)) = backs {
+        out.put_u64_le(founder.0);
+        out.put_u128_le(disk.0);
+    }
+    if let Some(charter) = charter {
+        encode_membership(charter, out);
+    }
 }
 
-fn take_credentials(from: &mut Reader<'_>) -> Result<Credentials, WireError> {
+fn take_origin(flags: u8, from: &mut Reader<'_>) -> Result<Origin, WireError> {
+    Ok(Origin {
+        starts: from.u64()?,
+        backs: match flags & BACKS {
+            0 => None,
+            _ => Some((NodeId(from.u64()?), DiskId(from.u128()?))),
+        },
+        charter: (flags & CHARTER != 0)
+            .then(|| take_membership(from))
+            .transpose()?,
+    })
+}
+
+fn take_credentials(version: u8, from: &mut Reader<'_>) -> Result<Credentials, WireError> {
     let flags = from.u8()?;
-    if flags >= CONFIRMED * 2 {
+    let has_origin = version >= TAGS_SINCE && flags & ORIGIN != 0;
+    let last_flag = if has_origin { CHARTER } else { CONFIRMED };
+    if flags >= last_flag * 2 {
         return Err(invalid(format!("a greeting has the flags {flags:#04x}")));
     }
     Ok(Credentials {
@@ -140,6 +181,7 @@ fn take_credentials(from: &mut Reader<'_>) -> Result<Credentials, WireError> {
             .then(|| from.u128().map(DiskId))
             .transpose()?,
         is_confirmed: flags & CONFIRMED != 0,
+        origin: has_origin.then(|| take_origin(flags, from)).transpose()?,
     })
 }
 
@@ -200,7 +242,7 @@ pub(super) fn take_introduction(version: u8, from: &mut Reader<'_>) -> Result<Me
     if flags & GREETING == 0 {
         return Ok(Message::Introduction(Box::new(introduction)));
     }
-    let credentials = take_credentials(from)?;
+    let credentials = take_credentials(version, from)?;
     Ok(Message::Greeting(Box::new(Greeting {
         introduction,
         credentials,

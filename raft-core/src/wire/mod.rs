@@ -5,6 +5,7 @@
 //! | term, index, round, offset, length of a snapshot | 8 |
 //! | position | 16: term, index |
 //! | flag | 1: 0 or 1 |
+//! | tag | 4, never zero. It precedes the message, and adds 32 to its kind. An append then has no number of records, so the largest message keeps its size |
 //! | entry with a payload | 21 and the payload: term 8, index 8, kind 1 (1 command, 2 membership), length 4 |
 //! | run of entries without a payload | 21: term 8, index 8 of the first entry, kind 1 (0), number of further entries 4 |
 //! | entries | number of records 4, then the records, each of one of the two kinds above |
@@ -31,19 +32,18 @@ use quorate_transport::bulk::BulkMessage;
 use quorate_transport::{Pieces, Wire, WireError};
 
 use crate::entries::Batch;
+use crate::tagged::{Tag, any};
 use crate::{
-    Append, AppendOutcome, AppendReply, Commit, Heartbeat, HeartbeatReply, Index, Message, Payload,
-    ProposeReply, ProposeRequest, ReadReply, ReadRequest, SnapshotChunk, SnapshotReply,
+    Append, AppendOutcome, AppendReply, Commit, Entries, Heartbeat, HeartbeatReply, Index, Message,
+    Payload, ProposeReply, ProposeRequest, ReadReply, ReadRequest, SnapshotChunk, SnapshotReply,
     StateDigest, Term, TimeoutNow, VoteReply, VoteRequest,
 };
 
 pub use entries::{ENTRY_HEADER_BYTES, decode_entries, encode_entries, entries_len};
-use entries::{put_count, put_entry_header};
+use entries::{put_count, put_entry_header, put_records, take_records};
 pub(crate) use fields::{invalid, put_varint, take_varint};
 use fields::{put_position, take_flag, take_position};
-use introduction::{
-    GREETINGS_SINCE, greeting_len, introduction_len, put_introduction, take_introduction,
-};
+use introduction::{greeting_len, introduction_len, put_introduction, take_introduction};
 pub use membership::{decode_membership, encode_membership, membership_len};
 pub(crate) use membership::{put_lineage, take_lineage, take_membership};
 
@@ -54,12 +54,18 @@ pub(crate) const APPEND_HEADER_BYTES: usize = 36;
 pub(crate) const CHUNK_HEADER_BYTES: usize = 44;
 
 /// Version 2 adds introductions, proposals on any member, transfers, digests, and records in
-/// memberships. Version 3 adds greetings, surveys, and the id of the cluster.
-const VERSION: u8 = 3;
+/// memberships. Version 3 adds greetings, surveys, and the id of the cluster. Version 4 adds tags,
+/// and charters in greetings.
+const VERSION: u8 = 4;
+pub(crate) const GREETINGS_SINCE: u8 = 3;
+pub(crate) const TAGS_SINCE: u8 = 4;
 const OLDEST: u8 = 1;
 
 /// The kind of [`Message::Append`].
 const APPEND: u8 = 5;
+
+/// Added to the kind of a message with a tag.
+const TAGGED: u8 = 32;
 
 const MATCHED: u8 = 0;
 const REJECTED: u8 = 1;
@@ -70,33 +76,35 @@ impl Wire for Message {
     const OLDEST: u8 = OLDEST;
 
     fn kind(&self) -> u8 {
-        match self {
-            Self::PreVote(_) => 1,
-            Self::PreVoteReply(_) => 2,
-            Self::Vote(_) => 3,
-            Self::VoteReply(_) => 4,
-            Self::Append(_) => APPEND,
-            Self::AppendReply(_) => 6,
-            Self::Heartbeat(_) => 7,
-            Self::HeartbeatReply(_) => 8,
-            Self::SnapshotChunk(_) => 9,
-            Self::SnapshotReply(_) => 10,
-            Self::Commit(_) => 11,
-            Self::TimeoutNow(_) => 12,
-            Self::ReadRequest(_) => 13,
-            Self::ReadReply(_) => 14,
+        let kind = match self {
+            any!(PreVote(_)) => 1,
+            any!(PreVoteReply(_)) => 2,
+            any!(Vote(_)) => 3,
+            any!(VoteReply(_)) => 4,
+            any!(Append(_)) => APPEND,
+            any!(AppendReply(_)) => 6,
+            any!(Heartbeat(_)) => 7,
+            any!(HeartbeatReply(_)) => 8,
+            any!(SnapshotChunk(_)) => 9,
+            any!(SnapshotReply(_)) => 10,
+            any!(Commit(_)) => 11,
+            any!(TimeoutNow(_)) => 12,
+            any!(ReadRequest(_)) => 13,
+            any!(ReadReply(_)) => 14,
             Self::Introduction(_) | Self::Greeting(_) => 15,
-            Self::ProposeRequest(_) => 16,
-            Self::ProposeReply(_) => 17,
-            Self::Transfer(_) => 18,
-            Self::Digest(_) => 19,
-            Self::Survey(_) => 20,
-            Self::SurveyReply(_) => 21,
-        }
+            any!(ProposeRequest(_)) => 16,
+            any!(ProposeReply(_)) => 17,
+            any!(Transfer(_)) => 18,
+            any!(Digest(_)) => 19,
+            any!(Survey(_)) => 20,
+            any!(SurveyReply(_)) => 21,
+        };
+        kind + u8::from(matches!(self, Self::Tagged(_))) * TAGGED
     }
 
     fn since(&self) -> u8 {
         match self {
+            Self::Tagged(_) => TAGS_SINCE,
             Self::Introduction(_)
             | Self::Greeting(_)
             | Self::ProposeRequest(_)
@@ -109,52 +117,54 @@ impl Wire for Message {
     }
 
     fn encoded_len(&self) -> usize {
-        match self {
-            Self::PreVote(_) | Self::Vote(_) => 25,
-            Self::HeartbeatReply(_) => 24,
-            Self::PreVoteReply(_) | Self::VoteReply(_) => 17,
-            Self::Append(append) => APPEND_HEADER_BYTES + append.entries.encoded_len(),
-            Self::AppendReply(reply) => match reply.outcome {
+        let content = match self {
+            any!(PreVote(_)) | any!(Vote(_)) => 25,
+            any!(HeartbeatReply(_)) => 24,
+            any!(PreVoteReply(_)) | any!(VoteReply(_)) => 17,
+            any!(Append(append)) => return APPEND_HEADER_BYTES + append.entries.encoded_len(),
+            any!(AppendReply(reply)) => match reply.outcome {
                 AppendOutcome::Matched { .. } => 17,
                 AppendOutcome::Rejected { .. } | AppendOutcome::Lost { .. } => 33,
             },
-            Self::Commit(_) | Self::ReadRequest(_) => 16,
-            Self::TimeoutNow(_) => 32,
-            Self::ReadReply(reply) => 17 + reply.index.map_or(0, |_| 8),
-            Self::Heartbeat(_) => 40,
-            Self::SnapshotChunk(chunk) => {
+            any!(Commit(_)) | any!(ReadRequest(_)) => 16,
+            any!(TimeoutNow(_)) => 32,
+            any!(ReadReply(reply)) => 17 + reply.index.map_or(0, |_| 8),
+            any!(Heartbeat(_)) => 40,
+            any!(SnapshotChunk(chunk)) => {
                 CHUNK_HEADER_BYTES + membership_len(&chunk.membership) + chunk.data.len()
             }
-            Self::SnapshotReply(_) => 32,
+            any!(SnapshotReply(_)) => 32,
             Self::Introduction(introduction) => introduction_len(introduction),
-            Self::ProposeRequest(request) => 24 + request.command.len(),
-            Self::ProposeReply(reply) => 25 + reply.position.map_or(0, |_| 16),
-            Self::Transfer(transfer) => 1 + transfer.encoded_len(),
-            Self::Digest(_) => 20,
+            any!(ProposeRequest(request)) => 24 + request.command.len(),
+            any!(ProposeReply(reply)) => 25 + reply.position.map_or(0, |_| 16),
+            any!(Transfer(transfer)) => 1 + transfer.encoded_len(),
+            any!(Digest(_)) => 20,
             Self::Greeting(greeting) => greeting_len(greeting),
-            Self::Survey(_) => survey::SURVEY_BYTES,
-            Self::SurveyReply(reply) => survey::reply_len(reply),
-        }
+            any!(Survey(_)) => survey::SURVEY_BYTES,
+            any!(SurveyReply(reply)) => survey::reply_len(reply),
+        };
+        content + usize::from(matches!(self, Self::Tagged(_))) * Tag::BYTES
     }
 
     fn encode(&self, out: &mut BytesMut) {
         out.reserve(self.encoded_len());
+        put_tag(self, out);
         match self {
-            Self::PreVote(request) | Self::Vote(request) => {
+            any!(PreVote(request)) | any!(Vote(request)) => {
                 out.put_u64_le(request.term.0);
                 put_position(request.last, out);
                 out.put_u8(u8::from(request.is_transfer));
             }
-            Self::PreVoteReply(reply) | Self::VoteReply(reply) => {
+            any!(PreVoteReply(reply)) | any!(VoteReply(reply)) => {
                 out.put_u64_le(reply.term.0);
                 out.put_u64_le(reply.asked.0);
                 out.put_u8(u8::from(reply.granted));
             }
-            Self::Append(append) => {
-                put_append_header(append, out);
-                encode_entries(&append.entries, out);
+            any!(Append(append)) => {
+                put_append_header(append, self.tag(), out);
+                put_records(&append.entries, out);
             }
-            Self::AppendReply(reply) => {
+            any!(AppendReply(reply)) => {
                 out.put_u64_le(reply.term.0);
                 match reply.outcome {
                     AppendOutcome::Matched { index } => {
@@ -173,20 +183,20 @@ impl Wire for Message {
                     }
                 }
             }
-            Self::Commit(commit) => {
+            any!(Commit(commit)) => {
                 out.put_u64_le(commit.term.0);
                 out.put_u64_le(commit.commit.0);
             }
-            Self::TimeoutNow(timeout) => {
+            any!(TimeoutNow(timeout)) => {
                 out.put_u64_le(timeout.term.0);
                 put_position(timeout.last, out);
                 out.put_u64_le(timeout.mark);
             }
-            Self::ReadRequest(request) => {
+            any!(ReadRequest(request)) => {
                 out.put_u64_le(request.term.0);
                 out.put_u64_le(request.number);
             }
-            Self::ReadReply(reply) => {
+            any!(ReadReply(reply)) => {
                 out.put_u64_le(reply.term.0);
                 out.put_u64_le(reply.number);
                 out.put_u8(u8::from(reply.index.is_some()));
@@ -194,23 +204,23 @@ impl Wire for Message {
                     out.put_u64_le(index.0);
                 }
             }
-            Self::Heartbeat(heartbeat) => {
+            any!(Heartbeat(heartbeat)) => {
                 out.put_u64_le(heartbeat.term.0);
                 out.put_u64_le(heartbeat.commit.0);
                 out.put_u64_le(heartbeat.round);
                 out.put_u64_le(heartbeat.mark);
                 out.put_u64_le(heartbeat.mark_commit.0);
             }
-            Self::HeartbeatReply(reply) => {
+            any!(HeartbeatReply(reply)) => {
                 out.put_u64_le(reply.term.0);
                 out.put_u64_le(reply.round);
                 out.put_u64_le(reply.mark);
             }
-            Self::SnapshotChunk(chunk) => {
+            any!(SnapshotChunk(chunk)) => {
                 put_chunk_header(chunk, out);
                 out.put_slice(&chunk.data);
             }
-            Self::SnapshotReply(reply) => {
+            any!(SnapshotReply(reply)) => {
                 out.put_u64_le(reply.term.0);
                 put_position(reply.position, out);
                 out.put_u64_le(reply.next);
@@ -219,13 +229,13 @@ impl Wire for Message {
             Self::Greeting(greeting) => {
                 put_introduction(&greeting.introduction, Some(&greeting.credentials), out)
             }
-            Self::Survey(survey) => survey::put_survey(survey, out),
-            Self::SurveyReply(reply) => survey::put_reply(reply, out),
-            Self::ProposeRequest(request) => {
+            any!(Survey(survey)) => survey::put_survey(survey, out),
+            any!(SurveyReply(reply)) => survey::put_reply(reply, out),
+            any!(ProposeRequest(request)) => {
                 put_propose_header(request, out);
                 out.put_slice(&request.command);
             }
-            Self::ProposeReply(reply) => {
+            any!(ProposeReply(reply)) => {
                 out.put_u64_le(reply.term.0);
                 out.put_u64_le(reply.session);
                 out.put_u64_le(reply.number);
@@ -234,11 +244,11 @@ impl Wire for Message {
                     put_position(position, out);
                 }
             }
-            Self::Transfer(transfer) => {
+            any!(Transfer(transfer)) => {
                 out.put_u8(transfer.kind());
                 transfer.encode(out);
             }
-            Self::Digest(state) => {
+            any!(Digest(state)) => {
                 out.put_u64_le(state.index.0);
                 out.put_u32_le(state.version);
                 out.put_u64_le(state.digest);
@@ -251,6 +261,11 @@ impl Wire for Message {
             Self::Greeting(greeting) if version < GREETINGS_SINCE => {
                 put_introduction(&greeting.introduction, None, out)
             }
+            Self::Greeting(greeting) if version < TAGS_SINCE => {
+                let mut credentials = greeting.credentials.clone();
+                credentials.origin = None;
+                put_introduction(&greeting.introduction, Some(&credentials), out);
+            }
             _ => self.encode(out),
         }
     }
@@ -258,9 +273,9 @@ impl Wire for Message {
     /// Does not copy commands and chunks of snapshots.
     fn encode_pieces(&self, version: u8, out: &mut Pieces) {
         match self {
-            Self::Append(append) => {
-                put_append_header(append, out.buffer());
-                put_count(&append.entries, out.buffer());
+            any!(Append(append)) => {
+                put_tag(self, out.buffer());
+                put_append_header(append, self.tag(), out.buffer());
                 for (entry, count) in append.entries.batches().flat_map(Batch::records) {
                     put_entry_header(entry, count, out.buffer());
                     match entry.payload {
@@ -270,15 +285,18 @@ impl Wire for Message {
                     }
                 }
             }
-            Self::SnapshotChunk(chunk) => {
+            any!(SnapshotChunk(chunk)) => {
+                put_tag(self, out.buffer());
                 put_chunk_header(chunk, out.buffer());
                 out.put_shared(&chunk.data);
             }
-            Self::ProposeRequest(request) => {
+            any!(ProposeRequest(request)) => {
+                put_tag(self, out.buffer());
                 put_propose_header(request, out.buffer());
                 out.put_shared(&request.command);
             }
-            Self::Transfer(transfer) => {
+            any!(Transfer(transfer)) => {
+                put_tag(self, out.buffer());
                 out.buffer().put_u8(transfer.kind());
                 transfer.encode_pieces(BulkMessage::VERSION, out);
             }
@@ -293,8 +311,20 @@ impl Wire for Message {
                 newest: VERSION,
             });
         }
+        if version >= TAGS_SINCE && (TAGGED..2 * TAGGED).contains(&kind) {
+            let tag = Tag(Reader::new(&body).u32()?);
+            body.advance(Tag::BYTES);
+            let content = match kind - TAGGED {
+                APPEND => Self::Append(take_append(&mut body, |body| take_records(body, None))?),
+                kind => Self::decode(version, kind, body)?,
+            };
+            return match content.with_tag(tag) {
+                tagged @ Self::Tagged(_) => Ok(tagged),
+                _ => Err(invalid("a tag is zero, or belongs to a greeting".into())),
+            };
+        }
         let (message, left) = if kind == APPEND {
-            let append = take_append(&mut body)?;
+            let append = take_append(&mut body, decode_entries)?;
             (Self::Append(append), body.len())
         } else {
             let mut reader = Reader::new(&body);
@@ -422,7 +452,10 @@ fn take_vote_reply(from: &mut Reader<'_>) -> Result<VoteReply, WireError> {
     })
 }
 
-fn take_append(body: &mut Bytes) -> Result<Append, WireError> {
+fn take_append(
+    body: &mut Bytes,
+    take_entries: impl Fn(&mut Bytes) -> Result<Entries, WireError>,
+) -> Result<Append, WireError> {
     let from = &mut Reader::new(body);
     let (term, previous) = (Term(from.u64()?), take_position(from)?);
     let commit = Index(from.u64()?);
@@ -432,7 +465,7 @@ fn take_append(body: &mut Bytes) -> Result<Append, WireError> {
         term,
         previous,
         commit,
-        entries: decode_entries(body)?,
+        entries: take_entries(body)?,
     })
 }
 
@@ -473,16 +506,25 @@ fn take_snapshot_chunk(from: &mut Reader<'_>, body: &Bytes) -> Result<SnapshotCh
     })
 }
 
+fn put_tag(message: &Message, out: &mut BytesMut) {
+    if let Message::Tagged(_) = message {
+        out.put_u32_le(message.tag().0);
+    }
+}
+
 fn put_propose_header(request: &ProposeRequest, out: &mut BytesMut) {
     out.put_u64_le(request.term.0);
     out.put_u64_le(request.session);
     out.put_u64_le(request.number);
 }
 
-fn put_append_header(append: &Append, out: &mut BytesMut) {
+fn put_append_header(append: &Append, tag: Tag, out: &mut BytesMut) {
     out.put_u64_le(append.term.0);
     put_position(append.previous, out);
     out.put_u64_le(append.commit.0);
+    if tag == Tag::NONE {
+        put_count(&append.entries, out);
+    }
 }
 
 fn put_chunk_header(chunk: &SnapshotChunk, out: &mut BytesMut) {

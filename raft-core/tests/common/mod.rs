@@ -101,8 +101,9 @@ pub(crate) struct Cluster {
     pub(crate) has_identities: bool,
     /// The port in the addresses of nodes that are started.
     pub(crate) port: u16,
-    /// Nodes whose connections have version 2 of the messages.
+    /// Nodes whose connections have `old_version` of the messages.
     pub(crate) old: Vec<u64>,
+    pub(crate) old_version: u8,
     /// Messages for these ids go to `escaped`, as if the address led to another cluster.
     pub(crate) elsewhere: Vec<u64>,
     pub(crate) escaped: Vec<(u64, u64, Message)>,
@@ -130,6 +131,7 @@ impl Cluster {
             has_identities: false,
             port: 1,
             old: Vec::new(),
+            old_version: 2,
             elsewhere: Vec::new(),
             escaped: Vec::new(),
             seed: 1,
@@ -248,13 +250,37 @@ impl Cluster {
             return;
         }
         if self.old.contains(&from) || self.old.contains(&to) {
+            let (version, now) = (self.old_version, self.now);
+            if message.since() > version {
+                return self.raft(from).handle_unsupported(NodeId(to), now);
+            }
             let mut bytes = BytesMut::new();
-            message.encode_version(2, &mut bytes);
-            message = Message::decode(2, message.kind(), bytes.freeze()).unwrap();
+            message.encode_version(version, &mut bytes);
+            message = Message::decode(version, message.kind(), bytes.freeze()).unwrap();
         }
         let now = self.now;
         self.raft(to).handle_message(NodeId(from), message, now);
         self.drain(to);
+    }
+
+    /// Delivers a message that the test has made, with the tag that its receiver expects.
+    pub(crate) fn forge(&mut self, from: u64, to: u64, message: Message) {
+        let message = self.raft(to).seal(NodeId(from), message);
+        self.deliver((from, to, message));
+    }
+
+    /// Starts a founder that an earlier release has admitted, in a cluster without an id.
+    pub(crate) fn boot_upgraded(&mut self, id: u64) {
+        let record = Some(DiskRecord::of_member(DiskId(
+            u128::from(self.seed + 1) << 96,
+        )));
+        self.boot(
+            id,
+            Disk {
+                record,
+                ..Disk::default()
+            },
+        );
     }
 
     /// Delivers messages until there are none.

@@ -2,9 +2,8 @@
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    Admission, ChangeError, Conflict, DiskId, DiskRecord, DiskState, Event, Greeting, Index,
-    Introduction, Membership, MembershipChange, Message, Rejection, Role, Term, VoteReply,
-    VoteRequest,
+    Admission, Conflict, DiskId, DiskRecord, DiskState, Event, Greeting, Index, Introduction,
+    Membership, MembershipChange, Message, Rejection, Role, Term, VoteReply, VoteRequest,
 };
 
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
@@ -291,15 +290,10 @@ fn with_a_late_founder() -> (Cluster, u64, u64) {
 }
 
 #[test]
-fn a_late_founder_is_admitted_when_its_disk_is_committed() {
+fn a_late_founder_is_seated_when_the_other_founders_have_left() {
     let (mut cluster, leader, follower) = with_a_late_founder();
+    cluster.run(TIMEOUT * 2);
     cluster.isolate(follower);
-    answer(&mut cluster, leader, 3);
-    cluster.run(HEARTBEAT * 3);
-    assert_eq!(
-        answer(&mut cluster, leader, 3).decision,
-        Admission::Undecided
-    );
     let recorded = cluster.raft(leader).membership().contact(NodeId(3));
     assert!(recorded.is_some_and(|contact| contact.disk.is_some()));
     cluster.heal();
@@ -372,7 +366,7 @@ fn a_member_can_be_added_before_it_starts_on_its_new_disk() {
 }
 
 #[test]
-fn a_founder_is_added_again_only_when_the_leader_has_met_all_members() {
+fn a_founder_is_added_again_although_another_has_never_run() {
     let mut cluster = Cluster::with_identities(5, |_| {});
     for id in 1..=4 {
         cluster.boot(id, Disk::default());
@@ -384,14 +378,11 @@ fn a_founder_is_added_again_only_when_the_leader_has_met_all_members() {
     cluster.crash(gone);
     cluster.change(leader, |change| change.remove(id)).unwrap();
     cluster.run(TIMEOUT);
-    let unmet = NodeId(5);
-    assert_eq!(
-        cluster.change(leader, |change| change.learner(id)),
-        Err(ChangeError::Unmet { id, unmet })
-    );
-    cluster.boot(5, Disk::default());
-    cluster.run(TIMEOUT);
     cluster.change(leader, |change| change.learner(id)).unwrap();
+    cluster.boot(gone, Disk::default());
+    cluster.propose(leader, "a");
+    cluster.run(TIMEOUT);
+    assert_eq!(cluster.applied(gone), ["a"]);
 }
 
 /// A member that joined loses its disk. The membership names the old one.
@@ -664,17 +655,6 @@ fn introduction(cluster: &mut Cluster, id: u64) -> Introduction {
     }
 }
 
-/// What `from` answers if `to` introduces itself.
-fn answer(cluster: &mut Cluster, from: u64, to: u64) -> Introduction {
-    let said = Message::Introduction(Box::new(introduction(cluster, to)));
-    cluster.deliver((to, from, said));
-    let answer = cluster.network.drain(..).next_back();
-    let Some((_, _, Message::Greeting(answer))) = answer else {
-        panic!("{answer:?}");
-    };
-    answer.introduction
-}
-
 pub(super) fn others(leader: u64) -> [u64; 2] {
     [leader % 3 + 1, (leader + 1) % 3 + 1]
 }
@@ -709,14 +689,15 @@ fn a_new_disk_does_not_vote_in_the_term_of_its_admission() {
         is_transfer: false,
     };
     cluster.network.clear();
-    cluster.deliver((behind, lost, Message::Vote(request)));
-    let granted = cluster
-        .network
-        .iter()
-        .find_map(|(_, _, message)| match message {
-            Message::VoteReply(reply) => Some(reply.granted),
-            _ => None,
-        });
+    cluster.forge(behind, lost, Message::Vote(request));
+    let granted =
+        cluster
+            .network
+            .iter()
+            .find_map(|(_, _, message)| match message.clone().untagged() {
+                Message::VoteReply(reply) => Some(reply.granted),
+                _ => None,
+            });
     assert_eq!(granted, Some(false));
 }
 
@@ -744,7 +725,7 @@ fn a_new_disk_does_not_vote_for_a_log_that_names_the_old_one() {
             asked: term,
             granted: true,
         };
-        cluster.deliver((voter, behind, Message::PreVoteReply(reply)));
+        cluster.forge(voter, behind, Message::PreVoteReply(reply));
         let counts = cluster.raft(behind).role() != Role::PreCandidate;
         assert_eq!(counts, !is_new);
     }
@@ -768,7 +749,7 @@ fn a_new_disk_does_not_even_prepare_a_vote() {
         is_transfer: false,
     };
     let [one, _] = others(leader);
-    cluster.deliver((one, 4, Message::Vote(request)));
+    cluster.forge(one, 4, Message::Vote(request));
     assert_eq!(cluster.node(4).disk.hard_state.vote, None);
 }
 
@@ -890,7 +871,7 @@ fn a_founder_on_a_new_disk_can_be_added_after_it_was_refused() {
     assert!(cluster.raft(lost).is_admitted());
 }
 
-/// Rule 4: it would not know the term in which its id may have voted.
+/// Otherwise it would not know the term in which its id may have voted.
 #[test]
 fn only_the_leader_admits_a_founder_that_was_added_again() {
     let mut cluster = three();
@@ -956,12 +937,9 @@ fn a_member_is_found_again_after_another_process_took_its_id() {
         addresses.last()
     };
     assert_eq!(addresses(&mut cluster).unwrap(), "elsewhere:1");
-    for found in [Some(format!("n{member}:1")), None] {
-        let now = cluster.now;
-        cluster.raft(other).handle_unreachable(NodeId(member), now);
-        cluster.drain(other);
-        assert_eq!(addresses(&mut cluster), found);
-    }
+    let right = greeting(&mut cluster, member, other);
+    cluster.deliver((member, other, Message::Greeting(Box::new(right))));
+    assert_eq!(addresses(&mut cluster).unwrap(), format!("n{member}:1"));
 }
 
 /// They come from another node, and could fill the file.

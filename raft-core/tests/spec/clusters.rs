@@ -14,12 +14,13 @@ pub(super) fn id(cluster: &mut Cluster, member: u64) -> Option<ClusterId> {
     cluster.raft(member).status().cluster
 }
 
-/// Three founders, of which these have started. `seed` must differ between clusters.
+/// Three founders, of which these have started. `seed` must differ between clusters. They come from
+/// an earlier release, so the cluster gets an id only when all have met.
 fn founded(running: &[u64], seed: u64) -> Cluster {
     let mut cluster = Cluster::with_identities(3, |_| {});
     cluster.seed = seed;
     for &id in running {
-        cluster.boot(id, Disk::default());
+        cluster.boot_upgraded(id);
     }
     cluster.run(TIMEOUT * 15);
     cluster
@@ -97,7 +98,7 @@ fn a_new_cluster_gets_an_id_with_all_disks_and_addresses() {
 fn half_upgraded() -> (Cluster, u64) {
     let mut cluster = Cluster::with_identities(3, |_| {});
     cluster.old = vec![1, 2, 3];
-    (1..=3).for_each(|id| cluster.boot(id, Disk::default()));
+    (1..=3).for_each(|id| cluster.boot_upgraded(id));
     cluster.run(TIMEOUT * 3);
     let [old, upgraded] = others(leader(&cluster));
     cluster.old = vec![old];
@@ -160,6 +161,7 @@ fn adding_a_member_of_another_cluster_harms_neither() {
         let (mut one, mut other) = (founded(ours, 100), founded(theirs, 200));
         other.boot(4, Disk::default());
         add(&mut other, 4);
+        other.run(TIMEOUT * 2);
         let before = other.node(4).disk.record.clone();
         add(&mut one, 4);
         cross(&mut one, 4);
@@ -326,10 +328,6 @@ fn an_address_that_cannot_be_recorded_is_refused() {
     let mut cluster = founded(&[1, 2], 100);
     let (leader, id, member) = (leader(&cluster), NodeId(4), NodeId(3));
     let refusal = Err(ChangeError::AddressNotRecorded { id, member });
-    assert_eq!(
-        cluster.change(leader, |change| change.learner(id).at(id, "n4:1")),
-        refusal
-    );
     let now = cluster.now;
     cluster.raft(leader).handle_unsupported(member, now);
     assert_eq!(
@@ -369,7 +367,7 @@ fn run_without_appends(cluster: &mut Cluster, leader: u64, except: Option<u64>) 
     cluster.pass(HEARTBEAT);
     cluster.tick(leader);
     while let Some(next) = cluster.network.pop_front() {
-        if Some(next.1) == except || !matches!(next.2, Message::Append(_)) {
+        if Some(next.1) == except || !matches!(next.2.clone().untagged(), Message::Append(_)) {
             cluster.deliver(next);
         }
     }
@@ -402,7 +400,7 @@ fn depose(cluster: &mut Cluster, leader: u64) {
 /// A leader admits a voter before the cluster has an id. Its entry is lost, so the id is drawn
 /// without that voter.
 #[test]
-fn a_member_that_a_lost_entry_admitted_can_be_added_again() {
+fn a_member_that_a_lost_entry_admitted_without_an_id_needs_an_empty_disk() {
     for gets_the_entry in [false, true] {
         let mut cluster = founded(&[1, 2], 100);
         let first = leader(&cluster);
@@ -415,6 +413,11 @@ fn a_member_that_a_lost_entry_admitted_can_be_added_again() {
 
         cluster.restart(4);
         add(&mut cluster, 4);
+        assert!(matches!(
+            conflicts(&mut cluster, 4)[..],
+            [Conflict::OtherCluster { .. }, ..]
+        ));
+        cluster.boot(4, Disk::default());
         cluster.run(TIMEOUT * 3);
         assert_eq!(id(&mut cluster, 4), drawn);
         assert_healthy(&mut cluster, &[1, 2, 3, 4]);
@@ -473,29 +476,27 @@ fn a_disk_that_a_lost_entry_admitted_does_not_replace_its_successor() {
 }
 
 #[test]
-fn a_member_that_was_admitted_with_a_lost_id_can_be_added_again() {
-    for gets_the_entry in [false, true] {
-        let mut cluster = founded(&[1, 2], 100);
-        let first = leader(&cluster);
-        // The last founder starts, so the leader appends an id. No other member gets that entry.
-        cluster.boot(3, Disk::default());
-        for _ in 0..100 {
-            run_without_appends(&mut cluster, first, None);
-            cluster.tick(3);
+fn a_new_disk_waits_until_the_first_id_is_committed() {
+    let mut cluster = founded(&[1, 2], 100);
+    let first = leader(&cluster);
+    // The last founder starts, so the leader appends an id. No other member gets that entry.
+    cluster.boot(3, Disk::default());
+    cluster.boot(4, Disk::default());
+    for round in 0..40 {
+        if round == 20 {
+            let added = cluster.change(first, |change| change.voter(NodeId(4)).even_if_behind());
+            added.unwrap();
         }
-        admit_unnoticed(&mut cluster, first, gets_the_entry);
-        let lost = id(&mut cluster, 4);
-        cluster.crash(4);
-        depose(&mut cluster, first);
-        let drawn = id(&mut cluster, first);
-        assert!(lost.is_some() && drawn.is_some() && drawn != lost);
-
-        cluster.restart(4);
-        add(&mut cluster, 4);
-        cluster.run(TIMEOUT * 3);
-        assert_eq!(id(&mut cluster, 4), drawn);
-        assert_healthy(&mut cluster, &[1, 2, 3, 4]);
+        run_without_appends(&mut cluster, first, None);
+        cluster.tick(3);
     }
+    let lost = cluster.raft(first).membership().cluster();
+    assert!(lost.is_some() && !cluster.raft(4).is_admitted());
+    depose(&mut cluster, first);
+    add(&mut cluster, 4);
+    cluster.run(TIMEOUT * 3);
+    assert_ne!(id(&mut cluster, 4), lost);
+    assert_healthy(&mut cluster, &[1, 2, 3, 4]);
 }
 
 /// After a restart, a member does not know yet that the id in its log is committed.

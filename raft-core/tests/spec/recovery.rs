@@ -15,7 +15,13 @@ fn five() -> Cluster {
 fn five_with(change: impl Fn(&mut Cluster)) -> Cluster {
     let mut cluster = Cluster::with_identities(5, |_| {});
     change(&mut cluster);
-    (1..=5).for_each(|id| cluster.boot(id, Disk::default()));
+    for id in 1..=5 {
+        if cluster.old.is_empty() {
+            cluster.boot(id, Disk::default());
+        } else {
+            cluster.boot_upgraded(id);
+        }
+    }
     cluster.run(HEARTBEAT);
     cluster.elect(1);
     cluster.propose(1, "a");
@@ -209,7 +215,7 @@ fn an_entry_that_arrives_after_the_survey_is_not_lost() {
     let late = cluster
         .escaped
         .drain(..)
-        .find(|(_, _, message)| matches!(message, Message::Append(_)));
+        .find(|(_, _, message)| matches!(message.clone().untagged(), Message::Append(_)));
     cluster.elsewhere.clear();
     lose(&mut cluster, &[1, 2, 3]);
     begin(&mut cluster, 4, None);

@@ -377,7 +377,7 @@ fn a_membership_with_records_has_these_bytes() {
     let now = Instant::ORIGIN;
     let config = Config::new(NodeId(1), [NodeId(1)]);
     let mut raft = Raft::new(config, Recovered::default(), 0, now).unwrap();
-    let mut identity = Identity::new(DiskRecord::new(DiskId(0x0102)));
+    let mut identity = Identity::new(DiskRecord::of_member(DiskId(0x0102)));
     identity.address = "a:1".into();
     raft.identify(identity, now);
     let now = raft
@@ -460,6 +460,36 @@ fn version_3_has_these_bytes() {
     }
 }
 
+/// Version 4 adds these. A node of version 3 gets a greeting without its end.
+#[test]
+fn version_4_has_these_bytes() {
+    let introduction = "020100000000000000000000000000006003000000000000000900000000000000000000000000000000\
+                        0000000000000000000000000000";
+    let nonces = "04000000000000000500000000000000";
+    let (starts, backs) = ("0200000007000000", format!("0100000000000000{:0<32}", "09"));
+    let charter = "0".repeat(26);
+    let greeting = format!("{introduction}70{nonces}{starts}{backs}{charter}");
+    let commit = "7856341203000000000000000900000000000000";
+    let bytes_of = |text: &str| {
+        let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
+        Bytes::from_iter((0..text.len()).step_by(2).map(byte))
+    };
+    let [greeting, tagged] = [(15, &greeting[..]), (43, commit)].map(|(kind, text)| {
+        let bytes = bytes_of(text);
+        let message = Message::decode(4, kind, bytes.clone()).unwrap();
+        assert_eq!((message.kind(), encode(&message)), (kind, bytes.clone()));
+        assert!(Message::decode(3, kind, bytes.clone()).is_err());
+        assert!((0..bytes.len()).all(|end| Message::decode(4, kind, bytes.slice(..end)).is_err()));
+        message
+    });
+    let mut old = BytesMut::new();
+    greeting.encode_version(3, &mut old);
+    assert_eq!(hex(&old), format!("{introduction}00{nonces}"));
+    assert_eq!(tagged.since(), 4);
+    assert_eq!(hex(&encode(&tagged.untagged())), commit[8..]);
+    assert!(Message::decode(4, 43, bytes_of(&commit.replace("78563412", "00000000"))).is_err());
+}
+
 #[test]
 fn a_damaged_introduction_is_an_error() {
     let whole = encode(&Message::Introduction(Box::new(introduction())));
@@ -503,10 +533,10 @@ fn invalid_messages_have_distinct_errors() {
         mark_commit: Index::ZERO,
     }));
     assert_eq!(
-        Message::decode(4, 7, body.clone()),
+        Message::decode(5, 7, body.clone()),
         Err(WireError::UnknownVersion {
-            version: 4,
-            newest: 3
+            version: 5,
+            newest: 4
         })
     );
     assert_eq!(
@@ -683,6 +713,19 @@ proptest! {
     #[test]
     fn a_message_comes_back_from_its_bytes(message in message()) {
         prop_assert_eq!(Message::decode(1, message.kind(), encode(&message)), Ok(message));
+    }
+
+    #[test]
+    fn a_tag_precedes_the_message(message in message(), tag in 1_u32..) {
+        let mut content = encode(&message).to_vec();
+        if let Message::Append(_) = message {
+            // The number of records.
+            content.drain(32..36);
+        }
+        let bytes = Bytes::from([&tag.to_le_bytes()[..], &content].concat());
+        let tagged = Message::decode(4, message.kind() + 32, bytes.clone()).unwrap();
+        prop_assert_eq!(encode(&tagged), bytes);
+        prop_assert_eq!(tagged.untagged(), message);
     }
 
     #[test]

@@ -147,15 +147,17 @@ impl<S: Replicated> Driver<'_, S> {
         else {
             return false;
         };
-        let (lane, message) = (Lane::Urgent, Message::Digest(digest));
-        if let Err(Refused::Unreachable(_)) = self.outlet.send(Transmit { to, lane, message }) {
+        let (lane, message) = (Lane::Urgent, self.raft.seal(to, Message::Digest(digest)));
+        if let Err(Refused::Unreachable(_)) =
+            self.outlet.send(Transmit { to, lane, message }, self.now)
+        {
             self.raft.handle_unreachable(to, self.now);
         }
         true
     }
 
     pub(super) fn handle_digest(&mut self, from: NodeId, theirs: StateDigest) {
-        if self.raft.role() != Role::Leader || !self.raft.trusts(from) {
+        if self.raft.role() != Role::Leader {
             return;
         }
         self.member.digests().versions.insert(from, theirs.version);

@@ -138,6 +138,8 @@ impl<S: Replicated> Driver<'_, S> {
                 }
                 // Dropping the sender tells the caller that the node has stopped.
                 Command::ForgetLeader { .. }
+                | Command::SetFounding(_)
+                | Command::SuggestAddress(..)
                 | Command::Explain { .. }
                 | Command::Recording { .. } => {}
                 Command::Status { reply } => {

@@ -1,12 +1,14 @@
 //! Inputs of the Raft core: messages, commands and reports of the workers.
 
-use quorate_raft_core::Message;
+use quorate_clocks::NodeId;
+use quorate_raft_core::{Introduction, Message};
 use quorate_transport::Received;
 
 use super::end::Stage;
 use super::publish::Cause;
 use super::reads::WaitingRead;
 use super::{Driver, Input, Step};
+use crate::addresses::{Clue, Source};
 use crate::command::Command;
 use crate::disk::DiskReport;
 use crate::inbox::{Arrived, Commands};
@@ -89,14 +91,29 @@ impl<S: Replicated> Driver<'_, S> {
 
     fn take_message(&mut self, Received { from, message }: Received<Message>) {
         self.member.counters.messages_received += 1;
-        match message {
-            Message::Transfer(message) => self.handle_transfer(from, *message),
-            Message::Digest(theirs) => self.handle_digest(from, theirs),
-            message => {
-                let kind = kind(&message);
-                self.raft.handle_message(from, message, self.now);
-                self.publish_role(Cause::Message { kind, from });
-            }
+        let kind = message.name();
+        match &message {
+            Message::Greeting(it) => self.take_greeting(from, &it.introduction, message.clone()),
+            Message::Introduction(it) => self.take_greeting(from, it, message.clone()),
+            _ if message.is_for_driver() => match self.raft.unseal(from, message) {
+                Some(Message::Transfer(message)) => self.handle_transfer(from, *message),
+                Some(Message::Digest(theirs)) => self.handle_digest(from, theirs),
+                _ => {}
+            },
+            _ => self.raft.handle_message(from, message, self.now),
+        }
+        self.publish_role(Cause::Message { kind, from });
+    }
+
+    #[cold]
+    fn take_greeting(&mut self, from: NodeId, told: &Introduction, message: Message) {
+        self.raft.handle_message(from, message, self.now);
+        let (is_member, answers) = self.raft.weigh_greeting(from, told.disk);
+        if is_member {
+            self.offer(from, Source::Peer, &told.address);
+        }
+        if answers {
+            self.outlet.note(from, Clue::Answer, self.now);
         }
     }
 
@@ -132,6 +149,10 @@ impl<S: Replicated> Driver<'_, S> {
                 Command::ForgetLeader { reply } => {
                     let _ = reply.send(self.raft.forget_leader(self.now));
                     self.publish_role(Cause::Request);
+                }
+                Command::SetFounding(founding) => self.raft.set_founding(founding, self.now),
+                Command::SuggestAddress(peer, address) => {
+                    self.offer(peer, Source::Settings, &address)
                 }
                 Command::Explain { reply } => {
                     let _ = reply.send(self.raft.explain(self.now));
@@ -232,29 +253,5 @@ impl<S: Replicated> Driver<'_, S> {
             }
             ApplyReport::Failed(fault) => self.fail(fault),
         }
-    }
-}
-
-fn kind(message: &Message) -> &'static str {
-    match message {
-        Message::PreVote(_) => "pre_vote",
-        Message::PreVoteReply(_) => "pre_vote_reply",
-        Message::Vote(_) => "vote",
-        Message::VoteReply(_) => "vote_reply",
-        Message::Append(_) => "append",
-        Message::AppendReply(_) => "append_reply",
-        Message::Heartbeat(_) => "heartbeat",
-        Message::HeartbeatReply(_) => "heartbeat_reply",
-        Message::SnapshotChunk(_) => "snapshot_chunk",
-        Message::SnapshotReply(_) => "snapshot_reply",
-        Message::Commit(_) => "commit",
-        Message::TimeoutNow(_) => "timeout_now",
-        Message::ReadRequest(_) => "read_request",
-        Message::ReadReply(_) => "read_reply",
-        Message::Introduction(_) | Message::Greeting(_) => "introduction",
-        Message::Survey(_) => "survey",
-        Message::ProposeRequest(_) => "propose_request",
-        Message::ProposeReply(_) => "propose_reply",
-        _ => "another",
     }
 }

@@ -36,6 +36,7 @@ use quorate_raft_core::recording::RecordedRaft;
 use quorate_raft_core::{Index, Message, Raft};
 use quorate_transport::{Received, Refused, Transmit};
 
+use crate::addresses::Clue;
 use crate::apply::ApplyJob;
 use crate::disk::{DiskReport, Slot};
 use crate::inbox::{Inbox, OwnInbox};
@@ -57,8 +58,9 @@ pub(crate) use witness::Standing;
 
 /// Where the messages of a member go.
 pub(crate) trait Outlet {
-    fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>>;
-    fn connect(&mut self, peer: NodeId, address: &str, now: Instant);
+    fn send(&mut self, transmit: Transmit<Message>, now: Instant) -> Result<(), Refused<Message>>;
+    /// Informs the address book of the transport.
+    fn note(&mut self, peer: NodeId, clue: Clue<'_>, now: Instant);
 }
 
 /// An input that the task passes to a turn. Commands and the reports of the other workers are in

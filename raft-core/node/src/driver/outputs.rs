@@ -9,6 +9,7 @@ use quorate_raft_core::{Entries, Event, Fate, LogRegression, Membership, Message
 use quorate_transport::{Lane, Refused};
 
 use super::Driver;
+use crate::addresses::{Clue, Source};
 use crate::apply::ApplyJob;
 use crate::disk::{DiskJob, Load};
 use crate::replicated::Running;
@@ -63,7 +64,7 @@ impl<S: Replicated> Driver<'_, S> {
         let mut moved = false;
         while let Some(transmit) = self.raft.poll_transmit() {
             moved = true;
-            match self.outlet.send(transmit) {
+            match self.outlet.send(transmit, self.now) {
                 Ok(()) => self.member.counters.messages_sent += 1,
                 Err(refused) => self.take_refusal(refused),
             }
@@ -182,7 +183,7 @@ impl<S: Replicated> Driver<'_, S> {
                 });
             }
             Event::Remember { record, number } => self.remember(record, number),
-            Event::PeerAddress { peer, address } => self.connect(peer, &address),
+            Event::PeerAddress { peer, address } => self.offer(peer, Source::Hearsay, &address),
             Event::Conflict(conflict) => {
                 let id = self.member.id.0;
                 tracing::error!(id, "{conflict}");
@@ -217,15 +218,14 @@ impl<S: Replicated> Driver<'_, S> {
 
     pub(super) fn connect_members(&mut self, membership: &Membership) {
         for (id, contact) in membership.contacts() {
-            if !contact.address.is_empty() {
-                self.connect(*id, &contact.address);
-            }
+            self.offer(*id, Source::Hearsay, &contact.address);
         }
     }
 
-    fn connect(&mut self, peer: NodeId, address: &str) {
+    pub(super) fn offer(&mut self, peer: NodeId, source: Source, address: &str) {
         if peer != self.member.id {
-            self.outlet.connect(peer, address, self.now);
+            self.outlet
+                .note(peer, Clue::Address(source, address), self.now);
         }
     }
 

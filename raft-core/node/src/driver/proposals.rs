@@ -157,7 +157,7 @@ impl<S: Replicated> Driver<'_, S> {
             session,
             number,
             ..
-        }) = transmit.message
+        }) = transmit.message.untagged()
         {
             let reply = Message::ProposeReply(ProposeReply {
                 term,
@@ -165,6 +165,7 @@ impl<S: Replicated> Driver<'_, S> {
                 number,
                 position: None,
             });
+            let reply = self.raft.seal(transmit.to, reply);
             self.raft.handle_message(transmit.to, reply, self.now);
         }
     }

@@ -215,12 +215,10 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     pub(super) fn handle_transfer(&mut self, from: NodeId, message: BulkMessage) {
-        if self.raft.trusts(from) {
-            self.member
-                .transfers(self.common)
-                .bulk
-                .handle_message(from, message, self.now);
-        }
+        self.member
+            .transfers(self.common)
+            .bulk
+            .handle_message(from, message, self.now);
     }
 
     /// Handles timeouts, installs a complete snapshot, and accepts the next offer.
@@ -365,14 +363,14 @@ impl<S: Replicated> Driver<'_, S> {
         if !self.raft.reaches(to) {
             return true;
         }
-        let message = Message::Transfer(Box::new(message));
-        let Err(refused) = self.outlet.send(Transmit { to, lane, message }) else {
+        let message = self.raft.seal(to, Message::Transfer(Box::new(message)));
+        let Err(refused) = self.outlet.send(Transmit { to, lane, message }, self.now) else {
             self.member.counters.messages_sent += 1;
             return true;
         };
         match refused {
             Refused::Full(full) => {
-                if let Message::Transfer(message) = full.message {
+                if let Message::Transfer(message) = full.message.untagged() {
                     let message = *message;
                     self.transfers().held = Some(Transmit { to, lane, message });
                 }

@@ -120,9 +120,10 @@ impl Host {
         let groups = Arc::new(groups);
         let (requests, requested) = unbounded_channel();
         let (running, ended) = watch::channel(());
+        let switch = Switch::new(transport, cores.config().groups.election_timeout);
         let task = Task::new(
             cores,
-            Switch::new(transport),
+            switch,
             Common::new(Arc::clone(&pools), Arc::clone(&groups)),
             requested,
             options.spread_leaders,

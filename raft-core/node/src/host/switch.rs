@@ -13,6 +13,7 @@ use quorate_raft_core::Message;
 use quorate_raft_core::multi::{GroupId, Parcel};
 use quorate_transport::{Lane, Received, Refused, Transmit, Transport, Wire};
 
+use crate::addresses::{AddressBook, Clue};
 use crate::driver::Outlet;
 
 /// The bytes that a message needs for its group.
@@ -52,6 +53,7 @@ impl<T: Transport<Message = Parcel> + Send> Parcels for T {
 
 pub(super) struct Switch {
     transport: Box<dyn Parcels>,
+    book: AddressBook,
     /// No queue is empty.
     backlog: BTreeMap<(Kind, NodeId), Waiting>,
 }
@@ -72,11 +74,8 @@ enum Kind {
 
 impl Kind {
     const fn of(transmit: &Transmit<Parcel>) -> Self {
-        match transmit.message {
-            Parcel::Group {
-                message: Message::Transfer(_),
-                ..
-            } => Self::Transfer,
+        match &transmit.message {
+            Parcel::Group { message, .. } if message.is_transfer() => Self::Transfer,
             Parcel::Group { .. } => Self::OfGroup(transmit.lane),
             _ => Self::Heartbeats,
         }
@@ -94,14 +93,41 @@ impl Kind {
 }
 
 impl Switch {
-    pub(super) fn new(transport: impl Transport<Message = Parcel> + Send + 'static) -> Self {
+    pub(super) fn new(
+        transport: impl Transport<Message = Parcel> + Send + 'static,
+        election_timeout: Duration,
+    ) -> Self {
         Self {
             transport: Box::new(transport),
+            book: AddressBook::new(election_timeout),
             backlog: BTreeMap::new(),
         }
     }
 
-    pub(super) fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>> {
+    /// Only a refusal shows that a peer is silent: a greeting also gets no answer from a host that
+    /// lacks the group.
+    pub(super) fn send(
+        &mut self,
+        transmit: Transmit<Parcel>,
+        now: Instant,
+    ) -> Result<(), Refused<Parcel>> {
+        let (to, is_beat) = (transmit.to, matches!(transmit.message, Parcel::Beats(_)));
+        let sent = self.send_or_queue(transmit);
+        match sent {
+            Err(Refused::Unreachable(_)) => self.note(to, Clue::Silence, now),
+            Ok(()) if is_beat => self.note(to, Clue::Answer, now),
+            _ => {}
+        }
+        sent
+    }
+
+    fn note(&mut self, peer: NodeId, clue: Clue<'_>, now: Instant) {
+        if let Some(address) = self.book.note(peer, clue, now) {
+            self.transport.connect(peer, address);
+        }
+    }
+
+    fn send_or_queue(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>> {
         let (kind, to) = (Kind::of(&transmit), transmit.to);
         let waiting = self.backlog.get(&(kind, to));
         let (count, bytes) =
@@ -167,11 +193,11 @@ impl<'a> Port<'a> {
 }
 
 impl Outlet for Port<'_> {
-    fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
+    fn send(&mut self, transmit: Transmit<Message>, now: Instant) -> Result<(), Refused<Message>> {
         let Transmit { to, lane, message } = transmit;
         let group = self.group;
         let message = Parcel::Group { group, message };
-        let sent = self.switch.send(Transmit { to, lane, message });
+        let sent = self.switch.send(Transmit { to, lane, message }, now);
         sent.map_err(|refused| match refused {
             Refused::Full(transmit) => Refused::Full(unpack(transmit)),
             Refused::TooLarge(transmit) => Refused::TooLarge(unpack(transmit)),
@@ -181,8 +207,8 @@ impl Outlet for Port<'_> {
         })
     }
 
-    fn connect(&mut self, peer: NodeId, address: &str, _: Instant) {
-        self.switch.transport.connect(peer, address);
+    fn note(&mut self, peer: NodeId, clue: Clue<'_>, now: Instant) {
+        self.switch.note(peer, clue, now);
     }
 }
 
@@ -220,7 +246,7 @@ mod tests {
     fn large_messages_wait_up_to_a_number_of_bytes() {
         let mut mesh = Memory::mesh([NodeId(1), TO], 1)
             .into_iter()
-            .map(Switch::new);
+            .map(|transport| Switch::new(transport, Duration::ZERO));
         let (mut sender, _receiver) = (mesh.next().unwrap(), mesh.next().unwrap());
         let message = Message::ProposeRequest(ProposeRequest {
             term: Term(1),
@@ -234,7 +260,7 @@ mod tests {
             lane,
             message: Parcel::Group { group, message },
         };
-        let accepted = (0..99).take_while(|_| sender.send(large.clone()).is_ok());
+        let accepted = (0..99).take_while(|_| sender.send_or_queue(large.clone()).is_ok());
         assert_eq!(accepted.count(), 1 + (MAX_WAITING_BYTES >> 20));
     }
 
@@ -242,15 +268,16 @@ mod tests {
     fn messages_wait_in_order_behind_heartbeats_and_up_to_a_limit() {
         let mut mesh = Memory::mesh([NodeId(1), TO], 1)
             .into_iter()
-            .map(Switch::new);
+            .map(|transport| Switch::new(transport, Duration::ZERO));
         let (mut sender, mut receiver) = (mesh.next().unwrap(), mesh.next().unwrap());
         let lane = Lane::Urgent;
-        let accepted = (0..).take_while(|group| sender.send(of_group(*group, lane)).is_ok());
+        let accepted =
+            (0..).take_while(|group| sender.send_or_queue(of_group(*group, lane)).is_ok());
         let accepted = accepted.count();
         assert_eq!(accepted, 1 + Kind::OfGroup(lane).limit());
         let message = Parcel::Beats(Box::default());
         sender
-            .send(Transmit {
+            .send_or_queue(Transmit {
                 to: TO,
                 lane,
                 message,

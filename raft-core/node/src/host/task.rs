@@ -250,8 +250,11 @@ impl Task {
     /// Sends the heartbeats, and what timeouts and heartbeats have caused.
     fn send_for_cores(&mut self, now: Instant) {
         while let Some(transmit) = self.cores.poll_transmit() {
-            if let Err(Refused::Unreachable(Transmit { to, message, .. })) =
-                self.switch.send(transmit)
+            // A peer that has gone back to an earlier release must be greeted again, too.
+            if let Err(
+                Refused::Unreachable(Transmit { to, message, .. })
+                | Refused::Unsupported(Transmit { to, message, .. }),
+            ) = self.switch.send(transmit, now)
             {
                 match message {
                     Parcel::Group { group, .. } => self.cores.handle_unsent(group, to, now),

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use quorate_raft_core::{AppendOutcome, Message, Payload};
 use quorate_test_kit::Cable;
 use quorate_transport::bulk::{BulkMessage, TransferId};
-use quorate_transport::{Memory, Received, Refused, Transmit, Transport};
+use quorate_transport::{Memory, Received, Refused, Transmit, Transport, Wire};
 
 pub(crate) const LATE_OFFERS: [TransferId; 2] = [TransferId(10), TransferId(11)];
 
@@ -68,11 +68,11 @@ impl Transport for Tampering {
     type Message = Message;
 
     fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
-        let is_new = matches!(transmit.message, Message::Transfer(_));
+        let is_new = transmit.message.is_transfer();
         if is_new && self.tricks.all_are_old.load(Relaxed) {
             return Err(Refused::Unsupported(transmit));
         }
-        if let Message::Transfer(message) = &transmit.message
+        if let Message::Transfer(message) = &transmit.message.clone().untagged()
             && let BulkMessage::Refusal { id, .. } = **message
         {
             self.tricks.first_refused[self.at].get_or_init(|| id);
@@ -89,10 +89,12 @@ impl Transport for Tampering {
         }
         loop {
             let mut received = ready!(self.inner.poll_recv(cx));
-            if let Message::AppendReply(reply) = &mut received.message
+            let mut content = received.message.clone().untagged();
+            if let Message::AppendReply(reply) = &mut content
                 && let AppendOutcome::Matched { index } = &mut reply.outcome
             {
                 index.0 = index.0.min(self.tricks.acknowledged.load(Relaxed));
+                received.message = with_tag_of(&received.message, &content);
             }
             if let [Some(before), Some(after)] = LATE_OFFERS.map(|id| offer_of(id, &received))
                 && self.tricks.has_late_offers[self.at].swap(false, Relaxed)
@@ -100,12 +102,12 @@ impl Transport for Tampering {
                 self.late.extend([received, after]);
                 return Poll::Ready(before);
             }
-            let is_chunk = match &received.message {
+            let is_chunk = match &content {
                 Message::SnapshotChunk(_) => true,
                 Message::Transfer(message) => matches!(**message, BulkMessage::Chunk { .. }),
                 _ => false,
             };
-            let is_lost = match &received.message {
+            let is_lost = match &content {
                 Message::VoteReply(_) => self.tricks.loses_votes[self.at].load(Relaxed),
                 Message::Append(append) => {
                     self.tricks.loses_entries[self.at].load(Relaxed)
@@ -127,16 +129,24 @@ impl Transport for Tampering {
 
 /// The same offer for another snapshot. `None` for other messages.
 fn offer_of(id: TransferId, received: &Received<Message>) -> Option<Received<Message>> {
-    let Message::Transfer(message) = &received.message else {
+    let Message::Transfer(mut message) = received.message.clone().untagged() else {
         return None;
     };
-    let mut message = message.clone();
     let BulkMessage::Offer { manifest, .. } = &mut *message else {
         return None;
     };
     manifest.id = id;
     Some(Received {
         from: received.from,
-        message: Message::Transfer(message),
+        message: with_tag_of(&received.message, &Message::Transfer(message)),
     })
+}
+
+/// Replaces the content of a tagged message by another one of its kind.
+fn with_tag_of(original: &Message, content: &Message) -> Message {
+    let mut bytes = BytesMut::new();
+    original.encode(&mut bytes);
+    bytes.truncate(size_of::<u32>());
+    content.encode(&mut bytes);
+    Message::decode(Message::VERSION, original.kind(), bytes.freeze()).unwrap()
 }

@@ -60,10 +60,9 @@ impl Transport for Tapped {
         let for_groups = match &transmit.message {
             // The shared heartbeat and its answer count as one each.
             Parcel::Beats(beats) => beats.len().saturating_sub(2) as u64,
-            Parcel::Group {
-                group,
-                message: Message::TimeoutNow(_),
-            } => {
+            Parcel::Group { group, message }
+                if matches!(message.clone().untagged(), Message::TimeoutNow(_)) =>
+            {
                 self.wire
                     .handed_over
                     .lock()

@@ -44,7 +44,8 @@ impl Invariant for ConfigurationSafety {
             ));
         }
         let commit = raft.commit();
-        let is_open = commit < index && raft.membership_at(commit) != Some(old);
+        // An entry that only binds seats or records addresses may follow a pending change.
+        let is_open = old != new && commit < index && raft.membership_at(commit) != Some(old);
         if is_open && raft.role() == Role::Leader {
             return Err(format!(
                 "leader {id} changed the members to {new} at index {index}, but the previous change to {old} is not \

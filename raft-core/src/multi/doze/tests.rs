@@ -25,7 +25,7 @@ fn beat(raft: &mut Raft, now: Instant) -> Vec<(NodeId, Heartbeat)> {
 
 fn beats(dozing: &mut DozingLeader, now: Instant) -> Vec<(NodeId, Heartbeat)> {
     let mut sent = Vec::new();
-    dozing.beat(now, |to, heartbeat| sent.push((to, heartbeat)));
+    dozing.beat(now, |to, _, heartbeat| sent.push((to, heartbeat)));
     sent
 }
 
@@ -72,7 +72,7 @@ proptest! {
             for (from, heartbeat) in sent {
                 let mark = 100 * from.0 + round;
                 let reply = HeartbeatReply { term: heartbeat.term, round: heartbeat.round, mark };
-                prop_assert!(dozing.handle_reply(from, &reply).is_some());
+                prop_assert!(dozing.handle_reply(from, Tag::NONE, &reply).is_some());
                 awake.handle_message(from, Message::HeartbeatReply(reply), now);
             }
         }
@@ -118,7 +118,7 @@ proptest! {
             mark += 1;
             after.insert(mark, awake.reads.round() + 1);
             let reply = HeartbeatReply { term: awake.term(), round, mark };
-            prop_assert!(dozing.handle_reply(NodeId(from), &reply).is_some());
+            prop_assert!(dozing.handle_reply(NodeId(from), Tag::NONE, &reply).is_some());
             awake.handle_message(NodeId(from), Message::HeartbeatReply(reply), now);
             let woken = dozing.clone().thaw(&awake.config, now);
             prop_assert!(woken.lease_until() <= awake.lease_until());
@@ -216,22 +216,22 @@ fn only_plain_heartbeats_and_replies_are_handled_while_dozing() {
     let (term, round) = (awake.term(), awake.reads.round());
     assert!(
         dozing
-            .handle_reply(NodeId(2), &reply(term, round))
+            .handle_reply(NodeId(2), Tag::NONE, &reply(term, round))
             .is_some()
     );
     assert!(
         dozing
-            .handle_reply(NodeId(2), &reply(term.next(), round))
+            .handle_reply(NodeId(2), Tag::NONE, &reply(term.next(), round))
             .is_none()
     );
     assert!(
         dozing
-            .handle_reply(NodeId(2), &reply(term, round + 1))
+            .handle_reply(NodeId(2), Tag::NONE, &reply(term, round + 1))
             .is_none()
     );
     assert!(
         dozing
-            .handle_reply(NodeId(9), &reply(term, round))
+            .handle_reply(NodeId(9), Tag::NONE, &reply(term, round))
             .is_none()
     );
 
@@ -275,7 +275,7 @@ fn a_leader_without_a_reply_wakes() {
             round: round.unwrap(),
             mark: 5,
         };
-        assert!(dozing.handle_reply(NodeId(2), &reply).is_some());
+        assert!(dozing.handle_reply(NodeId(2), Tag::NONE, &reply).is_some());
     }
     assert_eq!(count, 4);
     let mut woken = dozing.clone().thaw(&awake.config, now);
@@ -296,6 +296,7 @@ fn a_quorum_renews_the_lease_of_a_leader_that_naps() {
     let (from, Heartbeat { term, round, .. }) = beats(&mut dozing, now)[0];
     dozing.handle_reply(
         from,
+        Tag::NONE,
         &HeartbeatReply {
             term,
             round,

@@ -15,6 +15,7 @@ fn heartbeat() -> impl Strategy<Value = GroupHeartbeat> {
     let parts = (number(), number(), number(), number(), number(), number());
     (parts, any::<bool>()).prop_map(
         |((group, term, commit, round, mark, mark_commit), asks_to_sleep)| GroupHeartbeat {
+            tag: Tag(group as u32),
             group: GroupId(group),
             heartbeat: Heartbeat {
                 term: Term(term),
@@ -31,6 +32,7 @@ fn heartbeat() -> impl Strategy<Value = GroupHeartbeat> {
 fn reply() -> impl Strategy<Value = GroupReply> {
     let parts = (number(), number(), number(), number(), any::<bool>());
     parts.prop_map(|(group, term, round, mark, sleeps)| GroupReply {
+        tag: Tag(group as u32),
         group: GroupId(group),
         reply: HeartbeatReply {
             term: Term(term),
@@ -43,6 +45,7 @@ fn reply() -> impl Strategy<Value = GroupReply> {
 
 fn asks() -> impl Strategy<Value = SupportRound> {
     let change = (number(), number(), number()).prop_map(|(round, group, term)| SupportChange {
+        tag: Tag(group as u32),
         round,
         group: GroupId(group),
         term: Term(term),
@@ -144,6 +147,7 @@ proptest! {
 #[test]
 fn golden_bytes() {
     let heartbeat = |group, commit| GroupHeartbeat {
+        tag: Tag::NONE,
         group: GroupId(group),
         heartbeat: Heartbeat {
             term: Term(5),
@@ -158,6 +162,7 @@ fn golden_bytes() {
     marked.heartbeat.mark = 0x0102_0304_0506_0708;
     marked.heartbeat.mark_commit = Index(999);
     let reply = GroupReply {
+        tag: Tag::NONE,
         group: GroupId(70),
         reply: HeartbeatReply {
             term: Term(2),
@@ -167,6 +172,7 @@ fn golden_bytes() {
         sleeps: true,
     };
     let change = |group, term| SupportChange {
+        tag: Tag::NONE,
         round: 9,
         group: GroupId(group),
         term: Term(term),
@@ -243,6 +249,7 @@ fn a_count_that_exceeds_the_bytes_allocates_nothing() {
 #[test]
 fn a_heartbeat_among_many_takes_five_bytes() {
     let heartbeats = (0..1_000).map(|group| GroupHeartbeat {
+        tag: Tag::NONE,
         group: GroupId(1 << 40 | group),
         heartbeat: Heartbeat {
             term: Term(3),

@@ -1,0 +1,269 @@
+//! How empty founders agree on a charter. [`admission`](super#founding) has the steps.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+use core::str::FromStr;
+
+use quorate_clocks::{Instant, NodeId};
+
+use super::peers::{Peer, Said};
+use crate::membership::{Lineage, Records};
+use crate::{ClusterId, Conflict, Contact, DiskId, Index, Raft, Role};
+
+/// When a founder on an empty disk founds a new cluster. With any value, it joins a running cluster
+/// in which its seat is open.
+///
+/// ```
+/// use quorate_raft_core::Founding;
+///
+/// assert_eq!("all".parse(), Ok(Founding::All));
+/// assert_eq!(Founding::default().to_string(), "auto");
+/// ```
+#[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
+#[non_exhaustive]
+pub enum Founding {
+    /// When a quorum of the founders is empty, and the others are silent. So two of three founders
+    /// that have lost their disks found a second cluster while the third is down.
+    #[default]
+    Auto,
+    /// When all founders are empty. Use this in production.
+    All,
+    /// Never. Use this after the first start of a sole founder.
+    Never,
+}
+
+crate::saved::saved!(enum Founding {
+    0 => Auto,
+    1 => All,
+    2 => Never,
+});
+
+impl fmt::Display for Founding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Auto => "auto",
+            Self::All => "all",
+            Self::Never => "never",
+        })
+    }
+}
+
+impl FromStr for Founding {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match &*text.trim().to_ascii_lowercase() {
+            "auto" => Ok(Self::Auto),
+            "all" => Ok(Self::All),
+            "never" => Ok(Self::Never),
+            _ => Err(format!("{text:?} is unknown; use auto, all or never")),
+        }
+    }
+}
+
+/// How long a new founder waits for a founder that can be reached and does not answer, in election
+/// timeouts. For one that cannot be reached it waits a single one, so that connections have time to
+/// open.
+const PATIENCE: u32 = 10;
+
+impl Raft {
+    /// Replaces [`Config::founding`](crate::Config::founding), for a driver that first looks for a
+    /// running cluster.
+    #[doc(hidden)]
+    pub fn set_founding(&mut self, founding: Founding, now: Instant) {
+        self.advance(now);
+        self.config.founding = founding;
+        if let Some(own) = self.admission.as_mut() {
+            own.peers.ask_soon(self.now);
+        }
+    }
+
+    /// The founders that have not taken part yet. Their seats are open, so the cluster survives
+    /// fewer failures than its size suggests.
+    pub fn unaware_founders(&self) -> Vec<NodeId> {
+        let Some(own) = self.admission.as_ref() else {
+            return Vec::new();
+        };
+        let is_known =
+            |id| self.known_disk(id).is_some() || self.is_new() && self.disk_of(id).is_some();
+        let founders = own.record.founders.members().iter().copied();
+        founders
+            .filter(|&id| id != self.config.id && !is_known(id) && self.is_founder(id))
+            .collect()
+    }
+
+    /// Whether a node has been a member since the founding.
+    pub(super) fn is_founder(&self, id: NodeId) -> bool {
+        let members = self.membership();
+        let has_joined = members.contact(id).is_some_and(|it| it.has_joined);
+        let has_founded = (self.disk_record()).is_some_and(|record| record.founders.contains(id));
+        has_founded && members.contains(id) && !has_joined
+    }
+
+    /// On the leader, the founder that has never been seated here, and answers from another
+    /// cluster. This cluster is then probably a second one, on lost disks.
+    pub(crate) fn paused_by(&self) -> Option<NodeId> {
+        if self.role != Role::Leader {
+            return None;
+        }
+        let shows_another = |peer: &&Peer| {
+            self.known_disk(peer.id).is_none()
+                && self.is_founder(peer.id)
+                && peer.answers()
+                && matches!(self.conflict(peer), Some(Conflict::OtherCluster { .. }))
+        };
+        self.admission.peers().find(shows_another).map(|it| it.id)
+    }
+
+    /// The founder and the disk that may write a charter with this disk. At first that is this disk
+    /// itself. `None` if it takes no part in a founding.
+    pub(super) fn backs(&self) -> Option<(NodeId, DiskId)> {
+        let record = self.disk_record()?;
+        let itself = (self.config.id, record.disk);
+        (self.may_found() && self.lacks_id()).then(|| record.backs.unwrap_or(itself))
+    }
+
+    fn may_found(&self) -> bool {
+        let is_member = |said: &Said| said.admitted_since.is_some();
+        self.is_new()
+            && self.config.founders.contains(self.config.id)
+            && self.config.founding != Founding::Never
+            && !self.admission.heard().any(is_member)
+    }
+
+    /// Takes the next step of the founding, if there is one.
+    pub(super) fn continue_founding(&mut self) {
+        if !self.is_new() || self.rejection().is_some() || self.awaits_greetings() {
+            return;
+        }
+        self.admit_legacy_founder();
+        match self.backs() {
+            Some(backed) => match self.founder_to_back(backed) {
+                Some(next) if next != backed => {
+                    self.note(|record| record.backs = Some(next));
+                    self.tell_all();
+                }
+                _ if backed.0 == self.config.id => self.write_charter(backed),
+                _ => {}
+            },
+            None if self.may_found() => self.found_on_restored_disk(),
+            None => {}
+        }
+    }
+
+    /// Whether a node may still answer that has a cluster, or another list of founders.
+    fn awaits_greetings(&self) -> bool {
+        let Some(own) = self.admission.as_ref() else {
+            return false;
+        };
+        let (founders, timeout) = (&self.config.founders, self.config.election_timeout);
+        let waited = self.now.since(own.started);
+        let voters = founders.voters().members();
+        if voters == [self.config.id] {
+            // It may have had members before, and lost its disk. Within this time they connect to
+            // its address.
+            return !own.address.is_empty() && !own.stands && waited < timeout * 5 / 2;
+        }
+        let may_answer = |id: NodeId| match own.peers.get(id) {
+            Some(peer) if peer.said.is_some() || peer.cannot_greet => false,
+            Some(peer) if !peer.is_unreachable => waited < timeout * PATIENCE,
+            _ => waited < timeout,
+        };
+        (voters.into_iter()).any(|id| id != self.config.id && may_answer(id))
+    }
+
+    /// Whether this founder and those that `agrees` names are enough for a founding.
+    pub(super) fn are_enough(&self, founding: Founding, agrees: impl Fn(NodeId) -> bool) -> bool {
+        let (me, founders) = (self.config.id, &self.config.founders);
+        let is_in = |id: NodeId| id == me || agrees(id);
+        let all = || founders.members().iter().copied();
+        let others = || all().filter(|id| *id != me && founders.is_voter(*id));
+        let are_most = others().filter(|id| is_in(*id)).count() > others().count() / 2;
+        match founding {
+            Founding::Auto => {
+                founders.is_quorum(is_in)
+                    && all().any(|id| is_in(id) && founders.can_lead(id))
+                    && (!self.config.strict_founding || are_most || others().count() == 0)
+            }
+            Founding::All => all().all(is_in),
+            Founding::Never => false,
+        }
+    }
+
+    fn backed_by(&self, id: NodeId) -> Option<(NodeId, DiskId)> {
+        let backed = self.peer(id)?.said.as_ref()?.backs;
+        backed.filter(|_| self.config.founders.contains(id))
+    }
+
+    /// Invariant: a founder leaves a disk only if that disk can write no charter any more. So
+    /// without a lost disk, at most one founder gets enough backers.
+    fn founder_to_back(&self, (id, disk): (NodeId, DiskId)) -> Option<(NodeId, DiskId)> {
+        let me = self.config.id;
+        if id == me {
+            let is_empty = |id| self.backed_by(id).is_some();
+            let mut founders = self.config.founders.members().iter().copied();
+            let lowest = founders.find(|id| *id == me || is_empty(*id));
+            let lowest = lowest.filter(|_| self.are_enough(self.config.founding, is_empty))?;
+            Some((lowest, self.disk_of(lowest)?))
+        } else if self.disk_of(id)? == disk {
+            self.backed_by(id)
+        } else {
+            // Another empty disk has that id now, so begin again.
+            Some((me, self.disk_of(me)?)).filter(|_| self.peer(id).is_some_and(Peer::is_fresh))
+        }
+    }
+
+    fn write_charter(&mut self, (me, disk): (NodeId, DiskId)) {
+        let is_backer = |id| id == me || self.backed_by(id) == Some((me, disk));
+        if !self.are_enough(self.config.founding, is_backer) {
+            return;
+        }
+        let founders = self.config.founders.clone();
+        let heard = (founders.members().iter()).filter_map(|&id| Some((id, self.disk_of(id)?)));
+        let (backers, late): (Vec<_>, Vec<_>) = heard.partition(|(id, _)| is_backer(*id));
+        let Some(own) = self.admission.as_mut() else {
+            return;
+        };
+        // An open seat makes the cluster weaker, so wait for the founders that run.
+        let waited = self.now.since(*own.backed_since.get_or_insert(self.now));
+        if !late.is_empty() && waited < self.config.election_timeout {
+            return;
+        }
+        let lineage = Some(Lineage::first(ClusterId::drawn(
+            disk,
+            self.random.next_u64(),
+        )));
+        let seats = backers
+            .into_iter()
+            .map(|(id, disk)| (id, Contact::on(disk)));
+        let charter = founders.with_records(Records {
+            contacts: seats.collect(),
+            removed: Vec::new(),
+            lineage,
+        });
+        self.adopt(lineage, charter, Index::ZERO);
+    }
+
+    /// Lets the only founder and voter continue on a backup, which lacks the record of its disk.
+    /// The cluster may have grown since the backup, so this founds another one.
+    fn found_on_restored_disk(&mut self) {
+        let (me, founders) = (self.config.id, self.config.founders.clone());
+        let (members, index) = (self.membership().clone(), self.membership_index());
+        let is_alone = founders.voters().members() == [me] && self.other_voters().is_empty();
+        let Some(disk) = self.disk_of(me).filter(|_| is_alone) else {
+            return;
+        };
+        // The entry comes first: after a crash, only a new disk gets here again.
+        if members.seat(me) != Some(disk) && self.log.has_room() {
+            let lineage = Lineage {
+                previous: None,
+                ..self.next_id(disk)
+            };
+            self.append_forced(self.with_forced_records(&members, Some(lineage)));
+        } else if index <= self.gate.durable_index() {
+            self.adopt(members.records().lineage, founders, index);
+        }
+    }
+}
