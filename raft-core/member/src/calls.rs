@@ -123,6 +123,12 @@ impl Request {
     }
 }
 
+/// Whether the process that was called is too old to know the request. Every release says so with
+/// the text of [`is_newer`].
+pub(crate) fn is_too_new(error: &CallError) -> bool {
+    matches!(error, CallError::Refused(why) if why.contains(": cannot read the request ("))
+}
+
 fn is_newer(what: String) -> CallError {
     CallError::Refused(format!(
         "cannot read the request ({what}). Upgrade quorate-raft on this member"

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::Instant;
-use quorate_raft_node::GroupId;
 use quorate_raft_node::env::System;
+use quorate_raft_node::{ClusterId, GroupId};
 use quorate_tcp::{CallError, TcpCalls};
 
 use crate::address::{cluster_number, host_and_port};
 use crate::answer::Answer;
-use crate::calls::{Boxed, Link, Topic};
+use crate::calls::{Boxed, Link, Topic, is_too_new};
 use crate::entry::{Command, Entry};
 use crate::serve::{Ask, Reply};
 use crate::settings::{CLUSTER, TIMEOUT};
@@ -30,6 +30,11 @@ const REFRESH_PATIENCE: Duration = Duration::from_secs(1);
 ///
 /// A client uses one member until that fails, and then the next one. While it is in use, it learns
 /// the addresses of new members.
+///
+/// A client stays with the first cluster that answers it, or with
+/// [`ClientSettings::cluster_id`]. It passes over the members of any other cluster. It follows a
+/// [recovery](crate::Roster::recover), but not two between its calls. Members of 0.1.0 serve every
+/// client.
 ///
 /// ```
 /// # use quorate_raft::{App, Client, ClientSettings, Error, StoreError};
@@ -57,6 +62,9 @@ pub struct ClientSettings {
     pub addresses: Vec<String>,
     /// As in [`Settings::cluster`](crate::Settings::cluster).
     pub cluster: String,
+    /// The only cluster to use, from `member.status().raft.cluster`. The default is the first one
+    /// that answers. Each group has its own id, so [`Client::group`] ignores this.
+    pub cluster_id: Option<ClusterId>,
     /// Required if the members use TLS. A certificate for the name `client.<domain>` allows
     /// commands, but no changes of the members.
     #[cfg(feature = "tls-no-provider")]
@@ -71,6 +79,7 @@ impl ClientSettings {
         Self {
             addresses: Vec::from_iter(addresses.into_iter().map(|address| address.to_string())),
             cluster: CLUSTER.to_owned(),
+            cluster_id: None,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
             timeout: TIMEOUT,
@@ -104,7 +113,9 @@ impl<A: App> Client<A> {
             group: None,
             timeout: settings.timeout,
         };
-        Ok(client(settings.addresses, link))
+        let client = client(settings.addresses, link);
+        lock(&client.remote.known).cluster = settings.cluster_id.map(|id| id.0);
+        Ok(client)
     }
 
     /// A client for one group of the hosts at the addresses. It shares the connections, and has a
@@ -140,6 +151,9 @@ pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
     let known = Known {
         addresses: addresses.clone(),
         refresh_at: Instant::ORIGIN,
+        cluster: None,
+        old_member: None,
+        stranger: None,
     };
     let remote = Remote {
         link,
@@ -166,6 +180,12 @@ struct Known {
     /// All known addresses. Calls go to the first one.
     addresses: Vec<String>,
     refresh_at: Instant,
+    /// The pin: the id of the only cluster that may answer.
+    cluster: Option<u128>,
+    /// The address in use, if its member cannot read a pin.
+    old_member: Option<String>,
+    /// Describes the last member of another cluster, until a call succeeds.
+    stranger: Option<String>,
 }
 
 impl Remote {
@@ -191,24 +211,72 @@ impl Remote {
     async fn ask(&self, ask: &Ask, patience: Duration) -> Result<Answer, Missed> {
         let address = lock(&self.known).addresses[0].clone();
         self.refresh(&address, patience).await;
-        let missed = match self
-            .link
-            .ask(&address, Topic::Commands, ask, patience)
-            .await
-        {
+        let reply = self.call(&address, ask, patience).await;
+        let mut known = lock(&self.known);
+        let stranger = known.stranger.take();
+        let mut missed = match reply {
             Ok(Reply::Answer(answer)) => return Ok(answer),
+            Ok(Reply::OtherCluster(theirs)) => {
+                let [theirs, ours] = [theirs, known.cluster.unwrap_or(0)].map(ClusterId);
+                known.stranger = Some(format!(
+                    "{address} belongs to the cluster {theirs}, but this client uses {ours}. Start the members of {ours}, or create \
+                     a client for {theirs}"
+                ));
+                Missed::NotDone("another cluster has answered".to_owned())
+            }
             Ok(Reply::TooOld(member)) => Missed::Final(Error::NeedsUpgrade(vec![member])),
-            Ok(Reply::Members(_)) => Missed::Unknown(format!("{address} sent another answer")),
+            Ok(_) => Missed::Unknown(format!("{address} sent another answer")),
             Err(CallError::NotSent(why)) => Missed::NotDone(why),
             Err(CallError::Refused(why)) => Missed::Final(Error::Refused(why)),
             Err(error) => Missed::Unknown(error.to_string()),
         };
-        let addresses = &mut lock(&self.known).addresses;
+        // The caller sees only the last failure, which may be that of another address.
+        known.stranger = known.stranger.take().or(stranger);
+        if let (Missed::NotDone(why) | Missed::Unknown(why), Some(stranger)) =
+            (&mut missed, &known.stranger)
+        {
+            *why = format!("{why}; {stranger}");
+        }
+        known.old_member = None;
+        let addresses = &mut known.addresses;
         // Concurrent calls fail together. Only the first failure switches to the next address.
         if addresses[0] == address {
             addresses.rotate_left(1);
         }
         Err(missed)
+    }
+
+    /// Sends a request with the pin, and pins the cluster that answers.
+    async fn call(&self, address: &str, ask: &Ask, patience: Duration) -> Result<Reply, CallError> {
+        let send = |ask: &Ask| self.link.ask(address, Topic::Commands, ask, patience);
+        let (pin, is_old) = {
+            let mut known = lock(&self.known);
+            // Another process may have taken the address.
+            if matches!(ask, Ask::Members | Ask::Open { .. }) {
+                known.old_member = None;
+            }
+            (known.cluster, known.old_member.as_deref() == Some(address))
+        };
+        if is_old {
+            return send(ask).await;
+        }
+        match send(&Ask::Pinned(pin, Box::new(ask.clone()))).await {
+            Err(error) if is_too_new(&error) => {
+                lock(&self.known).old_member = Some(address.to_owned());
+                send(ask).await
+            }
+            Ok(Reply::Pinned(theirs, answer)) => {
+                let ours = &mut lock(&self.known).cluster;
+                // A concurrent call has pinned another cluster meanwhile.
+                if *ours != pin && *ours != Some(theirs) {
+                    let why = format!("{address} has answered for another cluster");
+                    return Err(CallError::Unanswered(why));
+                }
+                *ours = Some(theirs);
+                Ok(Reply::Answer(answer))
+            }
+            reply => reply,
+        }
     }
 
     async fn refresh(&self, address: &str, patience: Duration) {
@@ -221,10 +289,7 @@ impl Remote {
             known.refresh_at = now.saturating_add(REFRESH);
         }
         let patience = patience.min(REFRESH_PATIENCE);
-        let reply = self
-            .link
-            .ask(address, Topic::Commands, &Ask::Members, patience);
-        let reply = reply.await;
+        let reply = self.call(address, &Ask::Members, patience).await;
         let mut known = lock(&self.known);
         match reply {
             Ok(Reply::Members(members)) if !members.is_empty() => {

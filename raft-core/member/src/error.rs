@@ -43,7 +43,7 @@ pub enum Error {
     NumberUsed(u64),
     /// The member was removed from its cluster.
     #[error(
-        "this member was removed from its cluster. To take part again, join with an empty directory"
+        "this member was removed from its cluster. To take part again, start it with an empty directory, and with `join` or `replaces_itself`"
     )]
     Removed,
     /// The member cannot start or join.

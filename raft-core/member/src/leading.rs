@@ -3,6 +3,7 @@
 
 use std::future::pending;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_raft_node::{NodeStatus, ReadLevel, Role, Term};
@@ -82,6 +83,8 @@ impl Leader<'_> {
             .local
             .read_once(ReadLevel::Local, |replica, _| replica.control.version());
         let reached = reached.await.unwrap_or(0);
+        let needed = &self.local.roster.needed_version;
+        needed.fetch_max(reached, Ordering::Relaxed);
         let mut status = on_node!(&self.local.node, |node| node.subscribe());
         let mut recorded = Vec::new();
         loop {
@@ -95,6 +98,8 @@ impl Leader<'_> {
             };
             if versions != recorded && versions.iter().any(|(_, version)| *version > reached) {
                 self.commit(&Entry::Versions(versions.clone())).await;
+                let lowest = versions.iter().map(|(_, version)| *version).min();
+                needed.fetch_max(lowest.unwrap_or(0), Ordering::Relaxed);
                 recorded = versions;
             } else if status.changed().await.is_err() {
                 return pending().await;

@@ -100,6 +100,7 @@ mod changes;
 mod client;
 mod codec;
 mod control;
+mod discovery;
 mod entry;
 mod error;
 mod groups;
@@ -129,9 +130,9 @@ pub use groups::Groups;
 pub use member::Member;
 /// Types of the node, so that you need not depend on `quorate-raft-node`.
 pub use quorate_raft_node::{
-    ClusterId, Config, Contact, Counters, Fault, FlightRecorder, GroupId, Histogram, Index,
-    Membership, NodeId, NodeOptions, NodeStatus, Pace, Position, ReadAt, ReadLevel, Recovery,
-    Rejection, Rest, Role, Status, StoreError, Term, Times,
+    ClusterId, Config, Contact, Counters, Fault, FlightRecorder, Founding, GroupId, Histogram,
+    Index, Membership, NodeId, NodeOptions, NodeStatus, Pace, Position, ReadAt, ReadLevel,
+    Recovery, Rejection, Rest, Role, Status, StoreError, Term, Times,
 };
 #[cfg(feature = "tls-no-provider")]
 pub use quorate_tcp::TlsOptions;

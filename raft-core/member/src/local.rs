@@ -1,13 +1,14 @@
 //! A member without the types of its application: it writes and reads through the node in this
 //! process.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::{ProposeFailed, ReadAt, ReadFailed, ReadLevel};
+use quorate_raft_node::{NodeId, ProposeFailed, ReadAt, ReadFailed, ReadLevel};
 use tokio::sync::watch;
 
 use crate::answer::{Answer, Failure};
@@ -51,6 +52,13 @@ impl Local {
                 () = task => {}
             }
         }));
+    }
+
+    /// Offers the addresses of the settings to the node, or to its whole host.
+    pub(crate) fn suggest_addresses(&self, addresses: &BTreeMap<NodeId, String>) {
+        for (&id, address) in addresses.iter().filter(|(id, _)| **id != self.roster.id()) {
+            on_node!(&self.node, |node| node.suggest_address(id, address.clone()));
+        }
     }
 
     pub(crate) fn write(
@@ -136,6 +144,9 @@ impl Local {
     }
 
     fn no_leader(&self) -> String {
+        if let Some(why) = self.roster.hindrance() {
+            return why;
+        }
         format!(
             "{} reached no leader that had room. Check that a majority of the members runs",
             self.roster.id()

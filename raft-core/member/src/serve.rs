@@ -13,12 +13,13 @@ use crate::Error;
 use crate::answer::Answer;
 use crate::any_node::on_node;
 use crate::calls::{Boxed, Request, reply};
+use crate::discovery::Card;
 use crate::entry::{Command, Entry, Ticket};
 use crate::local::Local;
 use crate::replica::Replica;
 use crate::writer::{Missed, Route};
 
-#[derive(Deserialize, Serialize)]
+#[derive(Clone, Deserialize, Serialize)]
 pub(crate) enum Ask {
     /// The addresses of the members.
     Members,
@@ -34,6 +35,9 @@ pub(crate) enum Ask {
         since: u32,
         command: Bytes,
     },
+    Card,
+    /// One of the other requests, only for the cluster with this id. `None` accepts any cluster.
+    Pinned(Option<u128>, Box<Self>),
 }
 
 #[derive(Deserialize, Serialize)]
@@ -42,6 +46,11 @@ pub(crate) enum Reply {
     Answer(Answer),
     /// This member is older than the command, and has not proposed it.
     TooOld(NodeId),
+    Card(Card),
+    /// The answer to [`Ask::Pinned`], with the id of the cluster.
+    Pinned(u128, Answer),
+    /// This member belongs to the cluster with this id, and has ignored the request.
+    OtherCluster(u128),
 }
 
 /// `check` reads a command of the application, which has this `version`.
@@ -53,7 +62,21 @@ pub(crate) fn answer<'a>(
 ) -> Boxed<'a, Result<Bytes, CallError>> {
     Box::pin(async move {
         let patience = local.link.timeout;
-        let answer = match request.body()? {
+        let (pin, ask) = match request.body()? {
+            Ask::Pinned(pin, ask) => (Some(pin), *ask),
+            ask => (None, ask),
+        };
+        // Before the session: another cluster would call it expired, and open a new one.
+        if let Some(Some(pin)) = pin {
+            match local.roster.clusters() {
+                ours if ours.contains(&Some(pin)) => {}
+                [Some(other), _] => return reply(&Reply::OtherCluster(other)),
+                [None, _] => Err(CallError::NotSent("it has no cluster yet".to_owned()))?,
+            }
+        }
+        let answer = match ask {
+            Ask::Pinned(..) => Err(CallError::Refused("the request has two pins".to_owned()))?,
+            Ask::Card => return reply(&Reply::Card(Card::of(local).await)),
             Ask::Members => return reply(&Reply::Members(addresses(local))),
             Ask::Write { since, .. } | Ask::Read { since, .. } if since > version.max(1) => {
                 return reply(&Reply::TooOld(local.roster.id()));
@@ -78,7 +101,10 @@ pub(crate) fn answer<'a>(
             }
         };
         match answer {
-            Ok(answer) => reply(&Reply::Answer(answer)),
+            Ok(answer) => reply(&match pin.and(local.roster.clusters()[0]) {
+                Some(cluster) => Reply::Pinned(cluster, answer),
+                None => Reply::Answer(answer),
+            }),
             Err(Missed::Unknown(why)) => Err(CallError::Unanswered(why)),
             Err(Missed::NotDone(why)) => Err(CallError::NotSent(why)),
             Err(Missed::Final(Error::Refused(why))) => Err(CallError::Refused(why)),

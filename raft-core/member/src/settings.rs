@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_raft_node::{NodeId, NodeOptions};
+use quorate_raft_node::{Founding, NodeId, NodeOptions};
 #[cfg(feature = "tls-no-provider")]
 use quorate_tcp::TlsOptions;
 
@@ -24,8 +24,8 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 /// The settings of a [`Member`](crate::Member). The same ones are right for its first start and for
 /// every later one.
 ///
-/// On an empty directory, a member **founds** the cluster if it is one of the `founders` and
-/// replaces nobody. Otherwise it **joins**. With data in its directory, it continues.
+/// On an empty directory, a member **founds** the cluster if it is one of the `founders`, replaces
+/// nobody, and finds no cluster. Otherwise it **joins**. With data in its directory, it continues.
 ///
 /// ```
 /// use quorate_raft::{NodeId, Settings};
@@ -50,16 +50,31 @@ pub struct Settings {
     /// The name of the cluster. Members and clients with another name are refused. The default is
     /// `quorate-raft`.
     ///
-    /// Give each cluster its own name if an address can pass from one to another. A client cannot
-    /// tell two clusters with one name apart.
+    /// Give each cluster its own name if an address can pass from one to another. A new client or
+    /// an empty member cannot tell two clusters with one name apart.
     pub cluster: String,
-    /// The first members of the cluster, with their `host:port`. All founders need the same list,
-    /// also after the members have changed.
+    /// The first members of the cluster, with their `host:port`. All founders need the same ids,
+    /// also after the members have changed. The addresses may change. On a directory with data, the
+    /// list only gives addresses, and may also name later members.
     pub founders: BTreeMap<NodeId, String>,
-    /// The `host:port` of members to ask for a place, besides the founders. Any member will do.
+    /// When a founder with an empty directory may found a cluster. The default is `Auto`. Use `All`
+    /// in production. It replaces a value from [`tune`](Self::tune).
+    ///
+    /// | value | founds when these have answered that they are empty |
+    /// |---|---|
+    /// | `Auto` | a majority of the founders, and each further `join` address that answers within 10 s |
+    /// | `All` | all founders and all `join` addresses |
+    /// | `Never` | never: the member joins or waits |
+    pub founding: Founding,
+    /// The `host:port` of members, besides the founders. An empty member asks any of them for a
+    /// place. A member without a leader looks there for members that have moved.
     pub join: Vec<String>,
     /// The lost member whose place this one takes. It may be the own id, after the loss of a disk.
     pub replaces: Option<NodeId>,
+    /// Whether a member with an empty directory takes the place that its id has or had. The cluster
+    /// refuses that while the old disk answers. Unlike `replaces`, which overrides it, this may be
+    /// set from the first start on. The default is false.
+    pub replaces_itself: bool,
     /// Certificates for members and clients, which are read at the start. Without TLS, every
     /// process that reaches the port can read and change the state.
     #[cfg(feature = "tls-no-provider")]
@@ -88,8 +103,10 @@ impl Settings {
             advertise: None,
             cluster: CLUSTER.to_owned(),
             founders: BTreeMap::new(),
+            founding: Founding::Auto,
             join: Vec::new(),
             replaces: None,
+            replaces_itself: false,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
             timeout: TIMEOUT,
@@ -112,10 +129,12 @@ impl Settings {
     ///
     /// | variable | example | default |
     /// |---|---|---|
-    /// | `QUORATE_ID` | `2` | required |
+    /// | `QUORATE_ID` | `2`, or the name of a pod: `bank-2` | required |
     /// | `QUORATE_FOUNDERS` | `1=n1:7000,2=n2:7000,3=n3:7000` | none |
     /// | `QUORATE_JOIN` | `n1:7000,n3:7000` | none |
     /// | `QUORATE_REPLACES` | `2` | none |
+    /// | `QUORATE_REPLACES_ITSELF` | `true` | `false` |
+    /// | `QUORATE_FOUND` | `auto`, `all` or `never` | `auto` |
     /// | `QUORATE_DATA` | `/var/lib/bank` | `quorate-data/n2` |
     /// | `QUORATE_LISTEN` | `0.0.0.0:7000` | the address at which others reach this member |
     /// | `QUORATE_ADVERTISE` | `n2:7000` | its address among the founders, or else `QUORATE_LISTEN` |
@@ -148,8 +167,15 @@ impl Settings {
             Vec::from_iter(items.filter(|item| !item.is_empty()).map(str::to_owned))
         };
         let id_in = |name: &str, value: &str| {
-            let id = value.trim().parse().map(NodeId);
-            id.map_err(|_| format!("{name} has the id {value:?}; it must be a number such as 2"))
+            let pod = value
+                .trim()
+                .rsplit_once('-')
+                .filter(|(set, _)| !set.is_empty());
+            let id = pod
+                .map_or(value.trim(), |(_, number)| number)
+                .parse()
+                .map(NodeId);
+            id.map_err(|_| format!("{name} has the id {value:?}; it must be a number such as 2, or a name such as bank-2"))
         };
         let id = |name: &str| text(name).map(|value| id_in(name, &value)).transpose();
 
@@ -166,6 +192,18 @@ impl Settings {
             }
         }
         let (join, replaces) = (list("QUORATE_JOIN"), id("QUORATE_REPLACES")?);
+        let found = text("QUORATE_FOUND").unwrap_or_else(|| "auto".to_owned());
+        let Ok(founding) = found.parse() else {
+            return Err(format!(
+                "QUORATE_FOUND is {found:?}; write auto, all or never"
+            ));
+        };
+        let itself = text("QUORATE_REPLACES_ITSELF").unwrap_or_else(|| "false".to_owned());
+        let Ok(replaces_itself) = itself.parse() else {
+            return Err(format!(
+                "QUORATE_REPLACES_ITSELF is {itself:?}; write true or false"
+            ));
+        };
         let advertise = text("QUORATE_ADVERTISE");
         let mut listen = text("QUORATE_LISTEN").or_else(|| advertise.clone());
         let id = match id("QUORATE_ID")? {
@@ -204,8 +242,10 @@ impl Settings {
             advertise,
             cluster: text("QUORATE_CLUSTER").unwrap_or_else(|| CLUSTER.to_owned()),
             founders,
+            founding,
             join,
             replaces,
+            replaces_itself,
             #[cfg(feature = "tls-no-provider")]
             tls,
             ..Self::new(id, data, listen)
@@ -215,6 +255,18 @@ impl Settings {
     /// Whether this member founds the cluster if its directory is empty.
     pub(crate) fn is_founder(&self) -> bool {
         self.founders.contains_key(&self.id) && self.replaces.is_none()
+    }
+
+    /// Whether an empty founder asks a running cluster for a place.
+    pub(crate) fn may_join(&self) -> bool {
+        self.replaces_itself || !self.join.is_empty() || self.founding == Founding::Never
+    }
+
+    /// The `join` addresses of other members than the founders.
+    pub(crate) fn further_addresses(&self) -> Vec<String> {
+        let mut further = self.join.clone();
+        further.retain(|address| !self.founders.values().any(|known| known == address));
+        further
     }
 
     /// The addresses of other members that these settings know.
@@ -251,6 +303,7 @@ impl Settings {
         (self.tune.0)(options);
         options.address = self.address()?;
         options.state_version = version;
+        options.raft.waits_for_seat = self.may_join();
         // The user's limit is for the command alone.
         let limit = &mut options.raft.max_command_bytes;
         *limit = limit.saturating_add(MAX_HEAD_BYTES);

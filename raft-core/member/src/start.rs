@@ -6,12 +6,15 @@ use std::sync::Arc;
 use quorate_raft_log::files::Kind;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{
-    Config, Durable, Log, LogOptions, LogStore, Membership, Message, Node, NodeOptions, Transport,
+    Config, Durable, Founding, Log, LogOptions, LogStore, Membership, Message, Node, NodeOptions,
+    Transport,
 };
 
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::{Boxed, Calls, Link};
+use crate::discovery::{await_cluster, find_members};
 use crate::entry::SessionLimits;
+use crate::local::Local;
 use crate::member::answerer;
 use crate::replica::{Replica, State};
 use crate::roster::Gate;
@@ -44,16 +47,38 @@ impl<A: Stored> Member<A> {
         limits: SessionLimits,
     ) -> Self {
         let member = Self::around(node, link, settings.contacts(), limits);
-        if !settings.is_founder()
-            && let Ok(address) = settings.address()
-        {
-            let (local, replaces) = (Arc::clone(member.local()), settings.replaces);
-            member.local().spawn(Box::pin(async move {
-                local.roster.join(&address, replaces, &gate).await;
-            }));
-        }
+        let local = Arc::clone(member.local());
+        member
+            .local()
+            .spawn(take_part(local, settings.clone(), gate, A::VERSION));
         member
     }
+}
+
+/// Gets the member a vote, and helps its node to reach the others.
+fn take_part(
+    local: Arc<Local>,
+    settings: Settings,
+    gate: Gate,
+    version: u32,
+) -> Boxed<'static, ()> {
+    Box::pin(async move {
+        local.suggest_addresses(&settings.founders);
+        let join = async {
+            if settings.is_founder() {
+                if !settings.may_join() {
+                    return;
+                }
+                await_cluster(&local, &settings).await;
+            }
+            let itself = settings.replaces_itself.then_some(settings.id);
+            if let Ok(address) = settings.address() {
+                let replaces = settings.replaces.or(itself);
+                local.roster.join(&address, version, replaces, &gate).await;
+            }
+        };
+        tokio::join!(join, find_members(&local, &settings.join));
+    })
 }
 
 fn on_tcp(
@@ -176,7 +201,15 @@ fn open(
     let founder = Config::new(id, settings.founders.keys().copied());
     let saved = log.founders(id, &Membership::default());
     let saved = saved.map_err(|error| Error::of_start(error.into()))?;
+    // A list of known members only gives their addresses. Any other is meant for a new cluster.
+    let is_known = |id| {
+        let newest = opened.recovered.memberships.last();
+        newest.is_some_and(|(_, members)| members.contains(id) || members.removed().contains(&id))
+    };
+    let gives_addresses =
+        settings.founders.len() > 1 && settings.founders.keys().copied().all(is_known);
     if !saved.members().is_empty()
+        && !gives_addresses
         && !settings.founders.is_empty()
         && saved.members() != founder.founders.members()
     {
@@ -196,6 +229,11 @@ fn open(
     });
     options.seed = env.files().random();
     settings.fill(&mut options, version)?;
+    options.raft.founding = if settings.further_addresses().is_empty() {
+        settings.founding
+    } else {
+        Founding::Never
+    };
     let node = match state {
         State::InMemory(state) => {
             Node::start_in(env, options, log, opened, transport, state).map(AnyNode::InMemory)

@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "the tests use files")]
 
 mod hosts;
+mod slips;
 
 use std::fmt::Debug;
 use std::fs;
@@ -200,12 +201,13 @@ async fn a_call_that_fails_leaves_no_copy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_copy_returns_after_its_removal() {
+async fn a_lost_copy_is_reported_and_returns_after_its_removal() {
     let mut hosts = Hosts::start(3).await;
     let member = hosts.create(one_line("a")).await;
-    hosts.stop(3).await;
-    fs::remove_dir_all(hosts.path(3)).unwrap();
+    hosts.wipe(3).await;
     hosts.open(3).await;
+    let event = hosts.next_end(3).await;
+    assert!(matches!(event, (GROUP, Error::Start(why)) if why.contains("has lost its copy")));
     assert_refused(hosts.change(1, 3, None).await, "n3 has lost its copy");
     member.change(None, Some(NodeId(3))).await.unwrap();
     hosts.change(1, 3, None).await.unwrap();

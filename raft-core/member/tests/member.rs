@@ -4,6 +4,8 @@
 mod calls;
 mod joins;
 mod leading;
+mod pods;
+mod slips;
 mod upgrades;
 
 use std::fmt::Debug;

@@ -26,7 +26,8 @@ use tokio::task::JoinSet;
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 const ROOT: GroupId = GroupId(1);
-const CHILD: GroupId = GroupId(2);
+const CANCELLED: GroupId = GroupId(2);
+const CHILD: GroupId = GroupId(3);
 
 #[tokio::main]
 async fn main() -> Outcome {
@@ -42,7 +43,7 @@ async fn main() -> Outcome {
     }
     let root = hosts[0].create(ROOT, &ids[..3], Range::default()).await?;
 
-    let store = Client::new(ClientSettings::new(addresses.values()))?;
+    let store = Client::<Range>::new(ClientSettings::new(addresses.values()))?;
     let (recorder, mut clients) = (SharedRecorder::new(10_000_000), JoinSet::new());
     let (count, mut counted) = watch::channel(0);
     let count = Arc::new(count);
@@ -60,12 +61,19 @@ async fn main() -> Outcome {
     };
 
     some_load().await?;
-    let child = Child {
-        id: CHILD,
+    let child = |id| Child {
+        id,
         hosts: ids[..3].to_vec(),
         is_created: false,
     };
-    root.write(Command::Freeze("m".into(), child)).await?;
+    // Anybody can cancel a split whose first host does not go on. A late step then changes nothing.
+    root.write(Command::Freeze("m".into(), child(CANCELLED)))
+        .await?;
+    store.group(ROOT).write(Command::Cancel(CANCELLED)).await?;
+    root.write(Command::Freeze("m".into(), child(CHILD)))
+        .await?;
+    let late = root.write(Command::Drop(CANCELLED)).await?;
+    assert!(matches!(late, Response::Done(_)));
     finish_split(&hosts[0], &root).await?;
     println!("split {CHILD} from {ROOT}");
 
@@ -100,8 +108,8 @@ async fn main() -> Outcome {
     Ok(())
 }
 
-/// Creates the child of a frozen range, if this is its first host. Also call it for each range
-/// after a start.
+/// Creates the child of a frozen range, if this is its first host or has a copy of it. Also call it
+/// now and then for each range.
 async fn finish_split(host: &Groups<Range>, parent: &Member<Range>) -> Result<(), Error> {
     let frozen = parent.read(ReadLevel::Linearizable, |range, _| {
         let (from, child) = range.children.iter().find(|(_, child)| !child.is_created)?;
@@ -110,13 +118,16 @@ async fn finish_split(host: &Groups<Range>, parent: &Member<Range>) -> Result<()
             values,
             ..Range::default()
         };
-        Some((from.clone(), child.clone(), first))
+        Some((child.clone(), first))
     });
-    if let Some((from, child, first)) = frozen.await?
-        && child.hosts.first() == Some(&host.id())
+    if let Some((child, first)) = frozen.await?
+        && (child.hosts.first() == Some(&host.id()) || host.get(child.id).is_some())
     {
         host.create(child.id, &child.hosts, first).await?;
-        parent.write(Command::Drop(from)).await?;
+        if let Response::Done(_) = parent.write(Command::Drop(child.id)).await? {
+            // The split was cancelled meanwhile.
+            host.delete(child.id).await?;
+        }
     }
     Ok(())
 }

@@ -26,8 +26,10 @@ pub(crate) enum Command {
     Put(String, String),
     /// Freezes the keys from this one on.
     Freeze(String, Child),
-    /// Drops the values of the child that begins with this key.
-    Drop(String),
+    /// Drops the frozen values of this child. The response is `Moved`, unless it was cancelled.
+    Drop(GroupId),
+    /// Thaws the keys of this child. The response is `Moved` if its values were dropped first.
+    Cancel(GroupId),
 }
 
 #[derive(Deserialize, Serialize)]
@@ -73,12 +75,18 @@ impl App for Range {
                 Some(response) => return Ok(response),
                 None => drop(self.children.insert(from, child)),
             },
-            Command::Drop(from) => {
-                if let Some(child) = self.children.get_mut(&from)
-                    && !child.is_created
-                {
+            Command::Drop(id) => {
+                if let Some((from, child)) = self.children.iter_mut().find(|it| it.1.id == id) {
                     child.is_created = true;
-                    self.values.split_off(&from);
+                    self.values.split_off(from);
+                    return Ok(Response::Moved(id));
+                }
+            }
+            Command::Cancel(id) => {
+                self.children
+                    .retain(|_, child| child.id != id || child.is_created);
+                if self.children.values().any(|child| child.id == id) {
+                    return Ok(Response::Moved(id));
                 }
             }
         }

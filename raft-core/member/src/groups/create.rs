@@ -5,7 +5,7 @@
 //! 2. The first host founds the group alone. One write saves the first state and the list of the
 //!    hosts.
 //! 3. That host adds the others, as in a move. It repeats this step after each start, until it has
-//!    recorded the end.
+//!    recorded the end. A repeated call on another host that has the group also does this step.
 
 use std::sync::Arc;
 
@@ -28,12 +28,13 @@ impl<A: Stored> Table<A> {
     ) -> Result<Member<A>, Error> {
         let deadline = self.link.env.now().saturating_add(self.link.timeout);
         let me = self.host.id();
-        if hosts.first() != Some(&me) {
+        let (existing, is_first) = (self.get(id), hosts.first() == Some(&me));
+        if existing.is_none() && !is_first {
             return Err(Error::Refused(format!(
                 "{me} is not the first of the hosts of {id}. Create the group on that host"
             )));
         }
-        let reserved = match self.get(id) {
+        let reserved = match existing {
             Some(_) => Ok(()),
             None => self.reserve_all(id, hosts, deadline).await,
         };
@@ -54,6 +55,17 @@ impl<A: Stored> Table<A> {
                 "{id} was created on other hosts: {:?}. Use another id",
                 Vec::from_iter(group.birth.hosts.iter().map(|host| host.0))
             )));
+        }
+        if !is_first || group.is_replacement {
+            let member = group.member()?;
+            let why = "it has no leader".to_owned();
+            group
+                .phase
+                .send_modify(|phase| phase.unfinished = Some(why));
+            let added = self.add_all_hosts(&group, &member);
+            if self.link.env.timeout_at(deadline, added).await.is_ok() {
+                return Ok(member);
+            }
         }
         self.await_hosts(&group, deadline).await
     }
@@ -138,6 +150,7 @@ impl<A: Stored> Table<A> {
             host: self.host.id(),
             birth,
             is_creating: true,
+            joins_at: Vec::new(),
         };
         let (host, first, metadata) = (&self.host, Replica::first(first), record.encode());
         let node = with_state::<A>(|state| match state {
@@ -186,15 +199,13 @@ impl<A: Stored> Table<A> {
         if group.phase.borrow().unfinished.is_none() {
             return;
         }
-        let (id, mut pause) = (group.id, PAUSE);
-        while !self.add_hosts(group, member).await {
-            self.link.env.sleep(pause).await;
-            pause = (2 * pause).min(self.options.raft.election_timeout);
-        }
+        let id = group.id;
+        self.add_all_hosts(group, member).await;
         let record = Record {
             host: self.host.id(),
             birth: group.birth.clone(),
             is_creating: false,
+            joins_at: Vec::new(),
         };
         let phase = group.phase.subscribe();
         // No sync: the log has this record before any later change of the members.
@@ -208,6 +219,14 @@ impl<A: Stored> Table<A> {
         });
         if saved.await.is_ok() {
             group.phase.send_modify(|phase| phase.unfinished = None);
+        }
+    }
+
+    async fn add_all_hosts(&self, group: &Group<A>, member: &Member<A>) {
+        let mut pause = PAUSE;
+        while !self.add_hosts(group, member).await {
+            self.link.env.sleep(pause).await;
+            pause = (2 * pause).min(self.options.raft.election_timeout);
         }
     }
 

@@ -1,10 +1,11 @@
 //! Many groups in one process.
 //!
 //! The [`table`] has this host's copies. Hosts call each other ([`requests`]) to [`create`] a group
-//! and for [`moves`].
+//! and for [`moves`], and to find [`losses`].
 
 mod create;
 mod events;
+mod losses;
 mod moves;
 mod record;
 mod requests;
@@ -40,9 +41,9 @@ impl<A: Stored> Groups<A> {
     /// with I/O and time.
     ///
     /// [`Settings::founders`] is the table of the hosts' addresses. It founds nothing, and may
-    /// differ between hosts and between starts. `join` and `replaces` must be empty. `tune` changes
-    /// the options of every group, from the defaults of a host: an election timeout of 2 s and a
-    /// heartbeat every 400 ms. All hosts need the same two times.
+    /// differ between hosts and between starts. `join` and `replaces` must be empty, and `founding`
+    /// is ignored. `tune` changes the options of every group, from the defaults of a host: an
+    /// election timeout of 2 s and a heartbeat every 400 ms. All hosts need the same two times.
     ///
     /// A group whose state cannot be opened does not fail the call.
     /// [`next_event`](Self::next_event) reports it. A directory with the groups of another host
@@ -71,7 +72,7 @@ impl<A: Stored> Groups<A> {
             Host::open_in(port.node_env, &settings.data, options, port.transport)
         };
         let host = host.map_err(Error::of_start)?;
-        let table = Table::open(host, port.link, settings.founders, of_groups)?;
+        let table = Table::open(host, port.link, &settings, of_groups)?;
         let (stop, stopped) = watch::channel(false);
         let (alive, running) = watch::channel(());
         let run = run(Arc::clone(&table), port.calls, thread, stopped);
@@ -99,7 +100,8 @@ impl<A: Stored> Groups<A> {
     /// delete that directory after the call. The host ends its open transaction with
     /// [`Stored::commit`], and takes a [`Stored::copy`].
     ///
-    /// A repeated call with the same `hosts` returns the existing group, and drops `first`.
+    /// A repeated call with the same `hosts` returns the existing group, and drops `first`. That
+    /// works on every host that has the group, and adds the hosts that are still missing.
     ///
     /// | error | meaning |
     /// |---|---|
@@ -133,7 +135,7 @@ impl<A: Stored> Groups<A> {
     ///
     /// The first events name the groups that [`open`](Self::open) has found. [`Error::Removed`]
     /// means that the copy is deleted. After any other error, the copy stays, and the next `open`
-    /// starts it again.
+    /// starts it again. A [lost copy](Self#lost-copies) is reported as [`Error::Start`].
     ///
     /// At most one event waits for each group, and it has the newest state. So a slow reader misses
     /// steps, but never keeps a wrong view: a member replaces the one before. If more than 1,024

@@ -32,6 +32,9 @@ const SWEEP_EVERY: u32 = 5;
 pub(super) struct Standing {
     birth: Birth,
     cluster: Option<u128>,
+    /// Whether the group is known to have had no recovery.
+    #[serde(default)]
+    is_original: bool,
     /// The [`App::VERSION`](crate::App::VERSION) that the group has reached.
     version: u32,
     is_member: bool,
@@ -89,6 +92,7 @@ impl<A: Stored> Table<A> {
         Some(Standing {
             birth: group.birth.clone(),
             cluster: raft.cluster.map(|cluster| cluster.0),
+            is_original: raft.previous_cluster.is_none(),
             version: version.await.ok()?,
             is_member: members.contains(host),
             has_taken_part: has_disk || members.is_voter(host),
@@ -131,12 +135,8 @@ impl<A: Stored> Table<A> {
         // Look up the copy before the read, so that an old result never deletes a newer copy.
         let old = self.get(id);
         let last = old.as_deref().and_then(last_entry);
-        let standing = self.ask_standing(id, addresses, &mut BTreeSet::new()).await;
+        let standing = self.standing_to_join(id, addresses).await?;
         let (me, now) = (self.host.id(), self.link.env.now());
-        let standing = standing.ok_or_else(|| {
-            Error::NotDone(format!("{me} reaches no member of {id} that has a leader"))
-        })?;
-        self.check_version(id, standing.version)?;
         let repair = format!("Remove {me} from the group, and then add it again");
         match old {
             Some(old) if old.birth != standing.birth => Err(Error::Refused(format!(
@@ -157,16 +157,41 @@ impl<A: Stored> Table<A> {
             // mistake that removal for a new one.
             Some(old) => {
                 self.delete(&old).await?;
-                self.join(id, standing.birth).await
+                self.join(id, standing.birth, Vec::new()).await
             }
-            None if standing.has_taken_part => Err(Error::Refused(format!(
-                "{me} has lost its copy of {id}. {repair}"
-            ))),
-            None => self.join(id, standing.birth).await,
+            None if standing.has_taken_part => Err(Error::Refused(self.describe_loss(id))),
+            None => self.join(id, standing.birth, Vec::new()).await,
         }
     }
 
-    async fn join(self: &Arc<Self>, id: GroupId, birth: Birth) -> Result<(), Error> {
+    /// Starts an empty copy in place of a lost one, unless the group has removed this host.
+    pub(super) async fn replace_copy(
+        self: &Arc<Self>,
+        id: GroupId,
+        addresses: Vec<String>,
+    ) -> Result<(), Error> {
+        let standing = self.standing_to_join(id, &addresses).await?;
+        if standing.is_member {
+            self.join(id, standing.birth, addresses).await?;
+        }
+        Ok(())
+    }
+
+    async fn standing_to_join(&self, id: GroupId, addresses: &[String]) -> Result<Standing, Error> {
+        let standing = self.ask_standing(id, addresses, &mut BTreeSet::new()).await;
+        let standing = standing.ok_or_else(|| {
+            let me = self.host.id();
+            Error::NotDone(format!("{me} reaches no member of {id} that has a leader"))
+        })?;
+        self.check_version(id, standing.version).map(|()| standing)
+    }
+
+    async fn join(
+        self: &Arc<Self>,
+        id: GroupId,
+        birth: Birth,
+        joins_at: Vec<String>,
+    ) -> Result<(), Error> {
         self.exclusive(id, move |table| {
             if table.get(id).is_some() {
                 return Err(Error::NotDone(format!("{id} has just started here")));
@@ -175,6 +200,7 @@ impl<A: Stored> Table<A> {
                 host: table.host.id(),
                 birth,
                 is_creating: false,
+                joins_at,
             };
             // Save the record first, so that a crash never leaves a copy without one.
             let host = &table.host;
@@ -186,9 +212,9 @@ impl<A: Stored> Table<A> {
         .await
     }
 
-    /// Deletes the copies that no leader will contact again. Never returns.
+    /// Deletes the copies that no leader will contact again, and looks for lost ones. Never returns.
     ///
-    /// These are failed members that were replaced, groups that have left all the hosts that this
+    /// It deletes failed members that were replaced, groups that have left all the hosts that this
     /// copy knows, and abandoned moves.
     pub(super) async fn sweep(self: &Arc<Self>) {
         let every = self
@@ -208,14 +234,16 @@ impl<A: Stored> Table<A> {
                     tracing::warn!(group = group.id.0, %error, "cannot delete the copy of a removed member");
                 }
             }
+            self.find_losses().await;
         }
     }
 
     async fn is_left_behind(&self, group: &Group<A>, silent: &mut BTreeSet<String>) -> bool {
-        // The host that has invited an empty copy may still add it, until its timeout.
+        // The host that has invited an empty copy may still add it, until its timeout. The
+        // replacement of a lost copy adds itself.
         let is_awaited = || {
             let waited = self.link.env.now().since(group.phase.borrow().invited_at);
-            waited < self.link.timeout && is_empty(group)
+            (waited < self.link.timeout || group.is_replacement) && is_empty(group)
         };
         let (mut addresses, mut cluster) = (Vec::new(), None);
         if let Ok(member) = &group.started {
@@ -235,9 +263,12 @@ impl<A: Stored> Table<A> {
             return false;
         };
         // A recovery has a new cluster id. If it was a mistake, the members that it called lost
-        // have the only current copies.
+        // have the only current copies. A copy that does not open may be one of them.
         let is_own = standing.birth == group.birth
-            && cluster.is_none_or(|own| standing.cluster == Some(own));
+            && match cluster {
+                Some(own) => standing.cluster == Some(own),
+                None => standing.is_original || last == Some(Position::ZERO),
+            };
         // A copy that has received entries meanwhile may have been added after the read. That check
         // comes last, because the first entry also ends the protection of `is_awaited`.
         is_own && !standing.is_member && !is_awaited() && last_entry(group) == last

@@ -37,6 +37,14 @@ pub(super) enum HostRequest {
     },
     /// The answer is a [`Standing`](super::moves::Standing), or `None` if this host cannot tell.
     Standing { of: NodeId },
+    /// The answer lists those of the groups of which the host has no copy.
+    Missing { host: NodeId, ids: Vec<GroupId> },
+    /// The host is a member of the group, which runs at some of the `addresses`, but has no copy.
+    Lost {
+        host: NodeId,
+        addresses: Vec<String>,
+        is_voter: bool,
+    },
 }
 
 impl<A: Stored> Table<A> {
@@ -59,7 +67,12 @@ impl<A: Stored> Table<A> {
         let me = self.host.id();
         let done = match ask {
             HostRequest::Standing { of } => return reply(&self.standing_of(id, of).await),
-            HostRequest::Reserve { host, .. } | HostRequest::Invite { host, .. } if host != me => {
+            HostRequest::Reserve { host, .. }
+            | HostRequest::Invite { host, .. }
+            | HostRequest::Missing { host, .. }
+            | HostRequest::Lost { host, .. }
+                if host != me =>
+            {
                 Err(Error::Refused(format!(
                     "this is {me}, not {host}. Correct the address"
                 )))
@@ -68,6 +81,15 @@ impl<A: Stored> Table<A> {
                 founder, version, ..
             } => self.reserve(id, founder, version).await,
             HostRequest::Invite { addresses, .. } => self.accept(id, &addresses).await,
+            HostRequest::Missing { mut ids, .. } => {
+                ids.retain(|id| self.get(*id).is_none());
+                return reply(&ids);
+            }
+            HostRequest::Lost {
+                addresses,
+                is_voter,
+                ..
+            } => self.hear_loss(id, addresses, is_voter).await,
         };
         match done {
             Ok(()) => reply(&()),

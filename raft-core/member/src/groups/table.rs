@@ -1,6 +1,6 @@
 //! This host's copies of groups, from their start to their deletion.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
@@ -15,7 +15,8 @@ use crate::any_node::AnyNode;
 use crate::calls::Link;
 use crate::entry::SessionLimits;
 use crate::replica::State;
-use crate::{Error, Member, Stored, lock};
+use crate::roster::Gate;
+use crate::{Error, Member, Settings, Stored, lock};
 
 /// Groups share this many locks. So at most this many threads of the program's runtime wait for
 /// files.
@@ -27,7 +28,10 @@ pub(super) struct Table<A> {
     pub(super) link: Link,
     pub(super) addresses: BTreeMap<NodeId, String>,
     pub(super) options: NodeOptions,
+    pub(super) replaces_itself: bool,
     pub(super) events: Events,
+    /// The groups that count on a copy here, although there is none.
+    pub(super) lost: Mutex<BTreeSet<GroupId>>,
     pub(super) reserved: Mutex<BTreeMap<GroupId, Reservation>>,
     groups: Mutex<BTreeMap<GroupId, Arc<Group<A>>>>,
     /// A copy is started and deleted only under its lock.
@@ -45,6 +49,8 @@ pub(super) struct Reservation {
 pub(super) struct Group<A> {
     pub(super) id: GroupId,
     pub(super) birth: Birth,
+    /// Whether this copy was started in place of a lost one.
+    pub(super) is_replacement: bool,
     /// The result of the start. It stays `Ok` after the member has ended: see `phase`.
     pub(super) started: Result<Member<A>, Error>,
     pub(super) phase: watch::Sender<Phase>,
@@ -72,7 +78,7 @@ impl<A: Stored> Table<A> {
     pub(super) fn open(
         host: Host,
         link: Link,
-        addresses: BTreeMap<NodeId, String>,
+        settings: &Settings,
         options: NodeOptions,
     ) -> Result<Arc<Self>, Error> {
         let record = |id| {
@@ -96,8 +102,10 @@ impl<A: Stored> Table<A> {
         let table = Arc::new(Self {
             host,
             link,
-            addresses,
+            addresses: settings.founders.clone(),
             options,
+            replaces_itself: settings.replaces_itself,
+            lost: Mutex::default(),
             events: Events::default(),
             reserved: Mutex::default(),
             groups: Mutex::default(),
@@ -118,7 +126,11 @@ impl<A: Stored> Table<A> {
     }
 
     pub(super) fn member(&self, id: GroupId) -> Result<Member<A>, Error> {
-        self.get(id).ok_or(Error::Removed)?.member()
+        match self.get(id) {
+            Some(group) => group.member(),
+            None if lock(&self.lost).contains(&id) => Err(Error::Start(self.describe_loss(id))),
+            None => Err(Error::Removed),
+        }
     }
 
     pub(super) fn link_of(&self, id: GroupId) -> Link {
@@ -161,7 +173,12 @@ impl<A: Stored> Table<A> {
     ) -> Arc<Group<A>> {
         // A joining host asks the contacts about the group. The members may not have recorded this
         // host's address yet.
-        let contacts = vec![self.options.address.clone()];
+        let mut contacts = vec![self.options.address.clone()];
+        let is_replacement = !record.joins_at.is_empty();
+        if is_replacement {
+            contacts.extend(record.joins_at);
+            contacts.extend(self.addresses.values().cloned());
+        }
         let limits = SessionLimits::default();
         let phase = Phase {
             end: None,
@@ -171,12 +188,22 @@ impl<A: Stored> Table<A> {
         let group = Arc::new(Group {
             id,
             birth: record.birth,
+            is_replacement,
             started: node.map(|node| Member::around(node, self.link_of(id), contacts, limits)),
             phase: watch::Sender::new(phase),
         });
         lock(&self.groups).insert(id, Arc::clone(&group));
         lock(&self.reserved).remove(&id);
-        if group.started.is_ok() {
+        lock(&self.lost).remove(&id);
+        if let Ok(member) = &group.started {
+            member.local().suggest_addresses(&self.addresses);
+            if is_replacement {
+                let (local, address) = (Arc::clone(member.local()), self.options.address.clone());
+                member.local().spawn(Box::pin(async move {
+                    let (me, gate) = (Some(local.roster.id()), Gate::new(true));
+                    local.roster.join(&address, A::VERSION, me, &gate).await;
+                }));
+            }
             self.events.changed(id);
         }
         let follow = Arc::clone(self).follow(Arc::clone(&group));

@@ -4,13 +4,13 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use quorate_raft_node::{Role, Status};
+use quorate_raft_node::{NodeId, Role, Status};
 use quorate_tcp::CallError;
 
 use super::requests::{Content, Envelope, MemberChange, Reply, TURN};
 use super::{PAUSE, Roster};
 use crate::Error;
-use crate::calls::Topic;
+use crate::calls::{Topic, is_too_new};
 
 /// How long a call may take in addition to the leader's work.
 const TRAVEL: Duration = Duration::from_secs(2);
@@ -85,6 +85,25 @@ impl Roster {
         }
     }
 
+    /// Returns when a learner has served a current read. It acknowledges entries before it applies
+    /// them, and may stop at one of them.
+    pub(super) async fn await_read(
+        &self,
+        id: NodeId,
+        address: &str,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        while !self.status().raft.membership.is_voter(id) {
+            match self.call(address, Content::Read, TURN + TRAVEL).await {
+                Ok(Reply::Done) => break,
+                Err(error) if is_too_new(&error) => break,
+                _ if self.link.env.now() < deadline => self.link.env.sleep(PAUSE).await,
+                _ => Err(Error::NotDone("it has not applied the log yet".to_owned()))?,
+            }
+        }
+        Ok(())
+    }
+
     pub(super) async fn call(
         &self,
         address: &str,
@@ -130,7 +149,7 @@ impl Search {
             return Error::Refused(failures);
         }
         let mut why =
-            "no leader answers. A majority of the voters must run and reach each other".to_owned();
+            "no leader answers. A majority of the voters must run and reach each other. If it is lost for good, call `recover` on a survivor".to_owned();
         if !failures.is_empty() {
             why = format!("{why} ({failures})");
         }

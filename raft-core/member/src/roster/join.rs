@@ -8,47 +8,70 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use quorate_clocks::Instant;
 use quorate_raft_node::{DiskState, Index, Message, NodeId, NodeStatus, Transport};
 use quorate_transport::{Received, Refused, Transmit};
 
-use super::requests::MemberChange;
+use super::handle::catch_up;
+use super::requests::{MemberChange, TURN};
 use super::{PAUSE, Roster};
-use crate::Error;
+use crate::discovery::reached_version;
+use crate::{Error, lock};
 
 const WARN_EVERY: Duration = Duration::from_secs(10);
+
+/// Why a member has not joined yet.
+pub(super) struct Delay {
+    pub(super) why: String,
+    warn_at: Instant,
+}
 
 impl Roster {
     /// Returns when this member votes, or has ended. A final refusal ends it.
     ///
-    /// `address` is this member's own. `gate` belongs to its transport.
-    pub(crate) async fn join(&self, address: &str, replaces: Option<NodeId>, gate: &Gate) {
+    /// `address` and `version` are this member's own. `gate` belongs to its transport.
+    pub(crate) async fn join(
+        &self,
+        address: &str,
+        version: u32,
+        replaces: Option<NodeId>,
+        gate: &Gate,
+    ) {
         let env = &self.link.env;
-        let mut warn_at = env.now();
         while let Ok(node) = self.node.fresh_status().await {
             if !is_empty(&node) {
                 gate.open();
             }
-            match self.round(&node, address, replaces, gate).await {
+            match self.round(&node, address, version, replaces, gate).await {
                 Ok(()) => return,
                 Err(Error::Refused(why)) => {
                     let _ = self.refusal.set(format!("cannot join the cluster: {why}"));
                     let _ = self.node.shutdown().await;
                     return;
                 }
-                Err(Error::NotDone(why) | Error::Unknown(why)) if env.now() >= warn_at => {
-                    tracing::warn!(id = self.id().0, why, "cannot join the cluster yet");
-                    warn_at = env.now().saturating_add(WARN_EVERY);
-                }
+                Err(Error::NotDone(why) | Error::Unknown(why)) => self.note_delay(why),
                 Err(_) => {}
             }
             env.sleep(PAUSE * 2).await;
         }
     }
 
+    /// Keeps the reason for the errors of calls, and logs it now and then.
+    pub(crate) fn note_delay(&self, why: String) {
+        let (now, mut delay) = (self.link.env.now(), lock(&self.delay));
+        let mut warn_at = delay.as_ref().map_or(now, |delay| delay.warn_at);
+        if now >= warn_at {
+            tracing::warn!(id = self.id().0, why, "cannot join the cluster yet");
+            warn_at = now.saturating_add(WARN_EVERY);
+        }
+        *delay = Some(Delay { why, warn_at });
+    }
+
     async fn round(
         &self,
         node: &NodeStatus,
         address: &str,
+        version: u32,
         replaces: Option<NodeId>,
         gate: &Gate,
     ) -> Result<(), Error> {
@@ -71,6 +94,13 @@ impl Roster {
         let deadline = self.link.env.now().saturating_add(Duration::MAX);
         // A member with data never adds itself: it may have been removed.
         if is_empty(node) {
+            // A learner that has stopped would hold back the next upgrade.
+            let needed = reached_version(&self.link, &self.contacts).await;
+            if needed > version.max(1) {
+                return Err(Error::Refused(format!(
+                    "it has reached version {needed}, but this program has `App::VERSION` {version}. Upgrade this member"
+                )));
+            }
             let address = address.to_owned();
             let add = MemberChange::Add {
                 id,
@@ -80,7 +110,14 @@ impl Roster {
             };
             self.ask(&add, deadline).await?;
             gate.open();
+            // A read fails at once while no leader is known.
+            let mut statuses = self.node.subscribe();
+            let met = async { drop(statuses.wait_for(|node| node.raft.leader.is_some()).await) };
+            let _ = self.link.env.timeout(TURN, met).await;
         }
+        // A voter that stops at an entry of the log could cost the cluster its majority.
+        let read = catch_up(&*self.node, &*self.link.env, self.link.timeout).await;
+        read.map_err(|why| Error::NotDone(why.to_string()))?;
         let promote = MemberChange::Promote { id, disk, replaces };
         self.ask(&promote, deadline).await?;
         tracing::info!(id = id.0, "this member has joined the cluster, and votes");
@@ -89,7 +126,7 @@ impl Roster {
 }
 
 /// Whether the member has never taken part on this disk.
-fn is_empty(node: &NodeStatus) -> bool {
+pub(crate) fn is_empty(node: &NodeStatus) -> bool {
     matches!(node.disk, Some((_, DiskState::New))) && node.raft.last.index == Index::ZERO
 }
 

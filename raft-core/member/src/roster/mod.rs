@@ -9,7 +9,8 @@ pub mod steps;
 mod tests;
 
 use std::fmt;
-use std::sync::OnceLock;
+use std::sync::atomic::AtomicU32;
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate_raft_node::{
@@ -17,13 +18,14 @@ use quorate_raft_node::{
 };
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
-pub(crate) use self::join::Gate;
+use self::join::Delay;
+pub(crate) use self::join::{Gate, is_empty};
 use self::requests::MemberChange;
 use self::steps::Obstacle;
-use crate::Error;
 use crate::address::host_and_port;
 use crate::calls::Link;
 use crate::groups::{await_state, invite};
+use crate::{Error, lock};
 
 /// The time between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -37,6 +39,10 @@ pub struct Roster {
     contacts: Vec<String>,
     /// Why the cluster has refused to add this member.
     refusal: OnceLock<String>,
+    delay: Mutex<Option<Delay>>,
+    /// The [`App::VERSION`](crate::App::VERSION) that the cluster has reached, while this member
+    /// leads.
+    pub(crate) needed_version: AtomicU32,
 }
 
 impl Roster {
@@ -46,6 +52,8 @@ impl Roster {
             link,
             contacts,
             refusal: OnceLock::new(),
+            delay: Mutex::default(),
+            needed_version: AtomicU32::new(0),
         }
     }
 
@@ -75,6 +83,7 @@ impl Roster {
                 };
                 env.sleep(PAUSE).await;
                 if env.now() >= deadline {
+                    let why = self.hindrance().unwrap_or_else(|| why.to_string());
                     let why = format!("the member is not ready after {timeout:.1?}: {why}");
                     return Err(Error::NotDone(why));
                 }
@@ -91,13 +100,12 @@ impl Roster {
     /// member, and can be repeated.
     ///
     /// `add` is an id and its `host:port`. That member gets the log as a learner, and votes when it
-    /// has caught up. `remove` leaves in the same step, so a replacement never changes the number
-    /// of voters. To leave the cluster, remove your own id.
+    /// has applied it. `remove` leaves in the same step, so a replacement never changes the number
+    /// of voters. It is refused if both vote already. To leave the cluster, remove your own id.
     ///
     /// A member that starts with `join` or `replaces` in its settings makes this call itself. So
-    /// start a replacement with `replaces`: with `join` alone, it may vote before this call has
-    /// removed the other member. In a group of [`Groups`](crate::Groups), the call starts the new
-    /// member on its host.
+    /// start a replacement with `replaces`: with `join` alone, it becomes a further voter. In a
+    /// group of [`Groups`](crate::Groups), the call starts the new member on its host.
     ///
     /// The call retries until the timeout. A removal waits while the remaining voters that answer
     /// are no majority. After [`Error::Unknown`], the new member may be left as a learner: repeat
@@ -147,6 +155,8 @@ impl Roster {
         let promote = async {
             if is_group {
                 await_state(&self.link, (id, &address), deadline).await?;
+            } else {
+                self.await_read(id, &address, deadline).await?;
             }
             self.insist(&MemberChange::Promote { id, disk, replaces }, deadline)
                 .await
@@ -203,6 +213,27 @@ impl Roster {
         }
         hand_over(&*self.node).await;
         self.shutdown().await
+    }
+
+    /// The id of the cluster, and the one before its last recovery.
+    pub(crate) fn clusters(&self) -> [Option<u128>; 2] {
+        let status = self.node.subscribe();
+        let raft = &status.borrow().raft;
+        [raft.cluster, raft.previous_cluster].map(|id| Some(id?.0))
+    }
+
+    /// Why this member serves no call, if it knows more than that no leader answers.
+    pub(crate) fn hindrance(&self) -> Option<String> {
+        let (id, node) = (self.id(), self.status());
+        if let Some(founder) = node.raft.paused_by {
+            return Some(format!(
+                "the cluster is paused, because its founder {founder} runs in another cluster, which may have the real data. Stop the \
+                 wrong cluster, or remove {founder}"
+            ));
+        }
+        let delay = lock(&self.delay);
+        let why = &delay.as_ref().filter(|_| is_empty(&node))?.why;
+        Some(format!("{id} has not joined: {why}"))
     }
 
     /// The status after a current read. `None` if that fails, or if a change of the members is not

@@ -1,10 +1,11 @@
 //! Requests to change the members, and how a member answers them.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::Instant;
-use quorate_raft_node::{ChangeError, ChangeFailed, Membership, NodeId, Role, Status};
+use quorate_raft_node::{ChangeError, ChangeFailed, NodeId, Role, Status};
 use quorate_tcp::CallError;
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +39,8 @@ pub(super) enum Content {
     },
     /// A member that takes part with this id on another disk refuses it.
     Probe { id: NodeId, disk: u128 },
+    /// Done when the member has served a current read.
+    Read,
 }
 
 /// A change of the members. `disk` is the disk of the node `id`; only a node that joins by itself
@@ -88,6 +91,10 @@ impl Roster {
                 let wait = TURN.min(Duration::from_millis(wait_ms));
                 self.fulfil(&change, wait).await
             }
+            Content::Read => match catch_up(&*self.node, &*self.link.env, TURN).await {
+                Ok(()) => Reply::Done,
+                Err(why) => Reply::Later(why.to_string()),
+            },
             Content::Probe { id, disk } => {
                 let is_other = node.disk.is_some_and(|(own, _)| own.0 != disk);
                 if id == self.id() && node.raft.is_admitted && is_other {
@@ -106,7 +113,14 @@ impl Roster {
             return Reply::Elsewhere(self.addresses(&raft));
         }
         // A leader that was replaced without knowing it would answer from outdated members.
-        if catch_up(&*self.node, &*self.link.env, wait).await.is_err() {
+        let is_confirmed = if raft.paused_by.is_some() {
+            // A paused leader refuses reads, but commits memberships.
+            let plan = |raft: &Status| Ok(Next::Change(steps::roll_call(raft)));
+            matches!(self.follow(deadline, plan).await, Reply::Done)
+        } else {
+            catch_up(&*self.node, &*self.link.env, wait).await.is_ok()
+        };
+        if !is_confirmed {
             return Reply::Later("no majority has confirmed the leader".to_owned());
         }
         match *change {
@@ -129,19 +143,34 @@ impl Roster {
                 self.follow(deadline, plan).await
             }
             MemberChange::Promote { id, disk, replaces } => {
-                let plan = |raft: &Status| promote(raft, id, disk, replaces);
+                let plan = |raft: &Status| match self.too_old(raft, id) {
+                    Some(obstacle) => Ok(Next::Wait(obstacle)),
+                    None => promote(raft, id, disk, replaces),
+                };
                 self.follow(deadline, plan).await
             }
             MemberChange::Remove(id) => self.follow(deadline, |raft| steps::remove(raft, id)).await,
         }
     }
 
+    /// A learner of 0.1.0 asks for its vote before it has applied the log. A host of groups checks
+    /// the version when it is invited.
+    fn too_old(&self, raft: &Status, id: NodeId) -> Option<Obstacle> {
+        let needed = self.needed_version.load(Ordering::Relaxed);
+        let told = self.status().state_versions;
+        let fits = needed <= 1 || told.iter().any(|told| told.0 == id && told.1 >= needed);
+        let is_checked = self.link.group.is_none() && raft.membership.is_learner(id);
+        (is_checked && !fits).then_some(Obstacle::TooOld { id, needed })
+    }
+
     /// Removes the member that had this id on another disk, unless it still answers.
     async fn evict(&self, id: NodeId, disk: u128, deadline: Instant) -> Reply {
         // The leader also counts a member as active for a while after its crash. Only an answer to
         // a call is certain.
-        let members = self.status().raft.membership;
-        if let Some(old) = members.contact(id).filter(|_| is_taken(&members, id, disk)) {
+        let raft = self.status().raft;
+        if let Some(old) = raft.membership.contact(id)
+            && is_taken(&raft, id, disk)
+        {
             let probe = Content::Probe { id, disk };
             let answer = self.call(&old.address, probe, TURN / 2).await;
             if let Ok(refused @ Reply::Refused(_)) = answer {
@@ -149,7 +178,7 @@ impl Roster {
             }
         }
         let plan = |raft: &Status| {
-            if !is_taken(&raft.membership, id, disk) {
+            if !is_taken(raft, id, disk) {
                 Ok(Next::Done)
             } else if answers(raft, id) {
                 Ok(Next::Wait(Obstacle::Answers(id)))
@@ -177,19 +206,18 @@ impl Roster {
             | Obstacle::Answers(_)
             | Obstacle::WouldStop { .. }
             | Obstacle::Behind { .. }
+            | Obstacle::TooOld { .. }
             | Obstacle::Busy
             | Obstacle::Failed(
                 ChangeFailed::Lost
                 | ChangeFailed::Stopped
                 | ChangeFailed::Refused(
-                    ChangeError::NotLeader { .. }
-                    | ChangeError::Transferring { .. }
-                    | ChangeError::AddressNotRecorded { .. }
-                    | ChangeError::Unmet { .. },
+                    ChangeError::NotLeader { .. } | ChangeError::Transferring { .. },
                 ),
             ) => Reply::Later(why),
             Obstacle::NeverMember { .. }
             | Obstacle::Taken(_)
+            | Obstacle::BothVote { .. }
             | Obstacle::OtherAddress { .. }
             | Obstacle::OnlyVoter(_)
             | Obstacle::Failed(_) => Reply::Refused(why),
@@ -197,12 +225,12 @@ impl Roster {
     }
 }
 
-/// Whether a member has this id on another disk than `disk`. A voter has had a disk, even if the
-/// membership does not record it.
-fn is_taken(members: &Membership, id: NodeId, disk: u128) -> bool {
-    match members.contact(id).and_then(|contact| contact.disk) {
+/// Whether a member has this id on another disk than `disk`. A cluster without an id may not have
+/// recorded the disks of its voters.
+fn is_taken(raft: &Status, id: NodeId, disk: u128) -> bool {
+    match raft.membership.contact(id).and_then(|contact| contact.disk) {
         Some(recorded) => recorded.0 != disk,
-        None => members.is_voter(id),
+        None => raft.cluster.is_none() && raft.membership.is_voter(id),
     }
 }
 
@@ -214,12 +242,13 @@ fn add(
     replaces: Option<NodeId>,
 ) -> Result<Next, Obstacle> {
     let members = &raft.membership;
-    if disk.is_some_and(|disk| is_taken(members, id, disk)) {
+    if disk.is_some_and(|disk| is_taken(raft, id, disk)) {
         return Err(Obstacle::Taken(id));
     }
     // A typing error must not leave a learner behind.
     if let Some(old) = replaces.filter(|old| *old != id) {
         still_member(members, old)?;
+        steps::check_replacement(members, id, old)?;
     }
     let recorded = members.contact(id).map(|contact| &contact.address);
     match recorded.filter(|recorded| !recorded.is_empty()) {
@@ -227,6 +256,10 @@ fn add(
         Some(recorded) if members.is_voter(id) && disk.is_none() => {
             let address = recorded.clone();
             Err(Obstacle::OtherAddress { id, address })
+        }
+        // A founder takes its open seat, and the leader must reach it for that.
+        _ if members.is_voter(id) && disk.is_some() => {
+            Ok(Next::Change(steps::unchanged(raft).at(id, address)))
         }
         _ if members.is_voter(id) => Ok(Next::Done),
         _ => steps::add(raft, id, address, ""),
@@ -241,9 +274,13 @@ fn promote(
 ) -> Result<Next, Obstacle> {
     let members = &raft.membership;
     match disk {
-        Some(disk) if is_taken(members, id, disk) => Ok(Next::Wait(Obstacle::NotAdded(id))),
+        Some(disk) if is_taken(raft, id, disk) => Ok(Next::Wait(Obstacle::NotAdded(id))),
         // The replacement is complete. By now, `replaces` may name a new member.
         Some(_) if members.is_voter(id) => Ok(Next::Done),
-        _ => steps::promote(raft, id, replaces.filter(|old| *old != id)),
+        _ => {
+            let replaced = replaces.filter(|old| *old != id);
+            replaced.map_or(Ok(()), |old| steps::check_replacement(members, id, old))?;
+            steps::promote(raft, id, replaced)
+        }
     }
 }

@@ -44,6 +44,13 @@ pub enum Obstacle {
     OtherAddress { id: NodeId, address: String },
     #[error("node {} still answers on its old disk. Stop it before you replace it, or use another id", .0.0)]
     Answers(NodeId),
+    #[error(
+        "node {} votes already, so it cannot take the place of node {old}. Name a new member. To have one voter less, remove node {old}",
+        id.0, old = old.0
+    )]
+    BothVote { id: NodeId, old: NodeId },
+    #[error("node {} has not announced `App::VERSION` {needed}, which the cluster has reached. Upgrade it", id.0)]
+    TooOld { id: NodeId, needed: u32 },
     #[error("node {} is the only voter. Add another member first", .0.0)]
     OnlyVoter(NodeId),
     #[error(
@@ -72,6 +79,9 @@ fn numbers(ids: &[NodeId]) -> String {
 }
 
 /// Follows a plan on the leader, and returns when the change is complete.
+///
+/// A node counts as active for an election timeout after it has stopped. So before the voters
+/// change, the leader appends a [`roll_call`], and waits until a quorum of the new voters has it.
 pub async fn change(
     node: &dyn Handle,
     env: &(dyn Env + 'static),
@@ -82,6 +92,7 @@ pub async fn change(
     let mut reason = None;
     let changes = async {
         let mut statuses = node.subscribe();
+        let mut called_at = None;
         loop {
             let raft = node.fresh_status().await.map_err(|_| STOPPED)?.raft;
             if raft.role != Role::Leader {
@@ -91,7 +102,25 @@ pub async fn change(
             // leader can replace them.
             let is_complete = raft.membership_index <= raft.commit && !raft.membership.is_joint();
             reason = None;
-            reason = match plan(&raft)? {
+            let mut next = plan(&raft)?;
+            if let Next::Change(change) = &next
+                && let Some(absent) = absent_voter(&raft, change, called_at)
+            {
+                next = Next::Wait(absent);
+                if called_at.is_none() {
+                    reason = Some(Obstacle::Busy);
+                    match node.change(roll_call(&raft)).await {
+                        Ok(position) => {
+                            called_at = Some(position.index);
+                            continue;
+                        }
+                        Err(failed) => {
+                            next = Next::Wait(temporary(failed).map_err(Obstacle::Failed)?)
+                        }
+                    }
+                }
+            }
+            reason = match next {
                 Next::Done if is_complete => return Ok(()),
                 Next::Done => None,
                 Next::Wait(why) => Some(why),
@@ -114,6 +143,34 @@ pub async fn change(
     }
 }
 
+/// A change that repeats the current members. Whoever acknowledges it has answered just now.
+pub fn roll_call(raft: &Status) -> MembershipChange {
+    // The core accepts any change with an address, and an empty address stays as it is.
+    unchanged(raft).at(raft.id, "")
+}
+
+/// A voter that the new quorum needs, and that lacks the roll call at the index `called_at`.
+fn absent_voter(
+    raft: &Status,
+    change: &MembershipChange,
+    called_at: Option<Index>,
+) -> Option<Obstacle> {
+    let target = change.target().ok()?;
+    let has_call = |matched| called_at.is_some_and(|index| matched >= index);
+    let mut absent = raft.peers.iter().filter(|peer| !has_call(peer.matched));
+    let is_present = |id| absent.clone().all(|peer| peer.id != id);
+    if target.voters() == raft.membership.voters() || target.is_quorum(is_present) {
+        return None;
+    }
+    let peer = absent.find(|peer| target.is_voter(peer.id))?;
+    Some(Obstacle::Behind {
+        id: peer.id,
+        matched: peer.matched,
+        last: raft.last.index,
+        answers: peer.active,
+    })
+}
+
 /// The reason to wait, if this leader can make the change later.
 fn temporary(failed: ChangeFailed) -> Result<Obstacle, ChangeFailed> {
     match failed {
@@ -130,9 +187,6 @@ fn temporary(failed: ChangeFailed) -> Result<Obstacle, ChangeFailed> {
                 last,
                 answers: true,
             })
-        }
-        ChangeFailed::Refused(ChangeError::AddressNotRecorded { .. }) => {
-            Ok(Obstacle::Failed(failed))
         }
         failed => Err(failed),
     }
@@ -161,6 +215,13 @@ pub fn promote(raft: &Status, id: NodeId, replaced: Option<NodeId>) -> Result<Ne
     if members.is_voter(id) && leaves.is_none() {
         return Ok(Next::Done);
     }
+    // With `promote_learners`, a node that has joined can vote before its replacement is requested.
+    // A founder is never such a newcomer.
+    if let Some(old) = leaves
+        && members.contact(id).is_some_and(|told| !told.has_joined)
+    {
+        check_replacement(members, id, old)?;
+    }
     if let Some(behind) = behind(raft, id) {
         return Ok(Next::Wait(behind));
     }
@@ -180,7 +241,20 @@ pub fn remove(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
     }
 }
 
-fn unchanged(raft: &Status) -> MembershipChange {
+/// Fails if putting `id` in the place of `old` would only remove a voter. In a joint membership,
+/// that replacement may be under way.
+pub(super) fn check_replacement(
+    members: &Membership,
+    id: NodeId,
+    old: NodeId,
+) -> Result<(), Obstacle> {
+    if members.is_voter(id) && members.is_voter(old) && !members.is_joint() {
+        return Err(Obstacle::BothVote { id, old });
+    }
+    Ok(())
+}
+
+pub(super) fn unchanged(raft: &Status) -> MembershipChange {
     MembershipChange::of(raft.membership_index, &raft.membership)
 }
 

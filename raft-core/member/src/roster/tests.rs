@@ -109,7 +109,7 @@ impl Seat {
         let (roster, gate) = self.open().await;
         if self.founders.is_empty() {
             let address = self.address.to_string();
-            soon("the join", roster.join(&address, self.replaces, &gate)).await;
+            soon("the join", roster.join(&address, 1, self.replaces, &gate)).await;
         }
         roster
     }
@@ -332,4 +332,20 @@ fn a_request_to_change_the_members_has_these_bytes() {
     let bytes =
         b"\x82\xa7cluster\xc0\xa7content\x81\xa4Wish\x82\xa4wish\x81\xa6Remove\x02\xa7wait_ms\x05";
     assert_eq!(crate::codec::write_own(Vec::new(), &envelope), bytes);
+}
+
+/// A learner of 0.1.0 does not check that itself.
+#[tokio::test]
+async fn the_leader_gives_no_vote_to_a_learner_below_the_version_of_the_cluster() {
+    let (seats, members) = found::<1>(|_| {}).await;
+    let needed = &members[0].needed_version;
+    needed.store(2, std::sync::atomic::Ordering::Relaxed);
+    let seat = Seat::joining(2, &seats[0], None);
+    let ((second, gate), address) = (seat.open().await, seat.address.to_string());
+    let is_told = |delay: &Delay| delay.why.contains("has not announced `App::VERSION` 2");
+    tokio::select! {
+        () = second.join(&address, 1, None, &gate) => panic!("the join has ended"),
+        () = until("a delay", || lock(&second.delay).as_ref().is_some_and(is_told)) => {}
+    }
+    assert_eq!(members_of(&second).await, "voters n1, learners n2");
 }

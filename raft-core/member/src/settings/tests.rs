@@ -40,6 +40,7 @@ fn each_variable_sets_its_field() {
     all.join = vec!["a:1".into(), "b:2".into()];
     all.replaces = Some(NodeId(3));
     all.advertise = Some("d:4".into());
+    (all.founding, all.replaces_itself) = (Founding::All, true);
     all.cluster = "bank".into();
     all.tls = Some(TlsOptions {
         domain: "test".into(),
@@ -47,8 +48,8 @@ fn each_variable_sets_its_field() {
         key: "key".into(),
         authorities: "ca".into(),
     });
-    let variables = "ID=4;DATA=/data;LISTEN=0.0.0.0:4;JOIN=a:1, b:2;REPLACES=3;ADVERTISE=d:4;CLUSTER=bank;\
-                     TLS_DOMAIN=test;TLS_CERT=cert;TLS_KEY=key;TLS_CA=ca";
+    let variables = "ID=my-bank-4;DATA=/data;LISTEN=0.0.0.0:4;JOIN=a:1, b:2;REPLACES=3;ADVERTISE=d:4;CLUSTER=bank;\
+                     TLS_DOMAIN=test;TLS_CERT=cert;TLS_KEY=key;TLS_CA=ca;FOUND=all;REPLACES_ITSELF=true";
     assert_reads(variables, &all);
     assert_eq!(read("ID=4;ADVERTISE=d:4").unwrap().listen, "d:4");
 }
@@ -62,6 +63,9 @@ fn an_error_names_its_variable() {
         ("FOUNDERS=n1=a:1", "QUORATE_FOUNDERS has the id \"n1\""),
         ("FOUNDERS=1=a:1,1=b:2", "has the id 1 twice"),
         ("FOUNDERS=1=a:1", "set QUORATE_ID"),
+        ("ID=bank-", "QUORATE_ID has the id \"bank-\""),
+        ("FOUND=yes", "write auto, all or never"),
+        ("REPLACES_ITSELF=2", "write true or false"),
         ("JOIN=a:1", "set QUORATE_ID"),
         ("REPLACES=1", "set QUORATE_ID"),
         ("ID=2;FOUNDERS=1=a:1", "set QUORATE_LISTEN"),

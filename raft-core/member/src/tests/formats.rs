@@ -116,7 +116,8 @@ async fn calls_keep_their_bytes() {
         command: command.clone(),
     };
     let read = Ask::Read { since, command };
-    for ask in [Ask::Members, Ask::Open { key: 7 }, write, read] {
+    let pinned = Ask::Pinned(Some(3), Box::new(Ask::Card));
+    for ask in [Ask::Members, Ask::Open { key: 7 }, write, read, pinned] {
         let asked = link.ask::<_, Reply>("n1:1", Topic::Commands, &ask, PATIENCE);
         assert!(asked.await.is_err());
         link.group = Some(GroupId(9));
@@ -127,6 +128,7 @@ async fn calls_keep_their_bytes() {
         010001090000000000000081a4 'Open' 81a3 'key' 07
         010001090000000000000081a5 'Write' 83a6 'ticket' 83a7 'session' 82a2 'id' 01a3 'key' 07a8 'sequence' 01aa 'first_open' 01a5 'since' 01a7 'command' c40105
         010001090000000000000081a4 'Read' 82a5 'since' 01a7 'command' c40105
+        010001090000000000000081a6 'Pinned' 92c41000000000000000000000000000000003a4 'Card'
     "#]].assert_eq(&show(&requests));
 
     let reply = |answer| calls::reply(&Reply::Answer(answer));

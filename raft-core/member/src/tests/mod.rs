@@ -4,6 +4,7 @@ mod changes;
 mod control;
 mod formats;
 mod notes;
+mod older;
 mod running;
 mod writer;
 

@@ -61,6 +61,15 @@ impl<A: Stored> Hosts<A> {
         soon("a shutdown", self.running.remove(&id).unwrap().shutdown()).await;
     }
 
+    pub(super) async fn wipe(&mut self, id: u64) {
+        self.stop(id).await;
+        fs::remove_dir_all(self.path(id)).unwrap();
+    }
+
+    pub(super) fn change_address(&mut self, id: u64) {
+        self.addresses.insert(id, free_address().to_string());
+    }
+
     /// Stops all hosts, repairs their disks, and opens them again.
     pub(super) async fn restart(&mut self) {
         let ids = Vec::from_iter(self.running.keys().copied());

@@ -2,14 +2,19 @@
 
 use super::*;
 
-async fn join(cluster: &Cluster, id: u64, through: u64, replaces: Option<u64>) -> Member<Counter> {
+pub(super) async fn join(
+    cluster: &Cluster,
+    id: u64,
+    through: u64,
+    replaces: Option<u64>,
+) -> Member<Counter> {
     let mut settings = cluster.settings(id);
     settings.join = vec![cluster.address(through)];
     settings.replaces = replaces.map(NodeId);
     Member::start(settings).await.unwrap()
 }
 
-async fn await_voters(member: &Member<Counter>, voters: &[u64]) {
+pub(super) async fn await_voters(member: &Member<Counter>, voters: &[u64]) {
     let mut voters = Vec::from_iter(voters.iter().copied().map(NodeId));
     voters.sort();
     until("the voters", || {

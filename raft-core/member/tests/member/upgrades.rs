@@ -149,3 +149,50 @@ async fn reordered_variants_keep_their_meaning() {
     let old_client = cluster.client::<First>();
     assert_eq!(old_client.write(Old::Double).await.unwrap(), 12);
 }
+
+#[tokio::test]
+async fn a_newcomer_below_the_version_of_the_cluster_is_refused() {
+    let cluster = Cluster::of(1);
+    let first = cluster.start::<Second>(1).await;
+    first.write(New::Square).await.unwrap();
+    let mut settings = cluster.settings(2);
+    settings.join = vec![cluster.address(1)];
+    // A busy member does not tell its version. Then the newcomer stops as a learner.
+    eventually("a refusal", async || {
+        let old = Member::<First>::start(settings.clone()).await.unwrap();
+        let end = old.run_until(pending::<()>()).await.unwrap_err();
+        assert!(end.to_string().contains("has reached version 2"), "{end}");
+        let _ = first.change(None, Some(old.id())).await;
+        std::fs::remove_dir_all(&settings.data).unwrap();
+        matches!(end, Error::Start(_)).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_newcomer_that_fails_late_in_the_log_gets_no_vote() {
+    #[derive(Default, Deserialize, Serialize)]
+    struct Failing;
+    impl App for Failing {
+        type Command = Old;
+        type Response = u64;
+
+        fn apply(&mut self, _: Old) -> Result<u64, StoreError> {
+            std::thread::sleep(4 * ELECTION_TIMEOUT);
+            Err("the disk is broken".into())
+        }
+    }
+
+    let cluster = Cluster::of(1);
+    let first = cluster.start::<First>(1).await;
+    first.write(Old::Add { more: 3 }).await.unwrap();
+    let (mut settings, address) = (cluster.settings(2), cluster.address(2));
+    settings.join = vec![cluster.address(1)];
+    let second = Member::<Failing>::start(settings).await.unwrap();
+    tokio::select! {
+        added = first.change(Some((second.id(), &address)), None) => panic!("{added:?}"),
+        end = second.run_until(pending::<()>()) => assert!(matches!(end, Err(Error::Fault(_)))),
+    }
+    assert!(!first.status().raft.membership.is_voter(second.id()));
+    assert_eq!(first.write(Old::Double).await.unwrap(), 6);
+}

@@ -1,0 +1,137 @@
+//! Asking the addresses in the settings who runs there. That needs no leader, so it tells an empty
+//! founder whether its cluster exists, and a member where the others have moved.
+
+use std::time::Duration;
+
+use quorate_raft_node::{Founding, NodeId, ReadLevel};
+use serde::{Deserialize, Serialize};
+
+use crate::Settings;
+use crate::any_node::on_node;
+use crate::calls::{Link, Topic, is_too_new};
+use crate::local::Local;
+use crate::roster::is_empty;
+use crate::serve::{Ask, Reply};
+
+/// The timeout of one question.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// The time between two rounds of questions.
+const PAUSE: Duration = Duration::from_millis(250);
+/// How long [`Founding::Auto`] waits for a `join` address.
+const MAX_SILENCE: Duration = Duration::from_secs(10);
+
+/// What a member says about itself.
+#[derive(Default, Deserialize, Serialize)]
+pub(crate) struct Card {
+    /// `None` for a member of 0.1.0.
+    id: Option<NodeId>,
+    /// The id of its cluster, and the one before the last recovery.
+    clusters: Vec<u128>,
+    is_empty: bool,
+    /// The [`App::VERSION`](crate::App::VERSION) that its state has reached, or 0 if it is busy.
+    version: u32,
+}
+
+impl Card {
+    pub(crate) async fn of(local: &Local) -> Self {
+        // A member that applies slowly must not pass for a silent one.
+        let version = local.read_once(ReadLevel::Local, |replica, _| replica.control.version());
+        let version = local.link.env.timeout(PATIENCE / 4, version).await;
+        let node = local.roster.status();
+        Self {
+            id: Some(node.raft.id),
+            clusters: local.roster.clusters().into_iter().flatten().collect(),
+            is_empty: is_empty(&node),
+            version: version.map_or(0, Result::unwrap_or_default),
+        }
+    }
+
+    async fn at(link: &Link, address: &str) -> Option<Self> {
+        let ask = |ask| link.ask(address, Topic::Commands, &ask, PATIENCE);
+        let reply = match ask(Ask::Card).await {
+            Err(error) if is_too_new(&error) => ask(Ask::Members).await,
+            reply => reply,
+        };
+        match reply.ok()? {
+            Reply::Card(card) => Some(card),
+            Reply::Members(members) => Some(Self {
+                is_empty: members.is_empty(),
+                ..Self::default()
+            }),
+            _ => None,
+        }
+    }
+}
+
+/// The version that the first member with data has reached, or 0.
+pub(crate) async fn reached_version(link: &Link, addresses: &[String]) -> u32 {
+    for address in addresses {
+        if let Some(card) = Card::at(link, address).await.filter(|card| !card.is_empty) {
+            return card.version;
+        }
+    }
+    0
+}
+
+/// Returns when a founder belongs to a cluster, or has found one that it can join.
+///
+/// The core waits for the other founders. With [further addresses](Settings::further_addresses), it
+/// starts with [`Founding::Never`], and may found only when these have no cluster.
+pub(crate) async fn await_cluster(local: &Local, settings: &Settings) {
+    let (env, roster) = (&local.link.env, &local.roster);
+    let allow = |founding| on_node!(&local.node, |node| node.set_founding(founding));
+    let (mut silent, began) = (settings.further_addresses(), env.now());
+    while is_empty(&roster.status()) {
+        for address in settings.contacts() {
+            match Card::at(&local.link, &address).await {
+                Some(card) if card.is_empty => silent.retain(|other| *other != address),
+                Some(_) => return allow(Founding::Never),
+                None => {}
+            }
+        }
+        let is_late = env.now().since(began) >= MAX_SILENCE;
+        if is_late && settings.founding == Founding::Auto && !silent.is_empty() {
+            tracing::warn!(
+                id = settings.id.0,
+                ?silent,
+                "these `join` addresses have not answered for 10 s, so this member may found a new cluster. To wait for them, set \
+                 `founding` (QUORATE_FOUND) to `all`"
+            );
+            silent.clear();
+        }
+        let founding = settings.founding;
+        let awaited = if silent.is_empty() {
+            allow(founding);
+            "its cluster".to_owned()
+        } else {
+            format!("an answer from {}", silent.join(", "))
+        };
+        env.sleep(PAUSE).await;
+        if is_empty(&roster.status()) {
+            roster.note_delay(format!(
+                "it has no data, and waits for {awaited}. `founding` (QUORATE_FOUND) is `{founding}`"
+            ));
+        }
+    }
+}
+
+/// While the member knows no leader, tells its node which members run at `addresses`. Never
+/// returns.
+pub(crate) async fn find_members(local: &Local, addresses: &[String]) {
+    loop {
+        for address in addresses {
+            let raft = local.roster.status().raft;
+            let mut ours = local.roster.clusters().into_iter().flatten();
+            if raft.leader.is_none()
+                && raft.is_admitted
+                && let Some(card) = Card::at(&local.link, address).await
+                && let Some(id) = card.id.filter(|id| *id != raft.id)
+                && (card.clusters.is_empty() || ours.any(|id| card.clusters.contains(&id)))
+            {
+                on_node!(&local.node, |node| node
+                    .suggest_address(id, address.clone()));
+            }
+        }
+        local.link.env.sleep(4 * PAUSE).await;
+    }
+}

@@ -1,0 +1,108 @@
+//! Finding the copies that a host has lost with its disk, and replacing them.
+//!
+//! The host has also lost the ids of its groups, so the other hosts tell it. To replace a copy, it
+//! saves an empty one, which then joins like a member that replaces itself. So a restart of any
+//! host only delays the replacement.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_raft_node::{GroupId, NodeId};
+
+use super::requests::HostRequest;
+use super::table::{Table, of_host};
+use crate::calls::Topic;
+use crate::{Error, Stored, lock};
+
+/// The timeout of a request. The next sweep repeats it.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+impl<A: Stored> Table<A> {
+    /// Asks each other host whether it has the groups that are led here, or that have no leader.
+    pub(super) async fn find_losses(&self) {
+        let mut expected: BTreeMap<(NodeId, String), Vec<GroupId>> = BTreeMap::new();
+        for group in self.all() {
+            tokio::task::consume_budget().await;
+            if let Ok(raft) = group.member().map(|member| member.status().raft)
+                && raft.leader.is_none_or(|leader| leader == raft.id)
+            {
+                for (host, contact) in raft.membership.contacts() {
+                    if *host != raft.id && contact.disk.is_some() {
+                        // An empty host cannot tell the group a new address.
+                        for address in self
+                            .addresses
+                            .get(host)
+                            .into_iter()
+                            .chain([&contact.address])
+                        {
+                            let ids = expected.entry((*host, address.clone())).or_default();
+                            ids.push(group.id);
+                        }
+                    }
+                }
+            }
+        }
+        for ((host, address), mut ids) in expected {
+            ids.dedup();
+            let (link, ask) = (self.link_of(ids[0]), HostRequest::Missing { host, ids });
+            let missing = link.ask::<_, Vec<GroupId>>(&address, Topic::Groups, &ask, PATIENCE);
+            for id in missing.await.unwrap_or_default() {
+                self.tell_loss(id, host, &address).await;
+            }
+        }
+    }
+
+    async fn tell_loss(&self, id: GroupId, host: NodeId, address: &str) {
+        let Ok(member) = self.member(id) else { return };
+        let (link, raft) = (self.link_of(id), member.status().raft);
+        // The host may have left the group since it was asked.
+        if !raft.membership.contains(host) {
+            return;
+        }
+        let ask = HostRequest::Lost {
+            host,
+            addresses: member.addresses(&raft),
+            is_voter: raft.membership.is_voter(host),
+        };
+        if let Err(why) = link
+            .ask::<_, ()>(address, Topic::Groups, &ask, PATIENCE)
+            .await
+        {
+            tracing::warn!(group = id.0, host = host.0, %why, "a host has no copy of its group");
+        }
+    }
+
+    /// Handles the news that this host is a member of a group of which it has no copy.
+    pub(super) async fn hear_loss(
+        self: &Arc<Self>,
+        id: GroupId,
+        addresses: Vec<String>,
+        is_voter: bool,
+    ) -> Result<(), Error> {
+        let noted = self.exclusive(id, move |table| {
+            // A group that the program deletes host by host must not come back.
+            if table.get(id).is_some() || table.host.has_removed(id).map_err(of_host)? {
+                return Err(Error::Refused(format!("the copy of {id} was deleted")));
+            }
+            if lock(&table.lost).insert(id) {
+                tracing::warn!(group = id.0, "this host has lost its copy of a group");
+                table.events.changed(id);
+            }
+            Ok(())
+        });
+        noted.await?;
+        // The replacement of a learner would vote, beside the member that it was meant to relieve.
+        if self.replaces_itself && is_voter {
+            return self.replace_copy(id, addresses).await;
+        }
+        Err(Error::Refused(self.describe_loss(id)))
+    }
+
+    pub(super) fn describe_loss(&self, id: GroupId) -> String {
+        let me = self.host.id();
+        format!(
+            "{me} has lost its copy of {id}. Remove {me} from the group, and then add it again. `replaces_itself` does that for a voter"
+        )
+    }
+}

@@ -1,0 +1,99 @@
+//! Lost disks, new addresses, and mistakes of operators.
+
+use quorate_test_kit::eventually;
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_to_a_host_that_has_the_group_is_refused() {
+    let hosts = Hosts::start(3).await;
+    hosts.create(one_line("a")).await;
+    for (new, old) in [(1, 2), (2, 3)] {
+        assert_refused(hosts.change(1, new, Some(old)).await, "votes already");
+    }
+    hosts.await_voters(1, &[1, 2, 3]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hosts_replace_lost_copies_but_no_deleted_ones() {
+    let (mut hosts, deleted) = (Hosts::start(3).await, GroupId(6));
+    hosts.create(one_line("a")).await;
+    for id in [1, 2, 3] {
+        hosts.wipe(id).await;
+        let mut settings = hosts.settings(id);
+        settings.replaces_itself = true;
+        hosts.open_with(settings.clone()).await;
+        if id == 2 {
+            let created = hosts.host(1).create(deleted, &FIRST, Lines::default());
+            created.await.unwrap();
+            hosts.host(1).delete(deleted).await.unwrap();
+        }
+        until("an empty copy", || hosts.host(id).get(GROUP).is_some()).await;
+        hosts.stop(id).await;
+        hosts.open_with(settings).await;
+        let member = hosts.member(id);
+        assert_eq!(lines(&member).await, ["a"]);
+        until("a vote", || {
+            let (id, node) = (member.id(), member.status());
+            let seat = node.raft.membership.contact(id).and_then(|it| it.disk);
+            node.raft.membership.is_voter(id) && seat == node.disk.map(|(disk, _)| disk)
+        })
+        .await;
+    }
+    assert_eq!(hosts.host(1).ids(), [GROUP]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_host_repeats_a_creation_after_the_first_one_is_lost() {
+    let mut hosts = Hosts::start(3).await;
+    hosts.create(one_line("a")).await;
+    hosts.wipe(1).await;
+    let repeated = hosts.host(2).create(GROUP, &FIRST, one_line("b")).await;
+    assert_eq!(lines(&repeated.unwrap()).await, ["a"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_all_its_hosts_have_moved_the_old_addresses_of_a_group_disturb_no_other_one() {
+    let (mut hosts, other) = (Hosts::start(4).await, GroupId(8));
+    hosts.create(one_line("a")).await;
+    let on = [4, 1].map(NodeId);
+    let other = hosts
+        .host(4)
+        .create(other, &on, one_line("b"))
+        .await
+        .unwrap();
+    for id in 1..=3 {
+        hosts.stop(id).await;
+        hosts.change_address(id);
+    }
+    for id in 1..=3 {
+        hosts.open(id).await;
+    }
+    assert_eq!(lines(&other).await, ["b"]);
+    hosts.change(1, 4, Some(3)).await.unwrap();
+    assert_eq!(lines(&hosts.member(4)).await, ["a"]);
+    assert_eq!(lines(&other).await, ["b"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_does_not_open_is_deleted_after_its_removal_but_not_after_a_recovery() {
+    let (mut hosts, removed) = (Hosts::<Sum>::start(2).await, GroupId(8));
+    let (mut members, lost) = (Vec::new(), NodeId(2));
+    hosts.open(3).await;
+    for (id, on) in [(GROUP, &FIRST[..2]), (removed, &FIRST)] {
+        let first = tempdir().unwrap();
+        let created = hosts.host(1).create(id, on, Sum::first(&first, 1));
+        members.push(created.await.unwrap());
+    }
+    hosts.stop(2).await;
+    members[1].change(None, Some(lost)).await.unwrap();
+    eventually("a recovery", async || {
+        members[0].recover(&[lost]).await.ok()
+    })
+    .await;
+    fs::write(hosts.path(2).join(BROKEN), "").unwrap();
+    hosts.open(2).await;
+    // A host asks about its copies in the order of their ids.
+    until("a deletion", || !hosts.host(2).ids().contains(&removed)).await;
+    assert_eq!(hosts.host(2).ids(), [GROUP]);
+}

@@ -1,0 +1,259 @@
+//! Lost volumes, new addresses, and mistakes of operators.
+
+use std::fs;
+use std::future::pending;
+
+use quorate_raft::Founding;
+use quorate_test_kit::nowhere;
+
+use super::joins::{await_voters, join};
+use super::*;
+
+/// The timeout of calls that must fail.
+const SHORT: Duration = Duration::from_millis(300);
+
+impl Cluster {
+    async fn start_with(&self, id: u64, change: impl FnOnce(&mut Settings)) -> Member<Counter> {
+        let mut settings = self.settings(id);
+        change(&mut settings);
+        Member::start(settings).await.unwrap()
+    }
+
+    /// Founds the cluster with all seats bound, and with the sum 100 on every member.
+    async fn found_all(&self) -> Vec<Member<Counter>> {
+        let mut members = Vec::new();
+        for id in 1..=self.founders {
+            members.push(self.start_with(id, |it| it.founding = Founding::All).await);
+        }
+        members[0].write(Command::Add(100)).await.unwrap();
+        for member in &members {
+            assert_eq!(sum(member).await, 100);
+        }
+        members
+    }
+
+    async fn wipe(&self, member: &Member<Counter>) {
+        stop(member).await;
+        fs::remove_dir_all(self.settings(member.id().0).data).unwrap();
+    }
+}
+
+/// Repeats a call that must never succeed, until its error has this text.
+async fn fails_with<T: Debug>(expected: &str, call: impl AsyncFn() -> Result<T, Error>) {
+    eventually(expected, async || {
+        let why = call().await.unwrap_err().to_string();
+        why.contains(expected).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_empty_first_member_waits_for_its_join_addresses_and_founds_no_second_cluster() {
+    let mut cluster = Cluster::of(1);
+    let first = cluster.found_all().await.remove(0);
+    let others = [
+        join(&cluster, 2, 1, None).await,
+        join(&cluster, 3, 1, None).await,
+    ];
+    for member in &others {
+        await_voters(member, &[1, 2, 3]).await;
+    }
+    for member in &others {
+        stop(member).await;
+    }
+    cluster.wipe(&first).await;
+    // The others do not know this address, so only its own questions can find them.
+    cluster.addresses[0] = nowhere();
+    let with_join = |it: &mut Settings| it.join = cluster.addresses[..3].to_vec();
+    let first = cluster.start_with(1, |it| {
+        with_join(it);
+        (it.founding, it.timeout) = (Founding::All, 6 * ELECTION_TIMEOUT);
+    });
+    let first = first.await;
+    fails_with("waits for an answer from", async || first.ready().await).await;
+    stop(&first).await;
+
+    let others = [cluster.start(2).await, cluster.start(3).await];
+    assert_eq!(sum(&others[0]).await, 100);
+    let first = cluster.start_with(1, with_join).await;
+    fails_with("set `replaces` to 1", async || first.ready().await).await;
+    let first = cluster.start_with(1, |it| {
+        with_join(it);
+        it.replaces_itself = true;
+    });
+    assert_eq!(sum(&first.await).await, 100);
+}
+
+#[tokio::test]
+async fn a_first_member_founds_if_its_join_addresses_are_empty_or_stay_silent() {
+    let found = async |founding, is_answered: bool| {
+        let cluster = Cluster::of(1);
+        let joins = vec![cluster.address(2)];
+        let first = cluster.start_with(1, |it| (it.founding, it.join) = (founding, joins));
+        let first = first.await;
+        if is_answered {
+            assert_eq!(sum(&join(&cluster, 2, 1, None).await).await, 0);
+        } else {
+            assert_eq!(sum(&first).await, 0);
+        }
+    };
+    tokio::join!(found(Founding::All, true), found(Founding::Auto, false));
+}
+
+#[tokio::test]
+async fn a_second_cluster_serves_no_old_client_and_pauses_until_the_third_seat_is_removed() {
+    let cluster = Cluster::of(3);
+    let old = cluster.found_all().await;
+    let mut settings = cluster.client_settings();
+    settings.timeout = 4 * SHORT;
+    let used = Client::<Counter>::new(settings.clone()).unwrap();
+    eventually("a read", async || used.read(Command::Get).await.ok()).await;
+    let ours = old[0].status().raft.cluster.unwrap();
+    settings.cluster_id = Some(ours);
+    let configured = Client::<Counter>::new(settings).unwrap();
+    stop(&old[2]).await;
+    cluster.wipe(&old[0]).await;
+    cluster.wipe(&old[1]).await;
+
+    let new = [cluster.start(1).await, cluster.start(2).await];
+    assert_eq!(sum(&new[0]).await, 0);
+    let theirs = new[0].status().raft.cluster.unwrap();
+    let both = format!("the cluster {theirs}, but this client uses {ours}");
+    tokio::join!(
+        fails_with(&both, async || used.write(Command::Add(1)).await),
+        fails_with(&both, async || configured.read(Command::Get).await),
+    );
+
+    let _third = cluster.start::<Counter>(3).await;
+    let is_paused = |member: &Member<Counter>| member.status().raft.paused_by == Some(NodeId(3));
+    until("a pause", || new.iter().any(is_paused)).await;
+    new[0].change(None, Some(NodeId(3))).await.unwrap();
+    assert_eq!(sum(&new[0]).await, 0);
+}
+
+#[tokio::test]
+async fn two_empty_founders_wait_for_a_recovery_which_a_client_follows() {
+    let cluster = Cluster::of(3);
+    let (mut members, client) = (cluster.found_all().await, cluster.client::<Counter>());
+    assert_eq!(client.read(Command::Get).await.unwrap(), 100);
+    for expected in [101, 102] {
+        cluster.wipe(&members[0]).await;
+        cluster.wipe(&members[1]).await;
+        for id in [1, 2] {
+            let empty = cluster.start_with(id, |it| {
+                (it.founding, it.replaces_itself, it.timeout) = (Founding::All, true, SHORT);
+            });
+            members[id as usize - 1] = empty.await;
+        }
+        fails_with("call `recover`", async || members[0].ready().await).await;
+        let recover = async || members[2].recover(&[1, 2].map(NodeId)).await.ok();
+        eventually("a recovery", recover).await;
+        assert_eq!(client.write(Command::Add(1)).await.unwrap(), expected);
+        await_voters(&members[2], &[1, 2, 3]).await;
+        assert_eq!(sum(&members[2]).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_founder_that_never_ran_is_replaced_and_returns_with_join() {
+    let cluster = Cluster::of(3);
+    let founders = [cluster.start(1).await, cluster.start(2).await];
+    let _fourth = join(&cluster, 4, 1, Some(3)).await;
+    await_voters(&founders[0], &[1, 2, 4]).await;
+    let third = cluster.start::<Counter>(3).await;
+    let end = soon("the end", third.run_until(pending::<()>())).await;
+    assert!(matches!(end, Err(Error::Removed)), "{end:?}");
+    cluster.wipe(&third).await;
+    await_voters(&join(&cluster, 3, 1, None).await, &[1, 2, 3, 4]).await;
+}
+
+#[tokio::test]
+async fn a_founder_that_never_ran_takes_its_seat_at_another_address() {
+    let mut cluster = Cluster::of(3);
+    let _founders = [cluster.start::<Counter>(1).await, cluster.start(2).await];
+    cluster.addresses[2] = nowhere();
+    assert_eq!(sum(&join(&cluster, 3, 1, Some(3)).await).await, 0);
+}
+
+#[tokio::test]
+async fn no_voter_leaves_in_favour_of_another_voter_or_just_after_another_one_has_stopped() {
+    let cluster = Cluster::of(3);
+    let mut members = Vec::new();
+    for id in 1..=3 {
+        members.push(cluster.start_with(id, |it| it.timeout = 4 * SHORT).await);
+    }
+    for member in &members {
+        eventually("a read", async || member.ready().await.ok()).await;
+    }
+    let (leader, first) = (members.remove(leader(&members).await), cluster.address(1));
+    let replace = async || {
+        leader
+            .change(Some((NodeId(1), &first)), Some(NodeId(2)))
+            .await
+    };
+    fails_with("refused: node 1 votes already", replace).await;
+    stop(&members[0]).await;
+    let remove = async || leader.change(None, Some(members[1].id())).await;
+    fails_with("the cluster would stop", remove).await;
+    await_voters(&leader, &[1, 2, 3]).await;
+}
+
+#[tokio::test]
+async fn members_that_have_joined_find_each_other_at_new_addresses() {
+    let mut cluster = Cluster::of(1);
+    let mut members = cluster.found_all().await;
+    members.push(join(&cluster, 2, 1, None).await);
+    await_voters(&members[1], &[1, 2]).await;
+    for has_ids in [false, true] {
+        for member in members.drain(..) {
+            stop(&member).await;
+        }
+        cluster.addresses.fill_with(nowhere);
+        for id in [1, 2] {
+            let moved = cluster.start_with(id, |it| {
+                if has_ids {
+                    it.founders = [1, 2].map(|id| (NodeId(id), cluster.address(id))).into();
+                } else {
+                    it.join = cluster.addresses[..2].to_vec();
+                }
+            });
+            members.push(moved.await);
+        }
+        assert_eq!(sum(&members[1]).await, 100);
+    }
+    stop(&members[0]).await;
+    cluster.founders = 3;
+    let other = Member::<Counter>::start(cluster.settings(1)).await;
+    assert!(matches!(other, Err(Error::Start(why)) if why.contains("For a new cluster")));
+}
+
+#[tokio::test]
+async fn a_member_joins_from_a_snapshot_that_has_an_old_address() {
+    let mut cluster = Cluster::of(1);
+    let first = cluster.start_with(1, |it| {
+        it.tune(|options| (options.snapshot_every, options.keep_entries) = (4, 0));
+    });
+    let first = first.await;
+    // A restart reads all entries of the first segment, so fill more than that one.
+    for _ in 0..24 {
+        first
+            .write(Command::AddLength("x".repeat(1_000_000)))
+            .await
+            .unwrap();
+    }
+    let segment = cluster
+        .settings(1)
+        .data
+        .join("segment-00000000000000000001.log");
+    until("a shorter log", || !segment.exists()).await;
+    stop(&first).await;
+    cluster.addresses[0] = nowhere();
+    let first = cluster.start(1).await;
+    let second = join(&cluster, 2, 1, None).await;
+    await_voters(&first, &[1, 2]).await;
+    assert_eq!(sum(&second).await, 24_000_000);
+    until("a snapshot", || {
+        second.status().counters.snapshots_restored > 0
+    })
+    .await;
+}
