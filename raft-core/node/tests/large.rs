@@ -219,3 +219,32 @@ async fn a_large_state_is_saved_again_only_when_the_log_has_grown_by_a_quarter_o
     assert!(saved(2).await.0 > first.0 + 100);
     node.shutdown().await.unwrap();
 }
+
+/// A former leader may not know that the id belongs to a witness by now.
+#[tokio::test]
+async fn a_member_begins_no_transfer_from_a_former_leader() {
+    let (mut cluster, former, away) = with_one_behind().await;
+    cluster.tricks.chunks[away].store(1, Ordering::Relaxed);
+    cluster.start_node(away);
+    let has_begun = || cluster.tricks.chunks[away].load(Ordering::Relaxed) == 0;
+    until("the first chunk", has_begun).await;
+    cluster.stop_node(away).await;
+    let next = 3 - former - away;
+    soon("a new leader", async {
+        while cluster.leader().await != next {
+            let _ = cluster.node(former).hand_over().await;
+        }
+    })
+    .await;
+    // The former leader keeps offering its snapshot, and no other offer can arrive.
+    cluster.cut(next);
+    let many = 1_000_000;
+    cluster.tricks.chunks[away].store(many, Ordering::Relaxed);
+    cluster.tricks.loses_votes[former].store(true, Ordering::Relaxed);
+    cluster.start_node(away);
+    let has_refused = || cluster.tricks.first_refused[away].get().is_some();
+    until("a refusal", has_refused).await;
+    assert_eq!(cluster.tricks.chunks[away].load(Ordering::Relaxed), many);
+    cluster.mend(next);
+    catches_up(&cluster, away).await;
+}

@@ -86,6 +86,8 @@ impl Sending {
 struct Receiving {
     from: NodeId,
     id: TransferId,
+    /// Whether the worker has begun this transfer. Its earlier reports are about another one.
+    is_ready: bool,
     progressed_at: Instant,
 }
 
@@ -183,6 +185,8 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     pub(super) fn send_files(&mut self, to: NodeId, snapshot: Snapshot, files_of: FilesOf) {
+        // The end of an earlier transfer must not pass for the end of this one.
+        self.forget_sending(to);
         let Some(slot) = self.common.pools.slots.take(to) else {
             // The core asks again.
             self.raft.provide_snapshot(to, None, self.now);
@@ -239,7 +243,8 @@ impl<S: Replicated> Driver<'_, S> {
 
     fn removed_receiver(&self) -> Option<NodeId> {
         let mut receivers = self.member.transfers.as_ref()?.sending.keys().copied();
-        receivers.find(|id| !self.raft.membership().contains(*id))
+        let members = self.raft.membership();
+        receivers.find(|id| !members.contains(*id) || members.is_witness(*id))
     }
 
     /// Hands a complete snapshot to the core, which may not accept it yet.
@@ -289,6 +294,7 @@ impl<S: Replicated> Driver<'_, S> {
             transfers.receiving = Some(Receiving {
                 from,
                 id: manifest.id,
+                is_ready: false,
                 progressed_at: self.now,
             });
             transfers.ask(TransferJob::Receive {
@@ -299,9 +305,13 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
+    /// Only the leader's offer counts. A former leader may have stopped, or may not know that this
+    /// id has returned as a witness.
     fn refuse_needless_offers(&mut self) {
-        let (commit, leads) = (self.raft.commit(), self.raft.role() == Role::Leader);
-        let is_needless = |(_, offer): &mut (NodeId, Manifest)| offer.id.0 <= commit.0 || leads;
+        let (commit, leader) = (self.raft.commit(), self.raft.leader());
+        let is_needless = |(from, offer): &mut (NodeId, Manifest)| {
+            offer.id.0 <= commit.0 || Some(*from) != leader
+        };
         let needless: Vec<_> = self
             .transfers()
             .offers
@@ -511,8 +521,9 @@ impl<S: Replicated> Driver<'_, S> {
                 }
                 let accept = |have| transfers.bulk.accept(from, id, have, self.now).is_ok();
                 let accepted = have.is_some_and(accept);
-                if !accepted {
-                    transfers.stop_receiving(from);
+                match &mut transfers.receiving {
+                    Some(receiving) if accepted => receiving.is_ready = true,
+                    _ => transfers.stop_receiving(from),
                 }
             }
             TransferReport::Written(receipt) => {
@@ -522,7 +533,11 @@ impl<S: Replicated> Driver<'_, S> {
                 transfers.bulk.handle_written(receipt, self.now);
             }
             TransferReport::CopiesRemoved => self.send_copy(None),
-            TransferReport::NotWritten { from } => transfers.stop_receiving(from),
+            TransferReport::NotWritten { from } => {
+                if transfers.receiving.as_ref().is_some_and(|it| it.is_ready) {
+                    transfers.stop_receiving(from);
+                }
+            }
             TransferReport::Checked { from, snapshot } => {
                 transfers.stop_receiving(from);
                 transfers.arrived = snapshot.map(Arrived::Checked);
