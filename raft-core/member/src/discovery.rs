@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_raft_node::{Founding, NodeId, ReadLevel};
+use quorate_raft_node::{DiskState, Founding, NodeId, ReadLevel};
 use serde::{Deserialize, Serialize};
 
 use crate::Settings;
@@ -81,10 +81,14 @@ pub(crate) async fn await_cluster(local: &Local, settings: &Settings) {
     let (env, roster) = (&local.link.env, &local.roster);
     let allow = |founding| on_node!(&local.node, |node| node.set_founding(founding));
     let (mut silent, began) = (settings.further_addresses(), env.now());
-    while is_empty(&roster.status()) {
-        for address in settings.contacts() {
-            match Card::at(&local.link, &address).await {
-                Some(card) if card.is_empty => silent.retain(|other| *other != address),
+    let (mut others, own) = (settings.contacts(), settings.founders.get(&settings.id));
+    others.retain(|address| Some(address) != own);
+    // Not `is_empty`: a sole founder on a backup without the file `disk` founds, too.
+    let is_new = || matches!(roster.status().disk, Some((_, DiskState::New)));
+    while is_new() {
+        for address in &others {
+            match Card::at(&local.link, address).await {
+                Some(card) if card.is_empty => silent.retain(|other| other != address),
                 Some(_) => return allow(Founding::Never),
                 None => {}
             }
@@ -107,7 +111,7 @@ pub(crate) async fn await_cluster(local: &Local, settings: &Settings) {
             format!("an answer from {}", silent.join(", "))
         };
         env.sleep(PAUSE).await;
-        if is_empty(&roster.status()) {
+        if is_new() {
             roster.note_delay(format!(
                 "it has no data, and waits for {awaited}. `founding` (QUORATE_FOUND) is `{founding}`"
             ));
@@ -115,10 +119,9 @@ pub(crate) async fn await_cluster(local: &Local, settings: &Settings) {
     }
 }
 
-/// While the member knows no leader, tells its node which members run at `addresses`. Never
-/// returns.
+/// While the member knows no leader, tells its node which members run at `addresses`.
 pub(crate) async fn find_members(local: &Local, addresses: &[String]) {
-    loop {
+    while !addresses.is_empty() {
         for address in addresses {
             let raft = local.roster.status().raft;
             let mut ours = local.roster.clusters().into_iter().flatten();

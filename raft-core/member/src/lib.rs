@@ -71,7 +71,7 @@
 //!   notes in format 1 of this crate. A member refuses a newer format by name, and data that this
 //!   crate did not write.
 //! * The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has
-//!   a record of each group, in format 1.
+//!   a record of each group, in format 1. 0.1.0 skips its field for the replacement of a lost copy.
 //! * This version opens the directories of 0.1.0, with their sessions and numbered writers.
 //! * Never start a member on a copy of its directory. It has forgotten its newest votes, so the
 //!   cluster can lose commands.

@@ -88,7 +88,7 @@ async fn an_empty_first_member_waits_for_its_join_addresses_and_founds_no_second
 async fn a_first_member_founds_if_its_join_addresses_are_empty_or_stay_silent() {
     let found = async |founding, is_answered: bool| {
         let cluster = Cluster::of(1);
-        let joins = vec![cluster.address(2)];
+        let joins = cluster.addresses[..2].to_vec();
         let first = cluster.start_with(1, |it| (it.founding, it.join) = (founding, joins));
         let first = first.await;
         if is_answered {
@@ -97,7 +97,18 @@ async fn a_first_member_founds_if_its_join_addresses_are_empty_or_stay_silent() 
             assert_eq!(sum(&first).await, 0);
         }
     };
-    tokio::join!(found(Founding::All, true), found(Founding::Auto, false));
+    let restore = async {
+        let cluster = Cluster::of(1);
+        stop(&cluster.found_all().await[0]).await;
+        fs::remove_file(cluster.settings(1).data.join("disk")).unwrap();
+        let first = cluster.start_with(1, |it| it.join = cluster.addresses[..2].to_vec());
+        assert_eq!(sum(&first.await).await, 100);
+    };
+    tokio::join!(
+        found(Founding::All, true),
+        found(Founding::Auto, false),
+        restore
+    );
 }
 
 #[tokio::test]
