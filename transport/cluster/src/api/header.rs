@@ -55,5 +55,11 @@ pub const STALENESS_MS: &str = "staleness-ms";
 pub const SESSION_TOKEN: &str = "session-token";
 /// In an answer: the id of the node that answered.
 pub const NODE: &str = "quorate-node";
-/// In the answer of `/healthz`: the id of the cluster, once it has one.
-pub(crate) const CLUSTER_ID: &str = "quorate-cluster-id";
+/// In a request: only the cluster with this id may answer, or the one that its recovery has made.
+/// Nodes of other clusters answer 503.
+///
+/// In an answer: the id to send from now on. Missing if the node has none, or refuses the one in
+/// the request.
+pub const CLUSTER_ID: &str = "quorate-cluster-id";
+/// In the answer of `/healthz`: `true` if the node has neither a cluster nor entries.
+pub(crate) const EMPTY: &str = "quorate-empty";

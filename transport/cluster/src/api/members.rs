@@ -1,6 +1,7 @@
 //! The members of a cluster, and requests to change them.
 
 use std::collections::BTreeMap;
+use std::ops::Not;
 
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,13 @@ pub struct Members {
     /// The random id that tells this cluster from others with the same name. A recovery changes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
+    /// On a leader that refuses clients: the founder that has never taken part here, and answers
+    /// from another cluster with the same founders.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused_by: Option<u64>,
+    /// The members that have never taken part. They count only after a leader has met them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub open_seats: Vec<u64>,
     /// Only in the answer to a recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Recovery>,
@@ -97,6 +105,17 @@ pub struct AddMember {
     /// `host:port` or a URL at which clients reach the new node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
+}
+
+/// An [`AddMember`] that can replace a member with the same id.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Join {
+    pub(crate) id: u64,
+    pub(crate) address: String,
+    pub(crate) http: Option<String>,
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(crate) replaces_itself: bool,
 }
 
 /// A request to make a learner a voter.

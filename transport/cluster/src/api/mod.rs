@@ -53,11 +53,11 @@ pub use body::{
 };
 pub use key::{KeyChange, KeyEntry};
 pub use list::{CounterEntry, DEFAULT_PAGE, List, MAX_PAGE, MAX_PAGE_BYTES};
-pub(crate) use members::RecoverWithout;
 pub use members::{
     AddMember, LogEntry, Member, MemberProgress, MemberRole, Members, PromoteMember, Recover,
     Recovery,
 };
+pub(crate) use members::{Join, RecoverWithout};
 pub use problem::{Problem, ProblemKind};
 pub use status::{PeerProgress, Status};
 

@@ -61,7 +61,7 @@ pub enum ProblemKind {
     FaultsNotAllowed,
     /// The node is shutting down, or its disk has failed. A write may have happened.
     Stopped,
-    /// The node has no leader, has not caught up, or is shutting down.
+    /// The node has no leader, has not caught up, is paused, or is shutting down.
     NotReady,
     /// The change of the members would stop the cluster, or contradicts its members.
     MembershipConflict,
@@ -75,11 +75,13 @@ pub enum ProblemKind {
     Forbidden,
     /// The request came over plain HTTP, but the node speaks only HTTPS.
     HttpsRequired,
+    /// The node does not belong to the cluster in `Quorate-Cluster-Id`. Ask another node.
+    OtherCluster,
 }
 
 /// Each kind with the end of its `type`, its title and its HTTP status.
 #[rustfmt::skip]
-const KINDS: [(ProblemKind, &str, &str, u16); 32] = {
+const KINDS: [(ProblemKind, &str, &str, u16); 33] = {
     use ProblemKind as K;
     [
         (K::MalformedRequest, "malformed-request", "Malformed request", 400),
@@ -113,6 +115,7 @@ const KINDS: [(ProblemKind, &str, &str, u16); 32] = {
         (K::Stopped, "stopped", "Node stopped", 503),
         (K::NotReady, "not-ready", "Node not ready", 503),
         (K::MembershipConflict, "membership-conflict", "Change of members refused", 409),
+        (K::OtherCluster, "other-cluster", "Node of another cluster", 503),
         (K::MemberBehind, "member-behind", "Member has not caught up", 503),
     ]
 };

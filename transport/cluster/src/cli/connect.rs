@@ -45,6 +45,16 @@ pub(crate) struct ClientArgs {
     /// A PEM file with authorities to trust for https://, beside those of the system.
     #[arg(long, value_name = "FILE", env = "QUORATE_CA_FILE", hide_env_values = true, value_parser = path(), global = true)]
     pub(crate) ca_file: Option<PathBuf>,
+    /// Use only the cluster with this id, which `quorate status` shows. Default: the first cluster
+    /// that answers.
+    #[arg(
+        long,
+        value_name = "ID",
+        env = "QUORATE_CLUSTER_ID",
+        hide_env_values = true,
+        global = true
+    )]
+    pub(crate) cluster_id: Option<String>,
     #[command(flatten)]
     pub(crate) timeout: TimeoutSource,
 }

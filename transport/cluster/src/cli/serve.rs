@@ -3,12 +3,13 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::{Args, ValueEnum};
+use quorate_raft_node::Founding;
 
 /// The options of `quorate serve`.
 #[derive(Args, Clone, Debug)]
 pub struct ServeArgs {
-    /// This node's number, unique in the cluster.
-    #[arg(long, value_name = "N")]
+    /// This node's number, unique in the cluster. The name of a pod also works: quorate-2 is 2.
+    #[arg(long, value_name = "N", value_parser = id_in_name)]
     pub id: u64,
     /// The data directory, created if it does not exist. It always belongs to the same node.
     #[arg(long, value_name = "DIR")]
@@ -20,7 +21,8 @@ pub struct ServeArgs {
     /// it, and its --http address as clients reach it. Repeat the option for each other founder,
     /// with the same numbers on all of them and at every start. Without HTTP_ADDR, clients may get
     /// status 503 instead of a redirect to that node. Without --peer and --join, this node founds a
-    /// cluster alone, which others can join later.
+    /// cluster alone, which others can join later. On a directory with data, --peer may also name
+    /// other members, to tell their new addresses.
     #[arg(long = "peer", value_name = "ID=ADDR[,HTTP_ADDR]")]
     pub peers: Vec<Peer>,
     /// The address to listen on for clients.
@@ -69,9 +71,23 @@ pub struct MemberArgs {
     /// several, separated by commas. With --http-cert, HOST:PORT means HTTPS. The node becomes a
     /// voter when it has caught up. Only the first start needs an answer: a data directory that
     /// belongs to a member does not join again. Without an answer in 60 s, the node exits with
-    /// code 6.
+    /// code 6. A member without a leader asks these nodes for their new addresses.
     #[arg(long, value_name = "ADDR", conflicts_with = "peers")]
     pub join: Option<String>,
+    /// Like --peer, but the list has all founders, so it is the same on every node. A founder
+    /// advertises its own entry. Any other node joins through the founders.
+    #[arg(long = "founder", value_name = "ID=ADDR,HTTP_ADDR", conflicts_with_all = ["peers", "join"])]
+    pub founders: Vec<Peer>,
+    /// When founders without data begin a new cluster. `auto`: when a majority of them runs without
+    /// data. `all`: when all of them do; use this in production, so that two lost volumes do not
+    /// make an empty cluster. `never`: they wait for an existing cluster. Default: auto.
+    #[arg(long, value_name = "auto|all|never")]
+    pub found: Option<Founding>,
+    /// With an empty data directory, take the place of the member that had this --id. The leader
+    /// refuses that while the member answers. A founder first asks the others whether the cluster
+    /// exists, so it needs their HTTP addresses.
+    #[arg(long)]
+    pub replaces_itself: bool,
     /// The address at which the other nodes reach this one. Required if --listen is 0.0.0.0 and the
     /// others do not name this node with --peer. Default: the address of --listen.
     #[arg(long, value_name = "HOST:PORT")]
@@ -181,6 +197,12 @@ impl FromStr for Peer {
             http: http.map(host_and_port).transpose()?,
         })
     }
+}
+
+fn id_in_name(text: &str) -> Result<u64, &'static str> {
+    let named = text.rsplit_once('-').filter(|(name, _)| !name.is_empty());
+    let id = named.map_or(text, |(_, number)| number).parse();
+    id.map_err(|_| "write a number, or a name that ends with one, such as quorate-2")
 }
 
 fn host_and_port(text: &str) -> Result<String, String> {

@@ -10,7 +10,7 @@ use super::ConnectArgs;
     name = "status",
     after_help = "EXAMPLE:\n  \
         quorate status --server 127.0.0.1:8101,127.0.0.1:8102\n\n\
-        EXIT CODES: 0 there is a leader; 1 there is none, so nothing can be written; 2 invalid option,\n\
+        EXIT CODES: 0 there is a leader; 1 there is none, or the cluster is paused; 2 invalid option,\n\
         or the token was not accepted; 3 no member answered."
 )]
 #[non_exhaustive]

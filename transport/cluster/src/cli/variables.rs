@@ -24,14 +24,14 @@ pub(super) fn with_variable(option: Arg) -> Arg {
     option.env(name).hide_env_values(true)
 }
 
-/// With `--join` among the arguments, ignores `QUORATE_PEER`, with which it would conflict.
+/// With `--join` among the arguments, ignores the variables with which it would conflict.
 pub(super) fn prefer_join(serve: Command, arguments: &[OsString]) -> Command {
     let mut options = arguments.iter().filter_map(|argument| argument.to_str());
     if !options.any(|option| option == "--join" || option.starts_with("--join=")) {
         return serve;
     }
     serve.mut_args(|option| match option.get_long() {
-        Some("peer") => option.env(None),
+        Some("peer" | "founder") => option.env(None),
         _ => option,
     })
 }

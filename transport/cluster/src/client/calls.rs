@@ -14,7 +14,7 @@ use super::connection::{Client, Route};
 use super::options::{WriteOptions, percent_encoded};
 use super::outcome::Outcome;
 use crate::api::{
-    AcquireLease, Add, AddMember, CounterValue, Deleted, Faults, KeyEntry, LeaseGranted,
+    AcquireLease, Add, AddMember, CounterValue, Deleted, Faults, Join, KeyEntry, LeaseGranted,
     LeaseReleased, LeaseState, List, Members, PromoteMember, RecoverWithout, ReleaseLease,
     RenewLease, Status, Written, header as names,
 };
@@ -236,6 +236,12 @@ impl Client {
             &WriteOptions::default(),
         )
         .await
+    }
+
+    pub(crate) async fn join(&mut self, request: &Join) -> Outcome<Members> {
+        let options = WriteOptions::default();
+        self.write_json(Method::POST, "/v1/members", request, &options)
+            .await
     }
 
     /// Waits until a learner has caught up and votes. `replaces` is the id of a member to remove in

@@ -1,5 +1,6 @@
 //! Sends requests, and follows redirects.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +15,7 @@ use super::answer::Answer;
 use super::outcome::{Failure, Outcome};
 use super::pools::Pools;
 use crate::api::header as names;
+use crate::sync::{Lock, lock};
 use crate::token::Token;
 
 /// Maximum number of redirects for one request.
@@ -35,6 +37,11 @@ pub enum Route {
 /// It remembers the leader, and sends the session token of each answer with the next request. So
 /// reads at level `session` see all earlier writes of this client. A clone begins with what this
 /// client has seen, and then has a session of its own. Clones share their connections.
+///
+/// A client and its clones stay with the first cluster that answers, also through its recovery.
+/// Requests to a node of another cluster fail with
+/// [`OtherCluster`](crate::api::ProblemKind::OtherCluster), and the next one goes to the next node.
+/// A restored cluster is another cluster, and needs a new client.
 ///
 /// ```no_run
 /// use quorate::client::{Client, Route, WriteOptions};
@@ -58,12 +65,14 @@ pub struct Client {
     leader: usize,
     timeout: Duration,
     session: Option<HeaderValue>,
+    /// The id of the only cluster that may answer.
+    pin: Arc<Lock<Option<HeaderValue>>>,
     token: Option<Token>,
     has_reached_a_node: bool,
     was_replayed: bool,
 }
 
-/// Why a [`Client`] cannot use a token or a certificate. Never quotes the token.
+/// Why a [`Client`] cannot use a token, a certificate or a cluster id. Never quotes the token.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct CredentialsError(String);
@@ -87,6 +96,7 @@ impl Client {
             leader: 0,
             timeout,
             session: None,
+            pin: Arc::default(),
             token: None,
             has_reached_a_node: false,
             was_replayed: false,
@@ -115,6 +125,24 @@ impl Client {
     pub fn with_authorities(mut self, pem: &[u8]) -> Result<Self, CredentialsError> {
         self.pools.trust(pem).map_err(CredentialsError)?;
         Ok(self)
+    }
+
+    /// Uses only the cluster with this [id](crate::api::Members::cluster_id), in place of the first
+    /// that answers. Nodes of 0.1.0 do not check it. Fails unless the id has 8 hexadecimal digits.
+    pub fn with_cluster_id(mut self, id: &str) -> Result<Self, CredentialsError> {
+        if id.len() != 8 || !id.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+            return Err(CredentialsError(format!(
+                "{id:?} is not a cluster id of 8 hexadecimal digits. `quorate status` shows the id"
+            )));
+        }
+        self.pin = Arc::new(Lock::new(id.to_ascii_lowercase().try_into().ok()));
+        Ok(self)
+    }
+
+    /// Forgets the cluster. Earlier clones keep it.
+    pub(crate) fn unpinned(mut self) -> Self {
+        self.pin = Arc::default();
+        self
     }
 
     /// Also follows redirects to nodes that are not in the list, and adds them to it. Use this if
@@ -258,13 +286,24 @@ impl Client {
         let (mut redirects, mut redirected_by) = (0, None);
         loop {
             let node = self.nodes.get(at).cloned().unwrap_or_default();
-            let request = add_headers(self.request(&node, path)?.method(method.clone()));
+            let mut request = add_headers(self.request(&node, path)?.method(method.clone()));
+            let pinned = lock(&self.pin).clone();
+            if let Some(id) = &pinned {
+                request = request.header(names::CLUSTER_ID, id);
+            }
             let request = request.body(Full::new(body.clone()));
             let response = self
                 .pools
                 .send(&node, request.map_err(Failure::Unsendable)?);
             let response = response.await?;
             let (status, headers) = (response.status(), response.headers());
+            if let Some(id) = headers.get(names::CLUSTER_ID) {
+                let mut pin = lock(&self.pin);
+                // A clone may have met another cluster meanwhile. A paused leader answers 503.
+                if *pin == pinned && status != StatusCode::SERVICE_UNAVAILABLE {
+                    *pin = Some(id.clone());
+                }
+            }
             self.has_reached_a_node |= headers.contains_key(names::NODE)
                 && (status != StatusCode::NOT_FOUND
                     || headers.contains_key(names::CONSISTENCY_SERVED));

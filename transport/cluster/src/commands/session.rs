@@ -57,6 +57,10 @@ impl Session {
             let trusting = client.with_authorities(&pem);
             client = trusting.map_err(|error| unusable("--ca-file", path, error))?;
         }
+        if let Some(id) = args.cluster_id.as_ref().filter(|id| !id.is_empty()) {
+            let invalid = |error| CommandError::Input(format!("cannot use --cluster-id: {error}"));
+            client = client.with_cluster_id(id).map_err(invalid)?;
+        }
         Ok(Self {
             is_patience_default: args.timeout.is_default,
             ..Self::of(client, patience)

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::limits::{self, Limit};
 use super::{CommandError, Session, indented};
-use crate::api::{Member, Status};
+use crate::api::{Member, Members, Status};
 use crate::cli::StatusArgs;
 use crate::client::{Client, Outcome, Route, normalize};
 use crate::numbers::grouped;
@@ -17,9 +17,14 @@ use crate::terminal::{Table, print, visible};
 /// How long each member has to answer.
 const PATIENCE: Duration = Duration::from_secs(2);
 
+/// The addresses at which other clusters answer, with their ids.
+type Strangers = BTreeMap<String, String>;
+
 /// What the node at an address says about itself.
 struct Answer {
     status: Result<Status, String>,
+    /// Its own view of its cluster. Empty if it has not answered.
+    view: Members,
     /// What it waits for. Empty if it has not answered.
     explanation: String,
     /// The limits that it has reached, or nearly.
@@ -35,26 +40,35 @@ struct Asked {
 pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
     let mut session = Session::new(&args.connect)?;
     let members = session.read(async |client| client.members(Route::Leader).await);
-    let members = members.await?;
+    let mut members = members.await?;
     // Behind a proxy, only --server has the addresses of the nodes themselves.
     let told = members.members.iter().filter_map(address);
     let addresses: BTreeSet<_> = told.chain(args.connect.servers).collect();
     let asking: Vec<_> = addresses
         .into_iter()
         .filter_map(|address| {
-            let client = session.client.only_for(&address)?;
+            let client = session.client.only_for(&address)?.unpinned();
             Some((address, tokio::spawn(ask(client))))
         })
         .collect();
     let mut answers = BTreeMap::new();
+    let mut strangers = BTreeMap::new();
     for (address, answer) in asking {
-        let answer = answer
+        let mut answer = answer
             .await
             .expect("the task neither panics nor is aborted");
+        // The terms and the leader of another cluster say nothing about this one.
+        if let Some(theirs) = &answer.view.cluster_id
+            && members.cluster_id.get_or_insert_with(|| theirs.clone()) != theirs
+        {
+            strangers.insert(address.clone(), theirs.clone());
+            answer.status = Err(format!("it belongs to the cluster {theirs}"));
+            answer.explanation.clear();
+        }
         let key = answer.status.as_ref().map(|status| status.id);
         answers.insert(key.map_err(|_| address), answer);
     }
-    let members_asked = members.members.into_iter().map(|member| {
+    let members_asked = members.members.iter().cloned().map(|member| {
         let http = address(&member).unwrap_or_default();
         let answer = answers.remove(&Ok(member.id));
         let answer = answer.or_else(|| answers.remove(&Err(http)));
@@ -63,6 +77,7 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
                 "it has not answered at a known address. Add its own address to --server"
                     .to_owned(),
             ),
+            view: Members::default(),
             explanation: String::new(),
             limits: Vec::new(),
         };
@@ -77,13 +92,23 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
         .iter()
         .filter_map(|asked| asked.answer.status.as_ref().ok());
     let newest = newest.max_by_key(|status| (status.term, status.leader));
-    let leader = newest.and_then(|status| status.leader);
+    members.leader = newest.and_then(|status| status.leader);
+    if let Some(Answer { view, .. }) = answer_of(members.leader, &asked) {
+        members.paused_by = view.paused_by;
+        members.open_seats.clone_from(&view.open_seats);
+    }
     print(if args.connect.json {
-        as_json(&members.cluster, leader, &asked)
+        as_json(&members, &strangers, &asked)
     } else {
-        as_text(&members.cluster, leader, &asked)
+        as_text(&members, &strangers, &asked)
     })?;
-    Ok(ExitCode::from(u8::from(leader.is_none())))
+    let serves = members.leader.is_some() && members.paused_by.is_none();
+    Ok(ExitCode::from(u8::from(!serves)))
+}
+
+fn answer_of(id: Option<u64>, asked: &[Asked]) -> Option<&Answer> {
+    let asked = asked.iter().find(|asked| Some(asked.member.id) == id)?;
+    asked.answer.status.is_ok().then_some(&asked.answer)
 }
 
 fn address(member: &Member) -> Option<String> {
@@ -97,24 +122,36 @@ async fn ask(mut client: Client) -> Answer {
         Outcome::Refused(problem) => Err(problem.detail),
         Outcome::Unknown(failure) | Outcome::Failed(failure) => Err(failure.to_string()),
     };
-    let (mut explanation, mut metrics) = (None, None);
+    let (mut view, mut explanation, mut metrics) = (None, None, None);
     if status.is_ok() {
+        view = client.members(Route::Only(0)).await.ok();
         // Nodes of earlier versions cannot explain.
         explanation = client.explain(0).await.ok();
         metrics = client.text("/metrics", 0).await.ok();
     }
     Answer {
         status,
+        view: view.unwrap_or_default(),
         explanation: explanation.unwrap_or_default(),
         limits: limits::reached(&metrics.unwrap_or_default()),
     }
 }
 
-fn as_text(cluster: &str, leader: Option<u64>, asked: &[Asked]) -> String {
-    let cluster = visible(cluster);
-    let mut text = match leader {
-        Some(leader) => format!("Node {leader} leads the cluster {cluster}.\n\n"),
-        None => format!("The cluster {cluster} has no leader, so nothing can be written.\n\n"),
+fn as_text(members: &Members, strangers: &Strangers, asked: &[Asked]) -> String {
+    let cluster = visible(&members.cluster);
+    let ours = members.cluster_id.as_deref().unwrap_or_default();
+    let mut text = String::new();
+    for (address, theirs) in strangers {
+        text += &visible_line(&format!(
+            "There are two clusters: {address} belongs to {theirs}. This is the status of {ours}; --cluster-id chooses."
+        ));
+    }
+    text += &match (members.leader, members.paused_by) {
+        (_, Some(by)) => format!(
+            "The cluster {cluster} is paused, because its founder {by} runs in another cluster.\n\n"
+        ),
+        (Some(leader), _) => format!("Node {leader} leads the cluster {cluster}.\n\n"),
+        (None, _) => format!("The cluster {cluster} has no leader, so nothing can be written.\n\n"),
     };
     let mut rows = vec![["ID", "HTTP", "LOG", "COMMITTED", "APPLIED", "STATE"].map(str::to_owned)];
     rows.extend(asked.iter().map(row));
@@ -125,8 +162,12 @@ fn as_text(cluster: &str, leader: Option<u64>, asked: &[Asked]) -> String {
             text += &format!("n{}: {}\n", member.id, visible(error));
         }
     }
-    let leads = |asked: &&Asked| Some(asked.member.id) == leader && asked.answer.status.is_ok();
-    if let Some(Asked { answer, .. }) = asked.iter().find(leads) {
+    for id in &members.open_seats {
+        text += &format!(
+            "Warning: node {id} has never taken part, so it cannot stand in for a node that fails. Start it, or remove it.\n"
+        );
+    }
+    if let Some(answer) = answer_of(members.leader, asked) {
         // The first line says who leads. The leader also knows what the others lack.
         text.extend(answer.explanation.lines().skip(1).map(visible_line));
         if let Ok(status) = &answer.status {
@@ -141,6 +182,9 @@ fn as_text(cluster: &str, leader: Option<u64>, asked: &[Asked]) -> String {
                 .flat_map(|lines| lines.lines())
                 .map(visible_line),
         );
+    }
+    if let Some(id) = &members.cluster_id {
+        text += &visible_line(&format!("cluster id: {id}"));
     }
     text + &limit_lines(asked)
 }
@@ -171,6 +215,9 @@ fn row(Asked { member, answer }: &Asked) -> [String; 6] {
             let positions = [status.last, status.commit, status.applied];
             (positions.map(|index| index.to_string()), &status.role[..])
         }
+        Err(_) if answer.view.cluster_id.is_some() => {
+            (["-"; 3].map(str::to_owned), "other cluster")
+        }
         Err(_) => (["-"; 3].map(str::to_owned), "does not answer"),
     };
     let [last, commit, applied] = positions;
@@ -185,7 +232,7 @@ fn row(Asked { member, answer }: &Asked) -> [String; 6] {
     ]
 }
 
-fn as_json(cluster: &str, leader: Option<u64>, asked: &[Asked]) -> String {
+fn as_json(view: &Members, strangers: &Strangers, asked: &[Asked]) -> String {
     let members: Vec<_> = asked
         .iter()
         .map(|asked| {
@@ -198,5 +245,13 @@ fn as_json(cluster: &str, leader: Option<u64>, asked: &[Asked]) -> String {
             })
         })
         .collect();
-    indented(&json!({ "cluster": cluster, "leader": leader, "members": members }))
+    indented(&json!({
+        "cluster": view.cluster,
+        "cluster_id": view.cluster_id,
+        "leader": view.leader,
+        "paused_by": view.paused_by,
+        "open_seats": view.open_seats,
+        "other_clusters": strangers,
+        "members": members,
+    }))
 }

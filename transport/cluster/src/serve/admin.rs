@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use axum::body::Body;
 use axum::extract::State;
+use axum::http::HeaderValue;
 use quorate_clocks::NodeId;
 use quorate_raft::seam::handle::{NotReady, catch_up};
 use quorate_raft_core::Role;
@@ -103,11 +104,12 @@ pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
 }
 
 pub(super) async fn health(State(app): State<Arc<App>>) -> Answered {
-    inspect(&app).await?;
+    let (NodeStatus { raft, .. }, _) = inspect(&app).await?;
     let mut answer = typed("text/plain; charset=utf-8", "ok\n");
-    let cluster = app.node.status().raft.cluster;
-    if let Some(Ok(id)) = cluster.map(|id| id.to_string().try_into()) {
-        answer.headers_mut().insert(names::CLUSTER_ID, id);
+    // A restored node has entries before it has a cluster id.
+    if raft.cluster.is_none() && raft.last.index.0 == 0 {
+        let yes = HeaderValue::from_static("true");
+        answer.headers_mut().insert(names::EMPTY, yes);
     }
     Ok(answer)
 }
@@ -116,6 +118,9 @@ pub(super) async fn health(State(app): State<Arc<App>>) -> Answered {
 pub(super) async fn ready(State(app): State<Arc<App>>) -> Answered {
     if app.is_stopping.load(Ordering::Acquire) {
         return Err(not_ready("this node is shutting down"));
+    }
+    if let Some(pause) = app.pause() {
+        return Err(pause);
     }
     match catch_up(&app.node, &*app.env, 2 * app.election_timeout).await {
         Ok(()) => Ok(typed("text/plain; charset=utf-8", "ok\n")),

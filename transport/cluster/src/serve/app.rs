@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_consistency::session::Session;
 use quorate_raft_node::env::Env;
-use quorate_raft_node::{Applied, Node, ProposeFailed, Term};
+use quorate_raft_node::{Applied, Node, NodeStatus, ProposeFailed, Term};
 use quorate_tcp::TcpStats;
 use tokio::sync::{Semaphore, watch};
 
@@ -36,6 +36,8 @@ pub(super) struct App {
     pub(super) incarnation: Incarnation,
     pub(super) cluster: String,
     pub(super) node: Node<Replica>,
+    /// The status of `node`, for a look without a copy.
+    pub(super) statuses: watch::Receiver<NodeStatus>,
     pub(super) log_clock: Arc<LogClock>,
     /// The only way to clocks, timers and tasks, so that a simulation can replace them.
     pub(super) env: Arc<dyn Env>,
@@ -116,10 +118,21 @@ impl App {
         )
     }
 
+    /// The answer of a leader whose cluster is paused.
+    pub(super) fn pause(&self) -> Option<Failure> {
+        let NodeId(by) = self.statuses.borrow().raft.paused_by?;
+        let detail = format!(
+            "this cluster is paused, because its founder {by} runs in another cluster. If the data is there, stop the nodes \
+             of this cluster, and check their volumes. Otherwise stop node {by}, or run: quorate members remove {by}"
+        );
+        Some(Failure::new(ProblemKind::NotReady, detail))
+    }
+
     /// Redirects the client to the leader, or asks it to retry if no leader is known.
     pub(super) fn redirect(&self, leader: Option<NodeId>, uri: &Uri) -> Failure {
         let Some(leader) = leader.filter(|leader| *leader != self.id) else {
-            return Failure::new(ProblemKind::NoLeader, "no leader is known. Retry later");
+            let unknown = || Failure::new(ProblemKind::NoLeader, "no leader is known. Retry later");
+            return self.pause().unwrap_or_else(unknown);
         };
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let members = self.node.status().raft.membership;

@@ -27,7 +27,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(3);
 /// What the options of a node say about the sockets of the other members.
 #[derive(Clone, Debug)]
 pub(super) struct Hints {
-    /// The addresses of `--join`.
+    /// The addresses of `--join`, or those of the peers with `--replaces-itself`.
     pub(super) joined_through: Vec<String>,
     /// The port on which this node listens for clients. Members on different machines usually have
     /// the same one.
@@ -68,14 +68,10 @@ pub(super) async fn find_leader(
     let mut addresses = ask(&mut member).await?;
     for tried in 0..MAX_TRIED {
         let address = addresses.get(tried)?;
-        let (Some(mut probe), Some(mut node)) =
-            (anonymous.only_for(address), member.only_for(address))
-        else {
-            continue;
-        };
         // Another program or cluster may listen there, and must not get the token.
-        let health = probe.open("/healthz", Route::Only(0)).await.ok();
-        let Some(id) = health.and_then(|(_, answer)| member_id(answer.headers(), members)) else {
+        let health = health(anonymous, address).await;
+        let id = member_id(&health, members.cluster_id.as_deref());
+        let Some((id, mut node)) = id.zip(member.only_for(address)) else {
             continue;
         };
         // Two clusters without an id may have the same name and members, but not the same
@@ -109,10 +105,19 @@ async fn ask(member: &mut Client) -> Option<Vec<String>> {
     Some(candidates.addresses)
 }
 
-/// The id of the node that has answered, unless it is of another cluster than `members`.
-fn member_id(headers: &HeaderMap, members: &Members) -> Option<u64> {
+/// The headers of `/healthz` at an address. Empty without an answer.
+pub(super) async fn health(anonymous: &Client, address: &str) -> HeaderMap {
+    let Some(probe) = anonymous.only_for(address) else {
+        return HeaderMap::new();
+    };
+    let answer = probe.unpinned().open("/healthz", Route::Only(0)).await.ok();
+    answer.map_or_else(HeaderMap::new, |(_, answer)| answer.headers().clone())
+}
+
+/// The id of the node that has answered, unless it is of another cluster.
+pub(super) fn member_id(headers: &HeaderMap, cluster: Option<&str>) -> Option<u64> {
     let header = |name| headers.get(name)?.to_str().ok();
-    let is_same = header(names::CLUSTER_ID) == members.cluster_id.as_deref();
+    let is_same = header(names::CLUSTER_ID) == cluster;
     header(names::NODE).filter(|_| is_same)?.parse().ok()
 }
 
@@ -124,14 +129,12 @@ mod tests {
 
     #[test]
     fn a_node_of_another_cluster_is_no_member() {
-        let json = r#"{"cluster":"c","cluster_id":"ours","leader":1,"last_entry":{"term":2,"index":9},"members":[]}"#;
-        let members = serde_json::from_str(json).unwrap();
         let mut headers = HeaderMap::new();
         headers.insert(names::NODE, 1.into());
-        assert_eq!(member_id(&headers, &members), None);
+        assert_eq!(member_id(&headers, Some("ours")), None);
         for (cluster, id) in [("theirs", None), ("ours", Some(1))] {
             headers.insert(names::CLUSTER_ID, HeaderValue::from_static(cluster));
-            assert_eq!(member_id(&headers, &members), id);
+            assert_eq!(member_id(&headers, Some("ours")), id);
         }
     }
 }

@@ -184,13 +184,6 @@ fn claim_advice(error: &ClaimError) -> String {
             found.0
         ),
         ClaimError::OtherFounders {
-            directory, found, ..
-        } if found.members().is_empty() => format!(
-            "the log in {} belongs to a node that has joined a running cluster. Nothing was changed. Start it with --join, \
-             as the first time, and without --peer",
-            directory.display()
-        ),
-        ClaimError::OtherFounders {
             directory,
             found,
             asked,

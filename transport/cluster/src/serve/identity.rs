@@ -1,7 +1,8 @@
 //! The `identity` file in the data directory: the name of the cluster, and how often the node was
 //! started.
 //!
-//! The log knows to which node it belongs.
+//! The log knows to which node it belongs. The second line has a checksum of the lines after it.
+//! Files of 0.1.0 lack that line.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,6 +18,8 @@ const NEW_FILE: &str = "identity.new";
 const FIRST_LINE: &str = "quorate identity 1";
 /// What the first line of every version starts with.
 const ANY_FIRST_LINE: &str = "quorate identity ";
+/// The start of the second line. 0.1.0 skips a line that begins with `id=`, and refuses any other.
+const CHECKSUM: &str = "id=crc32:";
 /// The log had a first record when this file was written.
 const LAST_LINE: &str = "log=begun";
 /// No more of the file is read. A valid one is far shorter.
@@ -76,7 +79,7 @@ pub enum IdentityError {
         /// The cluster in the options.
         wanted: String,
     },
-    // The file has no checksum.
+    // The checksum does not cover the first line.
     #[error(
         "{} has the line {line:?}. Either a newer version of quorate has written it, or the file is damaged. Nothing was \
          changed. If this node has run with a newer version, start it with that one. Otherwise, {REPLACE}",
@@ -175,6 +178,13 @@ impl Identity {
         if lines.next() != Some(FIRST_LINE) {
             return Err(format!("its first line is not {FIRST_LINE:?}"));
         }
+        if let Some((_, rest)) = text.split_once(&format!("\n{CHECKSUM}"))
+            && rest
+                .split_once('\n')
+                .is_none_or(|(sum, fields)| sum != checksum(fields))
+        {
+            return Err("its checksum is wrong".to_owned());
+        }
         // Files of earlier versions have these two lines. The log has the same information.
         let is_old = |line: &&str| line.starts_with("id=") || line.starts_with("voters=");
         let mut lines = lines.skip_while(is_old);
@@ -203,10 +213,11 @@ impl Identity {
 
     /// Replaces the file in one step: a crash leaves the old or the new one.
     fn write(&self, files: &dyn FileSystem, dir: &Path) -> Result<(), IdentityError> {
-        let text = format!(
-            "{FIRST_LINE}\nincarnation={}\ncluster={}\n{LAST_LINE}\n",
+        let fields = format!(
+            "incarnation={}\ncluster={}\n{LAST_LINE}\n",
             self.incarnation.0, self.cluster
         );
+        let text = format!("{FIRST_LINE}\n{CHECKSUM}{}\n{fields}", checksum(&fields));
         let result = files.replace(dir, NEW_FILE, FILE, text.as_bytes());
         result.map_err(|source| IdentityError::Io {
             verb: "write",
@@ -214,6 +225,10 @@ impl Identity {
             source,
         })
     }
+}
+
+fn checksum(fields: &str) -> String {
+    format!("{:08x}", crc32fast::hash(fields.as_bytes()))
 }
 
 /// The first line that a newer version may have written: another version number, or more lines.
@@ -283,6 +298,22 @@ mod tests {
                 "{error}"
             );
             assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), newer);
+        }
+    }
+
+    #[test]
+    fn no_flipped_bit_changes_the_identity() {
+        let dir = tempfile::tempdir().unwrap();
+        let written = start(dir.path(), "c").unwrap();
+        let text = "quorate identity 1\nid=crc32:49186cf2\nincarnation=1\ncluster=c\nlog=begun\n";
+        assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), text);
+        for bit in 0..text.len() * 8 {
+            let mut bytes = text.as_bytes().to_vec();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            fs::write(dir.path().join(FILE), bytes).unwrap();
+            if let Ok(read) = Identity::read(&System, dir.path()) {
+                assert_eq!(read.as_ref(), Some(&written), "bit {bit}");
+            }
         }
     }
 

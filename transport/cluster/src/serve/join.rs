@@ -9,32 +9,33 @@ use quorate_clocks::NodeId;
 use super::access::Needs;
 use super::direct::find_leader;
 use super::{ServeError, Settings};
-use crate::api::{AddMember, Members, Problem};
+use crate::api::{AddMember, Join, Members, Problem, ProblemKind};
 use crate::client::{Client, Failure, Outcome, Route};
 use crate::commands::{CommandError, Session};
 
 /// How long a node tries to join. The members may start at the same time, and need a leader first.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Makes this node a learner of the cluster of `server`, the value of `--join`. Returns the
-/// addresses of the members for other nodes.
+/// Makes this node a learner of the cluster. Returns the addresses of the members for other nodes.
 ///
 /// The leader makes the node a voter when it has caught up: see
 /// [`promote_learners`](quorate_raft::seam::steps::promote_learners).
 pub(super) async fn join(
     settings: &Settings,
-    server: &str,
     request: &AddMember,
 ) -> Result<BTreeMap<NodeId, String>, ServeError> {
     let anonymous = anonymous_client(settings)?;
-    let client = match settings.credentials.tokens.required(Needs::Admin) {
-        Some(file) => anonymous.clone().with_bearer(file.token()),
-        None => anonymous.clone(),
-    };
+    let client = with_token(settings, anonymous.clone(), Needs::Admin);
+    let server = &settings.hints.joined_through.join(",");
     let mut joiner = Joiner {
         server: server.to_owned(),
         cluster: settings.options.cluster.clone(),
-        request: request.clone(),
+        request: Join {
+            id: request.id,
+            address: request.address.clone(),
+            http: request.http.clone(),
+            replaces_itself: settings.replaces_itself,
+        },
         anonymous,
         logged: BTreeSet::new(),
     };
@@ -60,7 +61,7 @@ pub(super) async fn join(
 }
 
 /// A client without a token. It follows redirects only to the addresses of `--join`.
-fn anonymous_client(settings: &Settings) -> Result<Client, ServeError> {
+pub(super) fn anonymous_client(settings: &Settings) -> Result<Client, ServeError> {
     let timeout = settings.options.request_timeout;
     let client = Client::new(&settings.hints.joined_through, timeout.min(PATIENCE / 10));
     let Some(path) = &settings.http_ca else {
@@ -71,10 +72,17 @@ fn anonymous_client(settings: &Settings) -> Result<Client, ServeError> {
     client.map_err(|error| ServeError::file("--http-ca", path, error))
 }
 
+pub(super) fn with_token(settings: &Settings, client: Client, needs: Needs) -> Client {
+    match settings.credentials.tokens.required(needs) {
+        Some(file) => client.with_bearer(file.token()),
+        None => client,
+    }
+}
+
 struct Joiner {
     server: String,
     cluster: String,
-    request: AddMember,
+    request: Join,
     anonymous: Client,
     /// Each failure is logged once.
     logged: BTreeSet<String>,
@@ -112,18 +120,18 @@ impl Joiner {
             other => return other,
         };
         let member = client.clone();
-        let redirected = match client.add_member(&self.request).await {
+        let redirected = match client.join(&self.request).await {
             redirected @ Outcome::Failed(Failure::Redirect { .. }) => redirected,
             other => return other,
         };
         // A copy follows the redirect, so that `client` never adds an unusable address to its list.
         let mut following = member.clone().discovering_nodes();
-        match following.add_member(&self.request).await {
+        match following.join(&self.request).await {
             answered @ (Outcome::Ok(_)
             | Outcome::Refused(_)
             | Outcome::Failed(Failure::Unavailable(_))) => answered,
             _ => match find_leader(member, &members, &self.anonymous).await {
-                Some(mut leader) => leader.add_member(&self.request).await,
+                Some(mut leader) => leader.join(&self.request).await,
                 None => redirected,
             },
         }
@@ -156,6 +164,9 @@ fn explain(failure: &Failure) -> String {
             "this node cannot use the leader's address {location}. Name the --http addresses of all members in --join"
         ),
         Failure::Tls { .. } => format!("{failure}. A private authority needs --http-ca"),
+        _ if failure.problem() == Some(ProblemKind::NoLeader) => format!(
+            "{failure}. If a majority has lost its data for good, run quorate members recover at a remaining node"
+        ),
         other => other.to_string(),
     }
 }

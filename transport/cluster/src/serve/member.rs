@@ -80,6 +80,9 @@ impl Member {
         )
         .map_err(|source| ServeError::Start { source })?;
         let options = settings.options;
+        for (id, peer) in &options.peers {
+            node.suggest_address(*id, peer.raft.clone());
+        }
         let (stop, stopping) = watch::channel(false);
         // The other connections are for requests.
         let max_watchers = links.max_connections / 4;
@@ -87,6 +90,7 @@ impl Member {
             id: options.id,
             incarnation: identity.incarnation,
             cluster: options.cluster,
+            statuses: node.subscribe(),
             node,
             log_clock,
             env,

@@ -16,7 +16,7 @@ use super::answer::{Answered, json};
 use super::app::App;
 use super::{Failure, addresses, request};
 use crate::api::{
-    AddMember, LogEntry, Member, MemberProgress, MemberRole, Members, ProblemKind, PromoteMember,
+    Join, LogEntry, Member, MemberProgress, MemberRole, Members, ProblemKind, PromoteMember,
 };
 
 type IdInPath = Result<Path<u64>, PathRejection>;
@@ -32,6 +32,9 @@ pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
     let raft = &node.raft;
     let mut members = raft.membership.members().to_vec();
     members.sort_unstable();
+    // Before a cluster has its id, the log records no disks.
+    let is_open = |id: &&NodeId| raft.cluster.is_some() && !has_disk(&raft.membership, **id);
+    let open_seats = members.iter().filter(is_open).map(|id| id.0).collect();
     let members = members.into_iter().map(|id| Member {
         id: id.0,
         role: if raft.membership.is_learner(id) {
@@ -52,8 +55,14 @@ pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
             index: raft.last.index.0,
         },
         cluster_id: raft.cluster.map(|id| id.to_string()),
+        paused_by: raft.paused_by.map(|id| id.0),
+        open_seats,
         recovery: None,
     }
+}
+
+fn has_disk(members: &Membership, id: NodeId) -> bool {
+    members.contact(id).is_some_and(|told| told.disk.is_some())
 }
 
 fn progress(node: &NodeStatus, id: NodeId) -> Option<MemberProgress> {
@@ -76,7 +85,12 @@ fn progress(node: &NodeStatus, id: NodeId) -> Option<MemberProgress> {
 }
 
 pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> Answered {
-    let AddMember { id, address, http } = request::json(&app, body).await?;
+    let Join {
+        id,
+        address,
+        http,
+        replaces_itself,
+    } = request::json(&app, body).await?;
     let malformed = |field: &'static str| move |what| Failure::malformed(format!("{field} {what}"));
     let address = host_and_port(&address).map_err(malformed("address"))?;
     let http = http.unwrap_or_default();
@@ -98,8 +112,23 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
             ),
         ));
     }
+    if replaces_itself {
+        change(app.clone(), &uri, |raft| evict(raft, NodeId(id))).await?;
+    }
     let plan = |raft: &Status| steps::add(raft, NodeId(id), &address, &http);
     change(app, &uri, plan).await
+}
+
+/// The plan that frees an id for a node without data, unless the member still answers.
+fn evict(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
+    if !raft.membership.is_voter(id) && !has_disk(&raft.membership, id) {
+        Ok(Next::Done)
+    } else if id == raft.id || raft.peers.iter().any(|peer| peer.id == id && peer.active) {
+        Ok(Next::Wait(Obstacle::Answers(id)))
+    } else {
+        // A refusal would end the new node, but the silent voters may come back.
+        Ok(steps::remove(raft, id).unwrap_or(Next::Wait(Obstacle::Unconfirmed)))
+    }
 }
 
 pub(super) async fn promote(
@@ -164,10 +193,10 @@ fn failure(app: &App, uri: &Uri, obstacle: Obstacle) -> Failure {
         ),
         Obstacle::Taken(NodeId(id)) => conflict(format!(
             "node {id} is a member already. Use another --id. If node {id} has lost its data, remove it first: quorate members \
-             remove {id}"
+             remove {id}. Or start it with --replaces-itself"
         )),
         Obstacle::Behind { .. } => Failure::new(ProblemKind::MemberBehind, text),
-        Obstacle::Busy => Failure::new(ProblemKind::NotApplied, text),
+        Obstacle::Busy | Obstacle::Answers(_) => Failure::new(ProblemKind::NotApplied, text),
         Obstacle::Failed(failed) => change_failed(failed),
         _ => conflict(text),
     }

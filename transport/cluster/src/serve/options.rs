@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
+use quorate_raft_node::Founding;
 use quorate_tcp::TlsOptions;
 
 use super::ServeError;
@@ -99,6 +100,12 @@ pub struct MemberOptions {
     /// its first start, the node joins this cluster. Later starts need no answer. Default: none, so
     /// the node founds a cluster with its [peers](ServeOptions::peers).
     pub join: Option<String>,
+    /// When founders without data begin a new cluster. Default: [`Founding::Auto`]. Use
+    /// [`Founding::All`] in production.
+    pub founding: Founding,
+    /// Whether a node without data takes the place of a silent member with its id. The start of a
+    /// founder then waits until its peers tell whether the cluster exists. Default: false.
+    pub replaces_itself: bool,
     /// By how many percent the clock rate of each node may be wrong, at most 50. If one is further
     /// off, lease reads may be stale; the [`api`](crate::api) says when else. Default: 10, as NTP
     /// clients may change the rate by up to 8 %.
@@ -141,6 +148,8 @@ impl From<ServeOptions> for MemberOptions {
             advertise: None,
             advertise_http: None,
             join: None,
+            founding: Founding::Auto,
+            replaces_itself: false,
             clock_drift: CLOCK_DRIFT,
             max_data: None,
             max_leases: None,
@@ -157,11 +166,13 @@ impl From<ServeOptions> for MemberOptions {
 impl MemberOptions {
     /// Reads and checks the command-line options.
     pub fn from_args(serve: ServeArgs, member: MemberArgs) -> Result<Self, ServeError> {
-        let options = Self {
+        let mut options = Self {
             serve: ServeOptions::from_args(serve)?,
             advertise: member.advertise,
             advertise_http: member.advertise_http,
             join: member.join,
+            founding: member.found.unwrap_or_default(),
+            replaces_itself: member.replaces_itself,
             clock_drift: member.clock_drift.unwrap_or(CLOCK_DRIFT),
             max_data: member.max_data.map(|mib| mib << 20),
             max_leases: member.max_leases,
@@ -172,11 +183,34 @@ impl MemberOptions {
             data_token_file: member.data_token_file,
             admin_token_file: member.admin_token_file,
         };
+        options.add_founders(member.founders)?;
         options.check()?;
         Ok(options)
     }
 
-    /// The addresses in [`join`](Self::join), in their normal form.
+    /// The founders are the peers of a founder. Any other node joins through them.
+    fn add_founders(&mut self, founders: Vec<Peer>) -> Result<(), ServeError> {
+        let ids = BTreeSet::from_iter(founders.iter().map(|founder| founder.id));
+        let http = Vec::from_iter(founders.iter().filter_map(|founder| founder.http.clone()));
+        if ids.len().min(http.len()) < founders.len() {
+            return Err(ServeError::usage(
+                "each --founder needs its own id and both addresses: ID=ADDR,HTTP_ADDR",
+            ));
+        }
+        for founder in founders {
+            if founder.id == self.serve.id.0 {
+                self.advertise.get_or_insert(founder.raft);
+                self.advertise_http = self.advertise_http.take().or(founder.http);
+            } else if ids.contains(&self.serve.id.0) {
+                self.serve.add_peer(founder)?;
+            } else {
+                self.join = Some(http.join(","));
+            }
+        }
+        Ok(())
+    }
+
+    /// The addresses through which this node may join, in their normal form.
     pub(super) fn join_addresses(&self) -> Result<Vec<String>, ServeError> {
         let parse = |text: &str| {
             // Without the scheme, the token would travel unencrypted.
@@ -187,7 +221,10 @@ impl MemberOptions {
             })
         };
         let texts = self.join.iter().flat_map(|list| list.split(','));
-        texts.map(parse).collect()
+        let peers = self.serve.peers.values().filter(|_| self.replaces_itself);
+        let lacking = || ServeError::usage("--replaces-itself needs the HTTP_ADDR of each --peer");
+        let of_peers = peers.map(|peer| parse(peer.http.as_deref().ok_or_else(lacking)?));
+        texts.map(parse).chain(of_peers).collect()
     }
 
     pub(super) fn check(&self) -> Result<(), ServeError> {

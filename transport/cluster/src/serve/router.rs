@@ -13,7 +13,7 @@ use axum::routing::{MethodFilter, MethodRouter, on};
 use super::access::Needs;
 use super::app::App;
 use super::{
-    Failure, admin, backup, direct, leftover, list, members, metrics, other_sites, page, read,
+    Failure, admin, backup, direct, leftover, list, members, metrics, other_sites, page, pin, read,
     recover, watch, write,
 };
 use crate::api::{ProblemKind, header as names};
@@ -118,6 +118,8 @@ fn route<T: 'static>(
 fn check(app: &App, request: &Request, needs: Needs, query: Query) -> Result<(), Failure> {
     let (method, headers) = (request.method(), request.headers());
     other_sites::check(method, headers, &app.addresses.own.http)?;
+    // Another cluster may have other tokens, and the client must go on to the next node.
+    pin::check(app, headers.get(names::CLUSTER_ID))?;
     app.credentials.tokens.check(needs, headers)?;
     if query == Query::Refused && request.uri().query().is_some_and(|text| !text.is_empty()) {
         return Err(Failure::malformed(format!(
@@ -151,6 +153,7 @@ async fn observe(State(app): State<Arc<App>>, request: Request, next: Next) -> R
     let start = app.env.now();
     let route = route_of(request.uri().path());
     let method = method_of(request.method());
+    let pinned = request.headers().get(names::CLUSTER_ID).cloned();
     // Not a layer of its own, which would cost each request several allocations.
     let mut response = leftover::receive(&app, request, next).await;
     let headers = response.headers_mut();
@@ -158,6 +161,12 @@ async fn observe(State(app): State<Arc<App>>, request: Request, next: Next) -> R
         HeaderName::from_static(names::NODE),
         HeaderValue::from(app.id.0),
     );
+    // A client adopts this id, so the client of another cluster must not get it.
+    if let Ok(Some(id)) = pin::check(&app, pinned.as_ref())
+        && let Ok(id) = id.to_string().try_into()
+    {
+        headers.insert(names::CLUSTER_ID, id);
+    }
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     let took = app.env.now().since(start);
     app.metrics

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_raft::seam::{RaftThread, cluster_number};
-use quorate_raft_core::Message;
+use quorate_raft_core::{Membership, Message};
 use quorate_raft_node::Node;
 use quorate_raft_node::env::System;
 use quorate_tcp::{Certificates, TcpOptions, TcpTransport};
@@ -18,6 +18,7 @@ use super::connections::{self, max_connections};
 use super::credentials::Credentials;
 use super::https::Https;
 use super::join::join;
+use super::search::{cluster_exists, follow_moves};
 use super::start::{Prepared, recorded_contact};
 use super::{
     AnyTransport, FaultSwitch, Faulty, Links, Member, MemberOptions, Replica, ServeError,
@@ -65,15 +66,16 @@ impl Server {
             tls.check(options.serve.id)
                 .map_err(|source| ServeError::Tls { source })?;
         }
-        let (http, http_address) = http_listener(http).map_err(|source| ServeError::Http {
-            address: options.serve.http,
-            source,
-        })?;
+        let address = options.serve.http;
+        let unusable = |source| ServeError::Http { address, source };
+        let http_address = http.local_addr().map_err(unusable)?;
+        let listener = || http_listener(&http).map_err(unusable);
+        let http = listener()?;
         let raft_address = raft.local_addr().map_err(|source| ServeError::Listen {
             address: options.serve.listen,
             source,
         })?;
-        let settings = Settings::new(options, raft_address, http_address)?;
+        let mut settings = Settings::new(options, raft_address, http_address)?;
         warn_about_missing_addresses(&settings.options, &settings.own);
         warn_about_missing_tls(&settings.options);
         let credentials = settings.credentials.clone();
@@ -82,12 +84,15 @@ impl Server {
         }
         let current_env = || System::current().map_err(|source| ServeError::Start { source });
         let env = current_env()?;
-        let joined = match settings.request_to_join(&*env)? {
-            Some((server, request)) => join(&settings, server, &request).await?,
-            None => BTreeMap::new(),
-        };
+        let mut joined = BTreeMap::new();
+        if let Some(request) = settings.request_to_join(&*env)?
+            && (settings.options.peers.is_empty() || cluster_exists(&settings, listener()?).await?)
+        {
+            joined = join(&settings, &request).await?;
+            settings.node.raft.founders = Membership::default();
+        }
         let faults = settings.options.allow_faults.then(FaultSwitch::default);
-        let mut prepared = settings.open(env)?;
+        let mut prepared = settings.clone().open(env)?;
         let incarnation = prepared.identity.incarnation;
         let tcp_options = tcp_options(&mut prepared, joined, raft)?;
         refuse_copy(&prepared, &tcp_options).await?;
@@ -114,6 +119,14 @@ impl Server {
             Member::start(prepared, current_env()?, links)?
         };
         thread.end_with(member.node().failed());
+        let moves = follow_moves(settings, member.node().clone());
+        let mut stopping = member.stopping();
+        tokio::spawn(async move {
+            tokio::select! {
+                _ = stopping.changed() => {}
+                () = moves => {}
+            }
+        });
         let tls = {
             let credentials = credentials.clone();
             move || credentials.https.as_ref().map(Https::acceptor)
@@ -233,10 +246,9 @@ fn warn_about_missing_tls(options: &ServeOptions) {
     }
 }
 
-fn http_listener(listener: TcpListener) -> io::Result<(tokio::net::TcpListener, SocketAddr)> {
+fn http_listener(listener: &TcpListener) -> io::Result<tokio::net::TcpListener> {
     listener.set_nonblocking(true)?;
-    let address = listener.local_addr()?;
-    Ok((tokio::net::TcpListener::from_std(listener)?, address))
+    tokio::net::TcpListener::from_std(listener.try_clone()?)
 }
 
 /// `joined` has the addresses of the members of the cluster that this node has just joined.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Config, Contact, HardState, Membership, Persist, Recovered, Term};
 use quorate_raft_log::files::{FileSystem, Kind};
-use quorate_raft_log::{Log, LogOptions, OpenError, Opened, WriteError};
+use quorate_raft_log::{ClaimError, Log, LogOptions, OpenError, Opened, WriteError};
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{FlightRecorder, NodeOptions};
 
@@ -30,7 +30,7 @@ use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};
 pub(crate) struct Settings {
     pub(super) options: ServeOptions,
     pub(super) own: Advertised,
-    pub(super) join: Option<String>,
+    pub(super) replaces_itself: bool,
     pub(super) hints: Hints,
     pub(super) http_ca: Option<PathBuf>,
     pub(super) credentials: Arc<Credentials>,
@@ -80,35 +80,33 @@ impl Settings {
             log: LogOptions::default(),
             changes: ChangeLimits::default(),
             options: member.serve,
-            join: member.join,
+            replaces_itself: member.replaces_itself,
             http_ca: member.http_ca,
             own,
         })
     }
 
-    /// At the first start with `--join`, returns the address of the cluster and the request that
-    /// makes this node a learner. The request must succeed before [`open`](Self::open).
-    pub(crate) fn request_to_join(
-        &self,
-        env: &dyn Env,
-    ) -> Result<Option<(&str, AddMember)>, ServeError> {
+    /// At the first start with `--join` or `--replaces-itself`, returns the request that makes this
+    /// node a learner. Unless the node founds the cluster, the request must succeed before
+    /// [`open`](Self::open).
+    pub(crate) fn request_to_join(&self, env: &dyn Env) -> Result<Option<AddMember>, ServeError> {
         let Self { options, own, .. } = self;
-        let Some(server) = &self.join else {
+        if self.hints.joined_through.is_empty() {
             return Ok(None);
-        };
+        }
         let identity = Identity::find(&**env.files(), &options.data, &options.cluster)?;
         let request = AddMember {
             id: options.id.0,
             address: own.raft.clone(),
             http: (!own.http.is_empty()).then(|| own.http.clone()),
         };
-        Ok(identity.is_none().then_some((server, request)))
+        Ok(identity.is_none().then_some(request))
     }
 
     /// Opens the data directory, and counts the start in it.
     pub(crate) fn open(mut self, env: Arc<dyn Env>) -> Result<Prepared, ServeError> {
-        let (log, opened, identity) = open(env.files(), &self)?;
-        check_addresses(&self.options, &self.own, &log, &opened)?;
+        let (log, opened, identity) = open(env.files(), &mut self)?;
+        check_addresses(&self, &log, &opened)?;
         if let Some(recorded) = recorded_contact(&opened, self.options.id) {
             self.own.note_move(&recorded.client_address);
             self.node.client_address.clone_from(&self.own.http);
@@ -138,6 +136,7 @@ fn node_options(member: &MemberOptions, own: &Advertised) -> NodeOptions {
         Some(_) => Config::joining(options.id),
         None => Config::new(options.id, options.voters()),
     };
+    raft.founding = member.founding;
     raft.clock_drift_ppm = u32::from(member.clock_drift) * 10_000;
     raft.election_timeout = options.election_timeout;
     raft.heartbeat_interval = options.election_timeout / 5;
@@ -158,7 +157,7 @@ fn node_options(member: &MemberOptions, own: &Advertised) -> NodeOptions {
 /// Opens and locks the data directory. Changes nothing in the directory of another node or cluster.
 fn open(
     files: &Arc<dyn FileSystem>,
-    settings: &Settings,
+    settings: &mut Settings,
 ) -> Result<(Log, Opened, Identity), ServeError> {
     let options = &settings.options;
     let kind_of_data = || files.kind(&options.data).ok().flatten();
@@ -186,8 +185,16 @@ fn open(
             }
         })?;
     // `Node::start` checks this, too, but only after `Identity::begin` has changed the directory.
-    log.founders(options.id, &settings.node.raft.founders)
-        .map_err(|source| ServeError::NotOwner { source })?;
+    match log.founders(options.id, &settings.node.raft.founders) {
+        Ok(_) => {}
+        // The list only gives addresses. This node has joined, or the others have joined it.
+        Err(ClaimError::OtherFounders { found, .. })
+            if found.members().is_empty() || names_members(settings, &opened) =>
+        {
+            settings.node.raft.founders = Membership::default();
+        }
+        Err(source) => return Err(ServeError::NotOwner { source }),
+    }
     // An empty log must mean that data was lost. So a new log gets a first record before the node
     // takes part: a term without a vote.
     let first = HardState {
@@ -212,13 +219,19 @@ fn open(
     Ok((log, opened, identity))
 }
 
+/// Whether `--peer` names a member, or nodes that will join by themselves. Otherwise the operator
+/// probably tries to add nodes with it, and those would found a second cluster.
+fn names_members(settings: &Settings, opened: &Opened) -> bool {
+    let mut peers = settings.options.peers.keys();
+    let newest = opened.recovered.memberships.last();
+    newest.is_some_and(|(_, members)| {
+        settings.replaces_itself || peers.any(|id| members.contains(*id))
+    })
+}
+
 /// Refuses to start a member that the others cannot reach, or that could reach none of them.
-fn check_addresses(
-    options: &ServeOptions,
-    own: &Advertised,
-    log: &Log,
-    opened: &Opened,
-) -> Result<(), ServeError> {
+fn check_addresses(settings: &Settings, log: &Log, opened: &Opened) -> Result<(), ServeError> {
+    let Settings { options, own, .. } = settings;
     let founders = log.founders(options.id, &Membership::default());
     let founders = founders.map_err(|source| ServeError::NotOwner { source })?;
     let newest = opened.recovered.memberships.last();
@@ -233,6 +246,7 @@ fn check_addresses(
     // A node that has joined may have only the first memberships. The others know its address, and
     // connect to it.
     if founders.contains(options.id)
+        && settings.hints.joined_through.is_empty()
         && contacts.all(|(id, contact)| *id == options.id || contact.address.is_empty())
     {
         return Err(ServeError::usage(

@@ -322,29 +322,19 @@ async fn a_follower_that_is_far_behind_gets_a_snapshot() {
 }
 
 #[tokio::test]
-async fn a_node_without_the_http_address_of_the_leader_says_so() {
+async fn the_leader_tells_its_http_address_while_a_founder_is_absent() {
     let dir = directory();
-    // When the leader has met all founders, it tells them its address.
     let nodes = founders(dir.path(), 2, |options| {
         for peer in options.peers.values_mut() {
             peer.http = None;
         }
     })
     .await;
-    let leader = nodes[0].id();
-    for (method, body) in [(Method::PUT, "1"), (Method::GET, "")] {
-        let answer = nodes[1].http.send(method, "/v1/kv/a", &[], body).await;
-        let problem = answer.problem(ProblemKind::LeaderAddressUnknown);
-        assert_eq!(problem.leader, Some(leader));
-        for told in [
-            format!("node {leader} is the leader"),
-            format!("restart node {leader} with --advertise-http"),
-        ] {
-            assert!(problem.detail.contains(&told), "{problem:?}");
-        }
-        // A retry would not help.
-        assert_eq!(answer.header("retry-after"), "");
-    }
+    let has_address = |status: &quorate::api::Status| status.leader_http.is_some();
+    nodes[1].wait_for("the address", has_address).await;
+    let answer = nodes[1].http.put("/v1/kv/a", "1").await;
+    let location = format!("http://{}/v1/kv/a", nodes[0].http.address());
+    assert_eq!(answer.header("location"), location);
 }
 
 #[tokio::test]

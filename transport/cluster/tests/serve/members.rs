@@ -22,7 +22,7 @@ impl Cluster {
     }
 
     /// Runs `quorate members` until it succeeds.
-    fn members_after(&self, id: u64, arguments: &[&str]) -> Members {
+    pub(super) fn members_after(&self, id: u64, arguments: &[&str]) -> Members {
         block_for(
             &format!("`quorate members` succeed with {arguments:?}"),
             || {
@@ -51,7 +51,7 @@ impl Cluster {
 
 impl Node {
     /// Waits until the node itself has the last value.
-    async fn has_applied(&self, value: &str) {
+    pub(super) async fn has_applied(&self, value: &str) {
         eventually(&format!("the value {value:?}"), async || {
             let answer = self.http.get("/v1/kv/a?consistency=eventual").await;
             (answer.status.is_success() && answer.text() == value).then_some(())
@@ -135,20 +135,16 @@ async fn a_joined_node_restarts_with_the_same_command_line() {
 }
 
 #[tokio::test]
-async fn a_founder_needs_its_peers_until_their_addresses_are_in_the_log() {
+async fn a_founder_can_restart_with_join_in_place_of_its_peers() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    // The leader records the addresses when it has met all founders.
     let [mut one, two] = [1, 2].map(|id| cluster.start_founder(id, &ids, &[]));
     put(&[&one, &two], "1").await;
     one.stop();
-    let through = cluster.http(2);
-    let output = cluster.command(1, &["--join", &through]).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains("original list of --peer"), "{said}");
+    let mut one = cluster.join(1, 2);
+    one.http.ready().await;
 
-    let [mut one, three] = [1, 3].map(|id| cluster.start_founder(id, &ids, &[]));
+    let three = cluster.start_founder(3, &ids, &[]);
     put(&[&one, &two, &three], "2").await;
     let four = cluster.join(4, 1);
     for node in [&one, &two, &three, &four] {
@@ -393,16 +389,9 @@ async fn a_founder_can_move_but_its_copy_cannot_run_beside_it() {
 }
 
 #[tokio::test]
-async fn a_replacement_waits_for_the_new_node_and_a_join_for_all_founders() {
+async fn a_replacement_waits_for_the_new_node() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two] =
-        [1, 2].map(|id| cluster.start_founder(id, &ids, &["--request-timeout-ms", "1000"]));
-    put(&[&one, &two], "1").await;
-    let add = ["add", "4", "--address", &cluster.raft(4), "--timeout", "4"];
-    cluster.is_refused(1, &add, "Start or upgrade node 3");
-    drop((one, two));
-
     let nodes = ids.map(|id| cluster.start_founder(id, &ids, &["--request-timeout-ms", "60000"]));
     put(&nodes.each_ref(), "2").await;
     let mut replace = quorate(&[

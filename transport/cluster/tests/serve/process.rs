@@ -284,6 +284,14 @@ fn errors_explain_an_invalid_command_line() {
             &["--listen", "0.0.0.0:0", "--join", server],
             "Set --advertise HOST:PORT",
         ),
+        (&["--found", "some"], "--found"),
+        (&["--id", "pod"], "quorate-2"),
+        (&["--founder", peer, "--founder", peer], "its own id"),
+        (&["--founder", &format!("2={server}")], "both addresses"),
+        (
+            &["--peer", &format!("2={server}"), "--replaces-itself"],
+            "HTTP_ADDR",
+        ),
         (&["--bogus"], "--bogus"),
     ] {
         let (code, said) = failure(serve(dir.path(), more));

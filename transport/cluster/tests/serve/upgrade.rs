@@ -12,6 +12,7 @@ use quorate_test_kit::{Process, eventually};
 use self::load::Load;
 use self::nodes::Nodes;
 use self::nodes::Program::{New, Old};
+use super::processes::{Cluster, Node, put};
 use super::support::{Http, fresh_key};
 
 /// Whether the old program is 0.1.0 or later. That of commit 30c7e66 has no cluster ids, no queues
@@ -136,6 +137,24 @@ async fn a_backup_leads_back_after_the_last_node() {
         token = next;
     }
     nodes.stop();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+async fn an_old_newcomer_votes_only_if_it_can_read_the_log() {
+    let cluster = Cluster::new();
+    let mut one = cluster.start(1, &[]);
+    put(&[&one], "1").await;
+    let mut old = Old.command(&[]);
+    old.args(cluster.command(2, &["--join", &cluster.http(1)]).get_args());
+    let two = Node::start(old);
+    if old_has_todays_formats() {
+        one.sees_voters(&[1, 2]).await;
+    } else {
+        one.logs("Upgrade it").await;
+        one.sees_voters(&[1]).await;
+    }
+    put(&[&one, &two], "2").await;
 }
 
 async fn cluster_id(node: &Http) -> Option<String> {

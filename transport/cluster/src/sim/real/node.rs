@@ -65,7 +65,7 @@ async fn serve(
 ) -> Result<(), ServeError> {
     let (id, env) = (computer.id(), computer.env());
     let settings = cluster.settings(id)?;
-    if let Some((_, request)) = settings.request_to_join(&*env)? {
+    if let Some(request) = settings.request_to_join(&*env)? {
         join(Client::new(cluster, computer), &request).await;
     }
     let links = Links {

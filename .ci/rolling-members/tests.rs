@@ -1,0 +1,178 @@
+//! Three nodes change their version one by one, while clients of both versions count.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use quorate_test_kit::{eventually, nowhere, until};
+
+use self::Version::{New, Old};
+
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+struct Counter(u64);
+
+#[derive(Clone, Copy, Debug)]
+enum Version {
+    Old,
+    New,
+}
+
+struct Cluster {
+    dir: tempfile::TempDir,
+    addresses: [String; 3],
+    /// Without groups, the nodes are plain members.
+    groups: &'static [u64],
+}
+
+/// The progress of a client.
+#[derive(Default)]
+struct Load {
+    written: AtomicU64,
+    is_over: AtomicBool,
+}
+
+/// A running node. Awaiting this stops it.
+type Stop = Pin<Box<dyn Future<Output = ()>>>;
+
+/// The same program on either version of the crate.
+macro_rules! program {
+    ($name:ident, $raft:ident) => {
+        mod $name {
+            use $raft::{App, Client, ClientSettings, GroupId, Groups};
+            use $raft::{Member, NodeId, Settings, StoreError};
+
+            use super::*;
+
+            impl App for Counter {
+                type Command = u64;
+                type Response = u64;
+
+                fn apply(&mut self, more: u64) -> Result<u64, StoreError> {
+                    self.0 += more;
+                    Ok(self.0)
+                }
+            }
+
+            /// Returns when the node has caught up. With `creates`, a host creates the groups.
+            pub async fn start(cluster: &Cluster, at: usize, creates: bool) -> Stop {
+                let ids = [1, 2, 3].map(NodeId);
+                let data = cluster.dir.path().join(at.to_string());
+                let mut settings = Settings::new(ids[at], data, &cluster.addresses[at]);
+                settings.founders = ids.into_iter().zip(cluster.addresses.clone()).collect();
+                // A node that was down needs a snapshot, which may be of the other version.
+                settings.tune(|node| (node.snapshot_every, node.keep_entries) = (20, 5));
+                if cluster.groups.is_empty() {
+                    let member = Member::<Counter>::start(settings).await.unwrap();
+                    member.ready().await.unwrap();
+                    return Box::pin(async move { member.shutdown().await.unwrap() });
+                }
+                let host = Groups::<Counter>::open(settings).await.unwrap();
+                for group in cluster.groups.iter().copied().map(GroupId) {
+                    if creates {
+                        host.create(group, &ids, Counter(0)).await.unwrap();
+                    }
+                    let member = eventually("the group", async || host.get(group)).await;
+                    member.ready().await.unwrap();
+                }
+                Box::pin(async move { host.shutdown().await })
+            }
+
+            /// Adds 1 again and again, and returns all responses.
+            pub async fn count(
+                nodes: [String; 3],
+                group: Option<u64>,
+                load: Arc<Load>,
+            ) -> Vec<u64> {
+                let client = Client::<Counter>::new(ClientSettings::new(nodes)).unwrap();
+                let client = group.map(|id| client.group(GroupId(id))).unwrap_or(client);
+                let mut sums = Vec::new();
+                while !load.is_over.load(SeqCst) {
+                    sums.push(client.write(1).await.unwrap());
+                    load.written.fetch_add(1, SeqCst);
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+                sums
+            }
+        }
+    };
+}
+
+program!(old, old_raft);
+program!(new, new_raft);
+
+async fn progress(loads: &[Arc<Load>]) {
+    let written = || loads.iter().map(|load| load.written.load(SeqCst));
+    let goals = Vec::from_iter(written().map(|count| count + 20));
+    until("20 more writes of each client", || {
+        written().zip(&goals).all(|(count, goal)| count >= *goal)
+    })
+    .await;
+}
+
+/// Only the `busy` groups get commands. The others must answer a read after each start.
+async fn upgrade(groups: &'static [u64], busy: &[Option<u64>]) {
+    let cluster = Cluster {
+        dir: tempfile::tempdir().unwrap(),
+        addresses: [(); 3].map(|()| nowhere()),
+        groups,
+    };
+    let found = |at| old::start(&cluster, at, at == 0);
+    let mut nodes: [Stop; 3] = tokio::join!(found(0), found(1), found(2)).into();
+    let (mut loads, mut clients) = (Vec::new(), Vec::new());
+    for &group in busy {
+        let pair: [Arc<Load>; 2] = Default::default();
+        clients.push((
+            tokio::spawn(old::count(
+                cluster.addresses.clone(),
+                group,
+                pair[0].clone(),
+            )),
+            tokio::spawn(new::count(
+                cluster.addresses.clone(),
+                group,
+                pair[1].clone(),
+            )),
+        ));
+        loads.extend(pair);
+    }
+    progress(&loads).await;
+
+    // While a node is down, the other two are the majority. So each pair of versions has to commit.
+    let forth = [(0, New), (1, New)];
+    let back = [(2, Old), (0, Old), (1, Old)];
+    let last = [(2, New), (0, New)];
+    for (at, version) in [&forth[..], &back, &forth, &last].concat() {
+        println!("node {} restarts as {version:?}", at + 1);
+        nodes[at].as_mut().await;
+        progress(&loads).await;
+        nodes[at] = match version {
+            Old => old::start(&cluster, at, false).await,
+            New => new::start(&cluster, at, false).await,
+        };
+        progress(&loads).await;
+    }
+
+    for load in loads {
+        load.is_over.store(true, SeqCst);
+    }
+    for (old, new) in clients {
+        let mut sums = [old.await.unwrap(), new.await.unwrap()].concat();
+        sums.sort_unstable();
+        // A lost write would repeat a sum, and a repeated write would skip one.
+        assert_eq!(sums, Vec::from_iter(1..=sums.len() as u64));
+    }
+    for node in nodes {
+        node.await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_are_upgraded_under_load() {
+    upgrade(&[], &[None]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hosts_are_upgraded_under_load() {
+    upgrade(&[7, 8, 9], &[Some(7), Some(8)]).await;
+}

@@ -1,0 +1,93 @@
+//! Looks for the cluster at the HTTP addresses in the options. This needs no leader.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::routing::get;
+use futures_util::future::join_all;
+use quorate_clocks::NodeId;
+use quorate_raft_node::{Founding, Node};
+use tokio::net::TcpListener;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::sleep;
+
+use super::access::Needs;
+use super::connections::{self, max_connections};
+use super::direct::{health, member_id};
+use super::https::Https;
+use super::join::{anonymous_client, with_token};
+use super::{Failure, Replica, ServeError, Settings};
+use crate::api::{ProblemKind, header as names};
+use crate::client::Route;
+use crate::commands::PAUSE;
+
+const WAITING: &str =
+    "this node has no data, and waits for the other founders to tell whether the cluster exists";
+
+/// For a founder without data. Waits until another founder has a cluster, or until enough have none
+/// to found one. Meanwhile, this node tells them on `http` that it has none.
+///
+/// A wrong result loses no data: the Raft node decides by itself whether it may found a cluster.
+pub(super) async fn cluster_exists(
+    settings: &Settings,
+    http: TcpListener,
+) -> Result<bool, ServeError> {
+    tracing::info!("{WAITING}");
+    let client = anonymous_client(settings)?;
+    let empty = async || ([(names::EMPTY, "true")], "ok\n");
+    let router = Router::new().route("/healthz", get(empty));
+    let router = router.fallback(async || Failure::new(ProblemKind::NotReady, WAITING));
+    let credentials = settings.credentials.clone();
+    let tls = move || credentials.https.as_ref().map(Https::acceptor);
+    // The drop of the sender ends the task and its connections.
+    let (_stop, stopping) = watch::channel(false);
+    let free = Arc::new(Semaphore::new(max_connections()));
+    tokio::spawn(connections::serve(http, tls, router, free, stopping));
+
+    let others = &settings.hints.joined_through;
+    let enough = match settings.node.raft.founding {
+        Founding::Auto => others.len().div_ceil(2),
+        Founding::All => others.len(),
+        _ => usize::MAX,
+    };
+    loop {
+        let answers = join_all(others.iter().map(|other| health(&client, other))).await;
+        let count = |name: &str| answers.iter().filter(|it| it.contains_key(name)).count();
+        let exists = count(names::CLUSTER_ID) > 0;
+        if exists || count(names::EMPTY) >= enough {
+            return Ok(exists);
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+/// While the node has no leader, asks the nodes of `--join` where they listen for other nodes. All
+/// addresses in the log may be outdated, and only a leader could correct them.
+pub(super) async fn follow_moves(settings: Settings, node: Node<Replica>) {
+    let anonymous = match anonymous_client(&settings) {
+        Ok(client) => client,
+        Err(error) => return tracing::warn!(%error, "cannot ask for new addresses of the members"),
+    };
+    let (settings, node, anonymous) = (&settings, &node, &anonymous);
+    let ask = |http: String| async move {
+        let health = health(anonymous, &http).await;
+        let ours = node.status().raft.cluster.map(|id| id.to_string());
+        // The address may have passed to another cluster, which must not get the token. A new node
+        // trusts it, as it did to join.
+        let ours = ours
+            .as_deref()
+            .or_else(|| health.get(names::CLUSTER_ID)?.to_str().ok());
+        let id = member_id(&health, ours).filter(|id| *id != node.id().0)?;
+        let mut client = with_token(settings, anonymous.only_for(&http)?.unpinned(), Needs::Data);
+        let members = client.members(Route::Only(0)).await.ok()?.members;
+        let member = members.into_iter().find(|member| member.id == id)?;
+        node.suggest_address(NodeId(id), member.address?);
+        Some(())
+    };
+    loop {
+        sleep(settings.options.election_timeout).await;
+        if node.status().raft.leader.is_none() {
+            join_all(settings.hints.joined_through.clone().into_iter().map(ask)).await;
+        }
+    }
+}
