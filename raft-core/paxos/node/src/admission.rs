@@ -16,6 +16,9 @@
 //!    vouches may have missed that incarnation.
 //! 5. A disk is known for the epoch in which its voter joined. So a node that was removed can be
 //!    added again with another disk.
+//! 6. Members and hearsay about disks count only from *kin*: a peer that is on its known disk, or
+//!    that knows the disk of this node. A higher epoch alone may belong to another cluster. A new
+//!    disk has nothing to lose, and takes them from anybody.
 //!
 //! A peer without introductions vouches for everybody. It runs an older version, or another driver.
 
@@ -49,6 +52,9 @@ pub(crate) struct Admission {
     /// it changes.
     joined: Option<u64>,
     vouchers: BTreeSet<NodeId>,
+    /// The peers whose last introduction did not know this node on another disk, and whether each
+    /// is kin.
+    met: BTreeMap<NodeId, bool>,
     /// The peers that know this node on another disk.
     doubters: BTreeSet<NodeId>,
     /// The peer that remembers a lost incarnation.
@@ -65,6 +71,7 @@ impl Admission {
             is_starting: true,
             joined: None,
             vouchers: BTreeSet::new(),
+            met: BTreeMap::new(),
             doubters: BTreeSet::new(),
             witness: None,
         }
@@ -90,7 +97,17 @@ impl Admission {
 
     /// Whether the machine may get questions and votes from `peer`.
     pub(crate) fn listens_to(&self, peer: NodeId) -> bool {
-        !self.needs(peer) && !self.is_waiting() && self.witness.is_none()
+        !self.needs(peer) && !self.is_waiting() && self.witness.is_none() && self.has_met(peer)
+    }
+
+    /// Whether this node may tell `peer` its members.
+    pub(crate) fn has_met(&self, peer: NodeId) -> bool {
+        self.disks.is_new || self.met.contains_key(&peer)
+    }
+
+    /// Whether this node may adopt the members of `peer`.
+    pub(crate) fn is_kin(&self, peer: NodeId) -> bool {
+        self.disks.is_new || self.met.get(&peer) == Some(&true)
     }
 
     /// Call this after each change of the members, before the next message.
@@ -157,12 +174,49 @@ impl Admission {
     /// Handles a peer that has no introductions.
     pub(crate) fn trust(&mut self, peer: NodeId) {
         self.vouchers.insert(peer);
+        self.met.insert(peer, true);
     }
 
     /// Handles an introduction: checks the sender first, and then learns the disks that it knows.
     pub(crate) fn hear(&mut self, from: NodeId, introduction: &Introduction, members: &Members) {
-        // A peer that has lost its own state cannot vouch for others.
-        if !self.recognise(from, introduction, members) {
+        let own = introduction
+            .known
+            .iter()
+            .find(|known| known.node == self.id);
+        let has_votes = !self.disks.is_new && self.joined.is_some();
+        let knows_this_disk = own.is_some_and(|own| own.disk == self.identity.disk);
+        let is_known = |disks: &Disks| {
+            disks
+                .known
+                .get(&from)
+                .is_some_and(|known| known.disk == introduction.disk)
+        };
+        // A known peer may only have missed that this node was added again, with another disk.
+        if let Some(own) = own.filter(|_| !knows_this_disk && !self.disks.is_new)
+            && (Some(own.joined) >= self.joined || !is_known(&self.disks))
+        {
+            self.met.remove(&from);
+            self.vouchers.remove(&from);
+            return self.hear_of_itself(from, own);
+        }
+        let is_later = |joined| joined > members.epoch();
+        let is_ahead = introduction
+            .known
+            .iter()
+            .any(|known| is_later(known.joined));
+        let is_credible = knows_this_disk || !has_votes;
+        // A peer that has lost its own state cannot vouch for others. The first disk of a peer
+        // that is ahead is no evidence, so it is not remembered.
+        let is_kin = (is_credible || is_known(&self.disks) || !is_ahead)
+            && self.recognise(from, introduction, members)
+            && (is_credible || is_known(&self.disks));
+        // This node may have missed that the peer was added again, with another disk.
+        self.met.insert(
+            from,
+            is_kin || knows_this_disk && is_later(introduction.joined),
+        );
+        if !is_kin {
+            self.vouchers.remove(&from);
             return;
         }
         for known in introduction
@@ -212,7 +266,8 @@ impl Admission {
             if self.disks.is_new && self.is_news(known) {
                 self.remember(*known);
             }
-            if applies && self.doubters.insert(from) {
+            if (applies || !self.disks.is_new && !self.has_met(from)) && self.doubters.insert(from)
+            {
                 tracing::warn!(peer = %from, "a peer knows this node on another disk, and does not work with it");
             }
         } else if applies && known.life == self.identity.incarnation() {
@@ -259,9 +314,9 @@ fn abstains(witness: NodeId) -> String {
     )
 }
 
-/// Whether an entry fits these members, or is from a later epoch.
+/// Whether an entry fits these members.
 fn is_current(known: &KnownDisk, members: &Members) -> bool {
-    known.joined > members.epoch() || joined(members, known.node) == Some(known.joined)
+    joined(members, known.node) == Some(known.joined)
 }
 
 /// The epoch in which a node joined, if it is a voter.

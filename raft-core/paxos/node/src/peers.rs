@@ -99,6 +99,12 @@ impl Peers {
             Body::Introduction(introduction) => {
                 let (changes, needed) = (self.admission.changes(), self.admission.needs(from));
                 self.admission.hear(from, introduction, paxos.members());
+                if !self.admission.is_kin(from) {
+                    // Otherwise they would pass when the peer returns to its right directory.
+                    self.held.retain(|(peer, held)| {
+                        *peer != from || !matches!(held.body, Body::Members(_))
+                    });
+                }
                 // The peer also waits to hear that its answer is remembered.
                 if introduction.wants_answer || self.admission.changes() > changes {
                     self.introductions.entry(from).or_insert(false);
@@ -110,21 +116,29 @@ impl Peers {
             }
             Body::Behind if is_probe && epoch == NO_EPOCH => self.trust(from),
             Body::Answer(_) if is_probe => {
-                if epoch == self.epoch {
-                    self.informed.insert(from);
+                // The peer can vouch only once it has these members, so ask it again.
+                if epoch == self.epoch && self.informed.insert(from) {
+                    self.asked.remove(&from);
+                    self.is_dirty = true;
                 }
             }
-            // These messages only spread members that are already chosen, so they need no
-            // admission.
-            Body::Query if is_probe => paxos.handle_message(from, message, now),
-            Body::Members(_) | Body::Behind => paxos.handle_message(from, message, now),
-            _ if self.admission.listens_to(from) => paxos.handle_message(from, message, now),
+            _ if self.passes(from, &message) => paxos.handle_message(from, message, now),
             _ => {
                 if self.held.len() < self.max_held {
                     self.held.push_back((from, message));
                 }
                 self.is_dirty = true;
             }
+        }
+    }
+
+    fn passes(&self, from: NodeId, message: &Message) -> bool {
+        // The first three only spread members that are already chosen, so they need no voucher.
+        match message.body {
+            Body::Members(_) => self.admission.is_kin(from),
+            Body::Behind => self.admission.has_met(from),
+            Body::Query if message.ballot.life == NO_INCARNATION => self.admission.has_met(from),
+            _ => self.admission.listens_to(from),
         }
     }
 
@@ -176,9 +190,10 @@ impl Peers {
 
     /// Asks the voters, and the senders of held messages, for what is missing.
     fn ask(&mut self, members: &Members, now: Instant) {
-        let senders = self.held.iter().map(|(from, _)| from);
-        for &peer in members.all().iter().chain(senders) {
-            let needs_voucher = self.admission.needs(peer);
+        let senders: BTreeSet<_> = self.held.iter().map(|(from, _)| *from).collect();
+        for &peer in members.all().iter().chain(&senders) {
+            let needs_voucher = self.admission.needs(peer)
+                || senders.contains(&peer) && !self.admission.is_kin(peer);
             let needs_probe = members.all().contains(&peer) && !self.informed.contains(&peer);
             if peer == self.id || !(needs_voucher || needs_probe) || !self.asked.insert(peer) {
                 continue;

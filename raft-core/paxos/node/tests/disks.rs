@@ -213,3 +213,40 @@ async fn a_node_of_another_cluster_ends_no_admitted_member() {
     }
     stop([stranger, two, three]).await;
 }
+
+#[tokio::test]
+async fn a_node_of_another_cluster_with_a_later_epoch_changes_nothing() {
+    for changes in [&[[3, 4, 5]][..], &[[3, 4, 5], [1, 2, 3]]] {
+        let (ours, theirs) = (Cluster::new(), Cluster::new());
+        let [two, three] = theirs.found().await;
+        let others = [
+            two,
+            theirs.open(1).await,
+            theirs.open(4).await,
+            theirs.open(5).await,
+        ];
+        for voters in changes {
+            change(&three, *voters).await;
+        }
+        stop([three]).await;
+        stop(others).await;
+
+        stop(ours.found().await).await;
+        choose_owner(&ours).await;
+        copy_directory(&theirs.directory(3), &ours.directory(3));
+        let [stranger, one, two] = [ours.open(3).await, ours.open(1).await, ours.open(2).await];
+        let has_met = async || {
+            let failed = stranger
+                .load("owner", Read::Newest, SHORT)
+                .await
+                .unwrap_err();
+            failed
+                .to_string()
+                .contains("Check the directory")
+                .then_some(())
+        };
+        eventually("the explanation", has_met).await;
+        assert!(exists(&one, "owner").await && exists(&two, "owner").await);
+        stop([stranger, one, two]).await;
+    }
+}

@@ -10,6 +10,8 @@ mod history;
 mod member;
 mod operator;
 mod run;
+mod slips;
+mod volumes;
 
 use std::fmt::Write as _;
 
