@@ -4,7 +4,6 @@
 mod calls;
 mod joins;
 mod leading;
-mod pods;
 mod slips;
 mod upgrades;
 

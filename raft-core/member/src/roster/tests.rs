@@ -127,7 +127,13 @@ async fn found<const N: usize>(change: impl Fn(&mut Seat)) -> ([Seat; N], Vec<Ar
         members.push(seat.start().await);
     }
     for member in &members {
-        until("a cluster id", || member.status().raft.cluster.is_some()).await;
+        until("all seats", || {
+            let raft = member.status().raft;
+            let contacts = raft.membership.contacts().iter();
+            let known = contacts.filter(|(_, it)| it.disk.is_some() && !it.address.is_empty());
+            known.count() == N && raft.membership_index <= raft.commit
+        })
+        .await;
     }
     (seats, members)
 }

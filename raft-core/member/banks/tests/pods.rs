@@ -4,27 +4,36 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::Stdio;
 
-use quorate_test_kit::{Process, nowhere, this_test};
-
-use super::*;
+use quorate_raft::{App, Client, ClientSettings, Member, Settings, StoreError};
+use quorate_test_kit::{PATIENCE, Process, eventually, nowhere, this_test, until};
 
 const GUIDE: &str = include_str!("../../EMBEDDING.md");
 const VOTES: &str = "votes";
 
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+struct Counter(u64);
+
+impl App for Counter {
+    type Command = u64;
+    type Response = u64;
+
+    fn apply(&mut self, more: u64) -> Result<u64, StoreError> {
+        self.0 += more;
+        Ok(self.0)
+    }
+}
+
 /// Loopback addresses stand for the names of the pods, and directories for their volumes.
 struct Pods {
-    cluster: Cluster,
+    directory: tempfile::TempDir,
+    addresses: [String; 5],
     running: BTreeMap<usize, Process>,
 }
 
 impl Pods {
     fn variables(&self, pod: usize) -> impl Iterator<Item = (&str, String)> {
-        let Cluster {
-            directory,
-            addresses,
-            ..
-        } = &self.cluster;
-        let volume = directory.path().join(pod.to_string());
+        let addresses = &self.addresses;
+        let volume = self.directory.path().join(pod.to_string());
         GUIDE.lines().filter_map(move |line| {
             let variable = line.trim().strip_prefix("- {name: ")?.strip_suffix("\"}")?;
             let (name, value) = variable.split_once(", value: \"")?;
@@ -43,7 +52,7 @@ impl Pods {
     /// Returns when the pods vote.
     fn start(&mut self, pods: &[usize]) {
         for &pod in pods {
-            let mut command = this_test("member::pods::pod");
+            let mut command = this_test("pods::pod");
             assert_eq!(self.variables(pod).count(), 7);
             command.envs(self.variables(pod)).stdout(Stdio::piped());
             self.running.insert(pod, Process::start(&mut command));
@@ -58,8 +67,10 @@ impl Pods {
     }
 
     async fn add_one(&self) -> u64 {
-        let client = self.cluster.client::<Counter>();
-        client.write(Command::Add(1)).await.unwrap()
+        let mut settings = ClientSettings::new(&self.addresses);
+        settings.timeout = PATIENCE;
+        let client = Client::<Counter>::new(settings).unwrap();
+        client.write(1).await.unwrap()
     }
 }
 
@@ -85,8 +96,11 @@ async fn pod() {
 
 #[tokio::test]
 async fn one_template_founds_grows_replaces_wiped_volumes_and_survives_new_addresses() {
-    let (cluster, running) = (Cluster::of(3), BTreeMap::new());
-    let mut pods = Pods { cluster, running };
+    let mut pods = Pods {
+        directory: tempfile::tempdir().unwrap(),
+        addresses: [(); 5].map(|()| nowhere()),
+        running: BTreeMap::new(),
+    };
     pods.start(&[0, 1, 2]);
     assert_eq!(pods.add_one().await, 1);
     pods.start(&[3, 4]);
@@ -94,13 +108,13 @@ async fn one_template_founds_grows_replaces_wiped_volumes_and_survives_new_addre
 
     for pod in [0, 4] {
         pods.kill(pod);
-        fs::remove_dir_all(pods.cluster.directory.path().join(pod.to_string())).unwrap();
+        fs::remove_dir_all(pods.directory.path().join(pod.to_string())).unwrap();
     }
     pods.start(&[0, 4]);
     assert_eq!(pods.add_one().await, 3);
 
     (0..5).for_each(|pod| pods.kill(pod));
-    pods.cluster.addresses.fill_with(nowhere);
+    pods.addresses.fill_with(nowhere);
     pods.start(&[0, 1, 2, 3, 4]);
     assert_eq!(pods.add_one().await, 4);
 
