@@ -149,6 +149,7 @@ pub mod seam {
     pub use crate::calls::{Boxed, Calls, Link};
     pub use crate::client::client;
     pub use crate::entry::SessionLimits;
+    pub use crate::groups::simulated::open_groups;
     pub use crate::member::answerer;
     pub use crate::raft_thread::RaftThread;
     pub use crate::roster::{handle, steps};

@@ -9,6 +9,7 @@ mod losses;
 mod moves;
 mod record;
 mod requests;
+pub(crate) mod simulated;
 mod table;
 
 use std::fmt;
@@ -186,28 +187,30 @@ async fn run<A: Stored>(
     table: Arc<Table<A>>,
     calls: TcpCalls,
     thread: RaftThread,
-    mut stopped: watch::Receiver<bool>,
+    stopped: watch::Receiver<bool>,
 ) {
     let served = Arc::clone(&table);
     let serve = calls.serve(move |origin, bytes| {
         let table = Arc::clone(&served);
         calls::answer(origin, bytes, |request| route(table, request))
     });
-    let work = async {
-        tokio::select! {
-            biased;
-            _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
-            () = table.sweep() => {}
-        }
-        table.shutdown().await;
-    };
     // Callers get their answers while the leaders hand over.
     tokio::select! {
         biased;
-        () = work => {}
+        () = work(&table, stopped) => {}
         () = async { serve.await; pending().await } => {}
     }
     drop(thread);
+}
+
+/// Sweeps until the stop, and then shuts the host down.
+async fn work<A: Stored>(table: &Arc<Table<A>>, mut stopped: watch::Receiver<bool>) {
+    tokio::select! {
+        biased;
+        _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
+        () = table.sweep() => {}
+    }
+    table.shutdown().await;
 }
 
 async fn route<A: Stored>(table: Arc<Table<A>>, request: Request) -> Result<Bytes, CallError> {

@@ -149,6 +149,10 @@ impl<A: Stored> Table<A> {
     ) -> Result<T, Error> {
         let guard = Arc::clone(&self.locks[id.0 as usize % LOCKS]).lock_owned();
         let (guard, table) = (guard.await, Arc::clone(self));
+        // The simulator has no tokio runtime, and its files never block.
+        if !self.link.env.has_tokio_timers() {
+            return work(&table);
+        }
         blocking(move || {
             let _guard = guard;
             work(&table)

@@ -41,12 +41,14 @@ impl Ports {
         computer: &Computer,
         answer: impl Fn(Origin, Bytes) -> Boxed<'static, Bytes> + Send + Sync + 'static,
     ) {
-        self.serve_shared(computer.clone(), Arc::new(answer));
+        let address = Self::address(computer.id());
+        self.serve_at(address, computer.clone(), Arc::new(answer));
     }
 
-    fn serve_shared(&self, computer: Computer, answer: Arc<Answer>) {
+    /// Like [`serve`](Self::serve), at any address.
+    pub fn serve_at(&self, address: String, computer: Computer, answer: Arc<Answer>) {
         let (sender, mut calls) = mpsc::unbounded_channel();
-        lock(&self.0).insert(Self::address(computer.id()), sender);
+        lock(&self.0).insert(address, sender);
         computer.clone().spawn(async move {
             while let Some(call) = calls.recv().await {
                 computer.spawn(handle(computer.clone(), Arc::clone(&answer), call));

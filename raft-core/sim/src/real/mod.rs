@@ -14,7 +14,7 @@
 //! | full disks | A disk has little or no room for a while. |
 //! | loss, hints | The transport refuses messages as `Full` or `Unreachable`. |
 //!
-//! Disks are never erased and do not lie, and nodes come and go only if the program asks for that.
+//! Disks do not lie. Disks are exchanged, and nodes come and go, only if the program asks for that.
 //! Each step of a worker is atomic, so races between threads within a step are not found.
 
 mod calls;
@@ -33,6 +33,7 @@ use std::hash::Hash;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quorate_clocks::NodeId;
+use quorate_raft_log::files::Simulated;
 use quorate_raft_node::env::Limits;
 use quorate_transport::Wire;
 
@@ -50,6 +51,11 @@ pub trait Program {
     /// Begins a process, for the first time or after a crash. It only [spawns](Computer::spawn)
     /// tasks, which do everything else.
     fn start(&mut self, computer: Computer, network: Network<Self::Message>);
+
+    /// Runs before each start. The program may put another disk into the computer.
+    fn mount(&mut self, id: NodeId, disk: &mut Simulated) {
+        let _ = (id, disk);
+    }
 
     /// Changes the limits that the seed has drawn for the drivers.
     fn fit(&self, limits: &mut Limits) {

@@ -35,6 +35,7 @@ impl<P: Program> Process for Wiring<P> {
             shared.note(life.id, || "the power has failed".to_owned());
             disk.lose_power();
         }
+        self.program.mount(life.id, disk);
         let computer = Computer::new(life, disk.clone(), self.limits, Arc::clone(&self.shared));
         computer.advance(life.now);
         let network = Network::new(computer.clone());

@@ -67,7 +67,7 @@ pub(super) struct Member {
     pub(super) listed_at: Option<Index>,
     /// Whether its host has had a member of this group before.
     pub(super) has_returned: bool,
-    /// The others have refused the new disk, because they took it for that member. It stays off.
+    /// The entry that added it was lost, so it was called removed. It must be replaced.
     pub(super) is_refused: bool,
     pub(super) may_be_removed: bool,
     pub(super) is_removed: bool,
@@ -95,10 +95,6 @@ impl Book {
             next_id: nodes + 1,
             ..Self::default()
         }))
-    }
-
-    pub(super) fn has_refused_member(&self) -> bool {
-        self.members.values().any(|member| member.is_refused)
     }
 
     /// A number for a command or a future.

@@ -61,6 +61,7 @@ impl Program for Hosts {
 
 async fn main(seats: Vec<Seat>, network: Network<Parcel>) {
     let (first, computer) = (&seats[0], &seats[0].computer);
+    first.settings.await_start(computer).await;
     let mut may_be_locked = false;
     loop {
         let mut options = HostOptions::new(computer.id());
@@ -71,7 +72,7 @@ async fn main(seats: Vec<Seat>, network: Network<Parcel>) {
             computer.env(),
             Path::new(DIRECTORY),
             options,
-            network.open(),
+            first.settings.listen(computer, &network),
         ) {
             Ok(host) => {
                 squeeze_disk(first);
@@ -130,7 +131,8 @@ async fn run_group<S: State>(host: Host, group: GroupId, seat: Seat) {
     let mut may_be_in_use = false;
     loop {
         let role = seat.member(|member| {
-            (!member.is_refused).then_some((member.is_removed, member.is_founder))
+            (!member.is_refused || member.is_removed)
+                .then_some((member.is_removed, member.is_founder))
         });
         let end = match role.flatten() {
             None => {

@@ -1,10 +1,12 @@
-//! The shipped `Node`, `Host` and `Member` on simulated computers, with their real log and snapshot
-//! files.
+//! The shipped `Node`, `Host`, `Member` and `Groups` on simulated computers, with their real log
+//! and snapshot files.
 //!
 //! `QUORATE_SEEDS=100..200` chooses other seeds. The ignored test prints all events of one.
 
 mod book;
 mod clients;
+mod dialer;
+mod groups;
 mod host;
 mod ledger;
 mod member;
@@ -12,6 +14,8 @@ mod node;
 mod operator;
 mod script;
 mod settings;
+mod site;
+mod slips;
 mod state;
 mod twins;
 
@@ -29,9 +33,11 @@ use quorate_sim::{Failure, Faults};
 use quorate_test_kit::{bound, is_thorough, seeds};
 
 use book::Book;
+use groups::groups;
 use ledger::ledgers;
 use script::Script;
 use settings::Settings;
+use slips::slips;
 use state::{Engine, InMemory, State};
 use twins::twins;
 
@@ -139,13 +145,14 @@ fn sweep(run: Run, usual: Range<u64>, paths: &[&str]) {
     }
 }
 
-const PATHS: [&str; 33] = [
+const PATHS: [&str; 34] = [
     "a caller drops its future",
     "a command finds the node overloaded",
     "a command is lost",
     "a copy of a durable state is opened",
     "a disk is full",
     "a file operation fails",
+    "a founder is absent",
     "a learner is promoted",
     "a member ends because of its disk",
     "a member is removed",
@@ -234,6 +241,37 @@ fn ledgers_apply_each_command_once() {
     sweep(ledgers, 0..bound(2, 64), &paths);
 }
 
+#[test]
+fn slips_lose_no_command() {
+    let paths = [
+        "a cluster is founded a second time",
+        "a founder never runs",
+        "a leader pauses",
+        "a lost member is replaced",
+        "a member is refused",
+        "a volume is empty",
+        "an address changes",
+        "an earlier volume returns",
+    ];
+    sweep(slips, 0..bound(3, 24), &paths);
+}
+
+#[test]
+fn groups_keep_their_keys() {
+    let paths = [
+        "a copy is deleted",
+        "a group moves",
+        "a lost copy is replaced",
+        "a range is split",
+        "a split is cancelled",
+        "a volume is empty",
+        "an address changes",
+        "an earlier volume returns",
+        "the power fails everywhere",
+    ];
+    sweep(groups, 0..bound(1, 8), &paths);
+}
+
 /// In this run a founder returns as a witness, and then forgets in a power failure which
 /// memberships are committed.
 #[test]
@@ -268,10 +306,10 @@ fn three_nodes_work_for_a_minute_without_faults() {
 
 #[test]
 fn a_seed_repeats_each_message_and_file_operation() {
-    for (run, seed) in [nodes as Run, hosts, twins, ledgers]
+    for (run, seed) in [nodes as Run, hosts, twins, ledgers, slips, groups]
         .into_iter()
         .cycle()
-        .zip(seeds(0..bound(4, 12)))
+        .zip(seeds(0..bound(6, 12)))
     {
         let (mut first, mut second) = (Vec::new(), Vec::new());
         let reports = [&mut first, &mut second].map(|trace| run(seed, &plan_of(seed), Some(trace)));
@@ -288,13 +326,15 @@ fn a_seed_repeats_each_message_and_file_operation() {
 }
 
 #[test]
-#[ignore = "prints all events of the first seed, of nodes, or of the hosts, twins or ledgers that QUORATE_RUN names"]
+#[ignore = "prints all events of the first seed, of nodes, or of the run that QUORATE_RUN names"]
 #[allow(clippy::disallowed_methods, reason = "reads a variable")]
 fn print_a_trace() {
     let run: Run = match std::env::var("QUORATE_RUN").as_deref() {
         Ok("hosts") => hosts,
         Ok("twins") => twins,
         Ok("ledgers") => ledgers,
+        Ok("slips") => slips,
+        Ok("groups") => groups,
         _ => nodes,
     };
     let (seed, mut trace) = (seeds(0..1).start, Vec::new());

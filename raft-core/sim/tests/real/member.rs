@@ -89,6 +89,9 @@ async fn write_as_wanted<S: State>(node: &Node<S>, seat: &Seat, status: &NodeSta
             "leaving a joint membership",
             clients::drop_result(node.leave_joint()),
         );
+    } else if raft.role == Role::Leader && operator::remove_refused(node, seat, raft) {
+        // The script learns the new members from the next write.
+        seat.book().writes_wanted += 1;
     } else if raft.role == Role::Leader && raft.membership_index <= raft.commit {
         while seat.book().writes_wanted > 0 && clients::propose(node, seat, false).await.is_ok() {
             let mut book = seat.book();
@@ -118,6 +121,9 @@ fn examine(seat: &Seat, status: &NodeStatus, arriving: &mut BTreeSet<(Index, Str
     let (raft, computer) = (&status.raft, &seat.computer);
     operator::observe(seat, raft);
     seat.member(|member| member.has_entries |= raft.durable > Index::ZERO);
+    if let Some(by) = raft.paused_by {
+        seat.check(|_| Err(format!("paused: by {by}, but there is only one cluster")));
+    }
     if !status.diverged.is_empty() {
         seat.check(|_| {
             Err(format!(
@@ -168,11 +174,6 @@ pub(super) fn judge_fault(seat: &Seat, fault: Option<Fault>) -> End {
     };
     let cause = match fault {
         Fault::Rejected(Rejection::Removed { .. }) => return judge_removal(seat, &fault),
-        Fault::Rejected(Rejection::OtherDisk { .. })
-            if seat.member(|member| member.has_returned) == Some(true) =>
-        {
-            return refuse(seat);
-        }
         Fault::Abandoned => return End::Restart,
         Fault::Restore { .. }
         | Fault::State {
@@ -199,7 +200,9 @@ pub(super) fn judge_start(seat: &Seat, error: &StartError) -> End {
 
 fn refuse(seat: &Seat) -> End {
     seat.computer.count("a returning id is refused");
-    seat.member(|member| member.is_refused = true);
+    seat.member(|member| {
+        (member.is_refused, member.may_be_removed, member.status) = (true, true, None)
+    });
     End::Removed
 }
 

@@ -41,6 +41,7 @@ impl<S: State> Program for Nodes<S> {
 
 async fn main<S: State>(seat: Seat, network: Network<Message>) {
     let computer = &seat.computer;
+    seat.settings.await_start(computer).await;
     // Whether an earlier node of this process may not have ended yet.
     let mut may_be_locked = false;
     let mut pause = Duration::ZERO;
@@ -78,7 +79,14 @@ fn open<S: State>(seat: &Seat, network: &Network<Message>) -> Result<Node<S>, St
     }
     let files = Arc::clone(env.files());
     let (log, opened) = Log::open_in(files, &seat.directory, settings.log.clone())?;
-    Node::start_in(env, options, log, opened, network.open(), S::new(seat))
+    Node::start_in(
+        env,
+        options,
+        log,
+        opened,
+        settings.listen(&seat.computer, network),
+        S::new(seat),
+    )
 }
 
 async fn stop<S: State>(node: Node<S>, seat: &Seat, may_be_locked: &mut bool) -> End {

@@ -36,7 +36,7 @@ pub(super) fn act<S: State>(node: &Node<S>, seat: &Seat) {
             "leaving a joint membership",
             drop_result(node.leave_joint()),
         ),
-        _ if seat.book().has_refused_member() => {}
+        _ if remove_refused(node, seat, &status) => {}
         (_, Some(member)) => {
             if let Some((change, path)) = choose(seat, &status, member) {
                 let (changed, computer) = (node.change_membership(change), computer.clone());
@@ -51,6 +51,27 @@ pub(super) fn act<S: State>(node: &Node<S>, seat: &Seat) {
         }
         (_, None) => {}
     }
+}
+
+/// The repair for a refused member: the leader removes it, and then its host deletes it. Returns
+/// whether that is under way.
+pub(super) fn remove_refused<S: State>(node: &Node<S>, seat: &Seat, leader: &Status) -> bool {
+    let is_refused = |id: &&NodeId| {
+        seat.book()
+            .members
+            .get(id)
+            .is_some_and(|member| member.is_refused)
+    };
+    let Some(&id) = leader.membership.members().iter().find(is_refused) else {
+        return false;
+    };
+    let change = MembershipChange::of(leader.membership_index, &leader.membership).remove(id);
+    begin(
+        seat,
+        "a repair",
+        drop_result(node.change_membership(change)),
+    );
+    true
 }
 
 /// A change, and its name as a rare path. At least two voters with a state stay.
@@ -77,23 +98,20 @@ fn choose(
         seat.book().members.get_mut(&member)?.may_be_removed = true;
         Some(change.remove(member))
     };
+    let address = |id| seat.settings.addresses.of(id);
     let learner = membership.learners().first().copied();
     match (computer.below(6), learner) {
-        (0 | 1, None) => Some((
-            change.learner(newcomer(seat, status, false)?),
-            "a learner joins",
-        )),
+        (0 | 1, None) => {
+            let id = newcomer(seat, status, false)?;
+            Some((change.learner(id).at(id, &address(id)), "a learner joins"))
+        }
         (2, _) if membership.witnesses().is_empty() => {
             let id = newcomer(seat, status, true)?;
-            // An id that returns may be refused, so the others must be a quorum without it.
-            let is_needed = membership.members().len() - membership.learners().len() < 2;
-            let mut book = seat.book();
-            let witness = book.members.get_mut(&id)?;
-            if is_needed && witness.has_returned {
-                return None;
-            }
-            witness.adds += 1;
-            Some((change.witness(id).even_if_behind(), "a witness joins"))
+            seat.book().members.get_mut(&id)?.adds += 1;
+            Some((
+                change.witness(id).at(id, &address(id)).even_if_behind(),
+                "a witness joins",
+            ))
         }
         (0 | 1, Some(learner)) => Some((change.voter(learner), "a learner is promoted")),
         (3, Some(learner)) if learner != member => {

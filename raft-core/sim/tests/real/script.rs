@@ -12,7 +12,7 @@ use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{Lab, Program, lock};
 use quorate_sim::{Failure, Fault};
 
-use super::book::{Forwarding, Member, SharedBook};
+use super::book::{Forwarding, SharedBook};
 use super::settings::Settings;
 
 /// Four spare segments, and those of three groups that are at most half empty.
@@ -43,6 +43,9 @@ impl Script<'_> {
         let nobody = BTreeSet::new();
         self.write(lab, 1, &nobody)?;
         for id in lab.ids() {
+            if self.seed % 5 < 2 {
+                self.settings.addresses.change(id);
+            }
             lab.switch_off(id);
             lab.switch_on(id);
         }
@@ -57,8 +60,7 @@ impl Script<'_> {
         let (book, directory) = &self.groups[0];
         let (leader, membership) = last_leader(book);
         let can_forward = |id: &&NodeId| **id != leader && !membership.is_witness(**id);
-        let follower = membership.members().iter().find(can_forward);
-        let Some(&follower) = follower.filter(|_| !lock(book).has_refused_member()) else {
+        let Some(&follower) = membership.members().iter().find(can_forward) else {
             return Ok(());
         };
         for _ in 0..2 {
@@ -102,8 +104,7 @@ impl Script<'_> {
             let (_, membership) = book.last_leader.as_ref().expect("it has written");
             for id in lab.ids() {
                 // Nobody sends it the entries after which it would tidy up.
-                let is_left_out = |member: &Member| member.is_refused || !membership.contains(id);
-                if book.members.get(&id).is_some_and(is_left_out) {
+                if book.members.contains_key(&id) && !membership.contains(id) {
                     continue;
                 }
                 let disk = lab.disk(id).expect("it has started");
@@ -147,9 +148,6 @@ impl Script<'_> {
     /// leader's snapshot may be damaged.
     fn work_with_majority<P: Program>(&self, lab: &mut Lab<P>) -> Result<(), Failure> {
         let (book, directory) = &self.groups[0];
-        if lock(book).has_refused_member() {
-            return Ok(());
-        }
         let mut random = SplitMix64::new(self.seed);
         let (leader, membership) = last_leader(book);
         let can_lag = |id: &&NodeId| **id != leader && membership.is_quorum(|other| other != **id);
@@ -209,9 +207,6 @@ fn has_settled(
     };
     for id in membership.members().iter().filter(|id| !off.contains(id)) {
         let member = book.members.get(id);
-        if member.is_some_and(|member| member.is_refused) {
-            continue;
-        }
         let Some((member, status)) =
             member.and_then(|member| Some((member, member.status.as_ref()?)))
         else {

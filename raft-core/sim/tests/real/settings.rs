@@ -6,13 +6,19 @@ use std::time::Duration;
 use quorate_clocks::{NodeId, SplitMix64};
 use quorate_raft_node::{Config, LogOptions, Membership, NodeOptions};
 use quorate_raft_sim::Plan;
+use quorate_raft_sim::real::{Computer, Network};
 use quorate_sim::Fault;
+
+use super::dialer::{Addresses, Dialer};
 
 pub(super) struct Settings {
     /// Each member changes only the id and the founders. So the seed is the same in all its starts.
     options: NodeOptions,
     pub(super) log: LogOptions,
     pub(super) founders: Membership,
+    /// This founder does not run before the faults end.
+    pub(super) absent: Option<NodeId>,
+    pub(super) addresses: Addresses,
     /// The bytes of a snapshot beside the state.
     pub(super) filler_bytes: usize,
     /// The longest pause between two operations of a member's clients.
@@ -78,6 +84,9 @@ impl Settings {
             is_operated: plan.operated,
             has_steady_clocks: !unsteady.iter().any(|fault| plan.faults.has(*fault)),
             snapshot_entries,
+            absent: Some(NodeId(pick(&[1, 2, 3])))
+                .filter(|_| plan.operated && plan.nodes >= 3 && pick(&[0, 0, 0, 0, 1]) == 1),
+            addresses: Addresses::default(),
         }
     }
 
@@ -86,7 +95,27 @@ impl Settings {
         let mut options = self.options.clone();
         options.raft.id = id;
         options.seed ^= id.0 << 32;
+        options.address = self.addresses.of(id);
         options
+    }
+
+    /// A transport that knows the addresses of the founders, and those that have changed.
+    pub(super) fn listen<M>(&self, computer: &Computer, network: &Network<M>) -> Dialer<M> {
+        let known = self
+            .founders
+            .members()
+            .iter()
+            .copied()
+            .chain(self.addresses.moved());
+        self.addresses
+            .listen(computer, network, self.addresses.table(known))
+    }
+
+    pub(super) async fn await_start(&self, computer: &Computer) {
+        while self.absent == Some(computer.id()) && !computer.is_calm() {
+            computer.count("a founder is absent");
+            computer.sleep(Duration::from_secs(1)).await;
+        }
     }
 
     /// The most entries that the log of an idle member may have.

@@ -79,7 +79,7 @@ fn run<Old: Ledger, New: Ledger>(
         1,
     ));
     if setup.is_replaced {
-        outside.spawn(replace(outside.clone(), setup.founders));
+        outside.spawn(replace(outside.clone(), Arc::clone(&setup)));
     }
     let report = lab.run(|lab| {
         lab.pass(plan.safety.min(FAULTS))?;
@@ -100,20 +100,26 @@ fn run<Old: Ledger, New: Ledger>(
     report
 }
 
-/// Replaces a founder that is lost, or that still runs.
-async fn replace(outside: Computer, founders: u64) {
-    // Until all founders are admitted, the loss of one can stop the others.
-    while with(|record| record.were_ready.len() as u64) < founders {
-        outside.sleep(Duration::from_millis(100)).await;
-    }
-    outside.sleep(outside.up_to(FAULTS / 2)).await;
+/// Replaces a founder that has never run, or is lost, or still runs.
+async fn replace(outside: Computer, setup: Arc<Setup>) {
+    let (founders, absent) = (setup.founders, setup.settings.absent);
+    outside.sleep(outside.up_to(FAULTS)).await;
     if outside.may_act() {
-        let replaced = NodeId(1 + outside.below(founders));
+        let replaced = absent.unwrap_or_else(|| NodeId(1 + outside.below(founders)));
         with(|record| record.replaced = Some(replaced));
-        if founders >= 3 && outside.below(2) == 0 {
-            outside.retire(replaced);
+        if absent.is_some() || founders >= 3 && outside.below(2) == 0 {
+            with(|record| record.lost = Some(replaced));
         }
         outside.add(JOINER);
+    }
+    // A founder that was never seated is no spare. The status warns of that, and the cluster then
+    // needs the lost founder back.
+    outside.sleep(4 * FAULTS).await;
+    if absent.is_none()
+        && with(|record| !record.warning.is_empty() && record.have_written.is_empty())
+    {
+        outside.count("a lost founder is needed");
+        with(|record| record.lost = None);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft::seam::{self, World};
@@ -47,6 +48,10 @@ impl<Old: Ledger, New: Ledger> Program for Members<Old, New> {
 }
 
 async fn main<A: Ledger>(computer: Computer, network: Network<Message>, setup: Arc<Setup>) {
+    setup.settings.await_start(&computer).await;
+    while with(|record| record.lost == Some(computer.id())) {
+        computer.sleep(Duration::from_secs(1)).await;
+    }
     let ended = match start::<A>(&computer, &network, &setup) {
         Ok(member) => attend(&computer, &member, &setup).await,
         Err(error) => Err(error),
@@ -97,18 +102,40 @@ fn start<A: Ledger>(
         sessions: setup.sessions,
         sync_every_bytes: [0, 500, 1 << 20][computer.below(3) as usize],
     };
-    seam::start(&settings, world, network.open())
+    seam::start(&settings, world, setup.settings.listen(computer, network))
 }
 
 /// Takes the small limits of the seed, and keeps what the member has chosen.
 fn tune(options: &mut NodeOptions) {
     let mut small = with(|record| record.settings.options(options.raft.id));
     small.raft.founders = options.raft.founders.clone();
+    small.raft.founding = options.raft.founding;
+    small.raft.waits_for_seat = options.raft.waits_for_seat;
     small.seed = options.seed;
     // A snapshot has the sessions, and so some thousand bytes.
     small.raft.snapshot_chunk_bytes += 500;
     small.snapshot_bytes_per_second *= 10;
     *options = small;
+}
+
+/// Looks at the status, as an operator does.
+async fn watch<A: Ledger>(computer: Computer, member: Member<A>) {
+    while with(|record| record.lost != Some(computer.id())) {
+        let raft = member.status().raft;
+        if let Some(by) = raft.paused_by {
+            computer.fail(format!("paused: by {by}, but there is only one cluster"));
+        }
+        with(|record| {
+            if raft.id == JOINER || raft.is_admitted && raft.unaware_founders.is_empty() {
+                record.warning.remove(&raft.id)
+            } else {
+                record.warning.insert(raft.id)
+            }
+        });
+        computer.sleep(Duration::from_millis(200)).await;
+    }
+    with(|record| record.warning.remove(&computer.id()));
+    computer.exit();
 }
 
 /// Uses a member until it ends, or until an operator stops it.
@@ -130,11 +157,7 @@ async fn attend<A: Ledger>(
         handle.clone(),
         Arc::clone(setup),
     ));
-    computer.spawn(async move {
-        if handle.ready().await.is_ok() {
-            with(|record| record.were_ready.insert(own.id()));
-        }
-    });
+    computer.spawn(watch(own, handle));
     let stop = async {
         computer.sleep(computer.up_to(setup.settings.uptime)).await;
         if !(setup.settings.is_operated && computer.may_act()) {

@@ -30,8 +30,10 @@ pub(super) struct Record {
     /// The highest place that a caller has seen.
     pub(super) seen: u64,
     tokens: BTreeSet<u64>,
-    /// The members that have been ready at some time.
-    pub(super) were_ready: BTreeSet<NodeId>,
+    /// The members whose last status warned of an open seat, or of an unfinished founding.
+    pub(super) warning: BTreeSet<NodeId>,
+    /// The founder that is lost, or has never run.
+    pub(super) lost: Option<NodeId>,
     /// The member that a joiner replaces.
     pub(super) replaced: Option<NodeId>,
     /// The members that start with the second version.
@@ -59,7 +61,8 @@ impl Installed {
             last_id: 0,
             seen: 0,
             tokens: BTreeSet::new(),
-            were_ready: BTreeSet::new(),
+            warning: BTreeSet::new(),
+            lost: None,
             replaced: None,
             upgraded: BTreeSet::new(),
             have_written: BTreeSet::new(),

@@ -60,6 +60,8 @@ struct Machine {
     founders: Membership,
     /// The commands of a backup, with which this computer founds its cluster.
     backup: Option<Vec<u64>>,
+    /// Its directory is from a release without records of disks, so its cluster has no id.
+    has_old_directory: bool,
     is_off: bool,
     /// Its connections have version 2 of the messages.
     is_old: bool,

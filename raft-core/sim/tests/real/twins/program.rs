@@ -8,10 +8,10 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Buf;
-use quorate_raft_core::{HardState, Persist, Snapshot};
+use quorate_raft_core::{DiskId, DiskRecord, HardState, Persist, Snapshot};
 use quorate_raft_node::{
-    Bytes, Config, Fault, Index, Log, LogOptions, Message, Node, NodeOptions, Position, Rejection,
-    RestoreError, Role, StartError, StateMachine, Term,
+    Bytes, Config, Fault, Index, Log, LogOptions, LogStore, Message, Node, NodeOptions, Position,
+    Rejection, RestoreError, Role, StartError, StateMachine, Term,
 };
 use quorate_raft_sim::real::{Computer, Network, Program, lock};
 
@@ -112,6 +112,13 @@ impl Process {
             )
         };
         let (mut log, mut opened) = open()?;
+        if self.machine(|machine| machine.has_old_directory) == Some(true)
+            && log.identity().map_err(StartError::Store)?.is_empty()
+        {
+            let record = DiskRecord::of_member(DiskId(env.files().random().into()));
+            log.remember(&record)
+                .map_err(|error| StartError::Store(error.into()))?;
+        }
         if let Some(applied) = backup.filter(|_| log.last() == Position::ZERO) {
             let (term, index) = (Term(1), Index(1 + applied.len() as u64));
             let snapshot = Snapshot {
@@ -153,6 +160,14 @@ impl Process {
                 .await;
             let status = node.status().raft;
             self.machine(|machine| machine.ids.extend(status.cluster));
+            if status
+                .paused_by
+                .is_some_and(|by| !status.unaware_founders.contains(&by))
+            {
+                computer.fail(format!(
+                    "paused: computer {by}, by a founder that took part"
+                ));
+            }
             if status.role != Role::Leader {
                 continue;
             }

@@ -182,7 +182,9 @@ impl Operator<'_> {
                 "forced twice: both operators succeed".to_owned()
             })?;
             let is_recovered = |status: Status| {
-                status.role == Role::Leader && status.membership.members().len() == 2
+                status.role == Role::Leader
+                    && status.membership.members().len() == 2
+                    && status.membership_index <= status.commit
             };
             if survivors
                 .iter()

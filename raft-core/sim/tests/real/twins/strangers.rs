@@ -13,7 +13,7 @@ use super::{Operator, member};
 #[derive(Clone, Copy, Eq, PartialEq)]
 enum Founding {
     Three,
-    /// The third founder never starts on these many sides, so they get no id.
+    /// The third founder never starts on these many sides. They have old directories, and get no id.
     Incomplete(usize),
     /// The first member founds each cluster alone. The second one begins with a backup of the
     /// first.
@@ -37,6 +37,9 @@ impl Operator<'_> {
         }
         for &side in &without_id {
             sides[side].remove(2);
+            for &founder in &sides[side][..2] {
+                self.machine(founder, |machine| machine.has_old_directory = true);
+            }
         }
         for computer in sides.concat() {
             match (founding, computer) {
@@ -194,7 +197,9 @@ impl Operator<'_> {
         let members = [1, 2, 3];
         for computer in members {
             self.install(computer, &members);
-            self.machine(computer, |machine| machine.is_old = true);
+            self.machine(computer, |machine| {
+                (machine.is_old, machine.has_old_directory) = (true, true)
+            });
         }
         for computer in members {
             self.pass_up_to(2_500)?;

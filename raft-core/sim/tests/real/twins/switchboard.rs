@@ -74,6 +74,20 @@ impl Switchboard {
     }
 }
 
+/// Cuts an append short, and keeps its tag, which precedes the content on the wire.
+fn without_entries(message: &Message) -> Message {
+    let content = message.clone().untagged();
+    let tag_bytes = message.encoded_len() - content.encoded_len();
+    let Message::Append(append) = content else {
+        return message.clone();
+    };
+    let (mut bytes, entries) = (BytesMut::new(), Entries::default());
+    message.encode(&mut bytes);
+    bytes.truncate(tag_bytes);
+    Message::Append(Append { entries, ..append }).encode(&mut bytes);
+    Message::decode(Message::VERSION, message.kind(), bytes.freeze()).unwrap()
+}
+
 impl Transport for Switchboard {
     type Message = Message;
 
@@ -103,10 +117,7 @@ impl Transport for Switchboard {
             return Ok(());
         }
         let message = match &transmit.message {
-            Message::Append(append) if is_starved => Message::Append(Append {
-                entries: Entries::default(),
-                ..append.clone()
-            }),
+            message if is_starved => without_entries(message),
             message if is_old && message.since() > 2 => return Err(Refused::Unsupported(transmit)),
             message if is_old => self.for_old_node(message),
             message => message.clone(),

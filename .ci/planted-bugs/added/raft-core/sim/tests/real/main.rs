@@ -11,7 +11,9 @@ fn planted_bugs_are_caught() {
             Some((name, "hosts")) => (name, hosts as Run),
             Some((name, "twins")) => (name, twins as Run),
             Some((name, "ledgers")) => (name, ledgers as Run),
-            _ => panic!("{mutant} does not end with :nodes, :hosts, :twins or :ledgers"),
+            Some((name, "slips")) => (name, slips as Run),
+            Some((name, "groups")) => (name, groups as Run),
+            _ => panic!("{mutant} does not end with the name of a run, such as :nodes"),
         };
         let fails = |seed| {
             let planted = quorate_clocks::planted::with(name, || run(seed, &plan_of(seed), None));

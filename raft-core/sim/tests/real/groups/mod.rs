@@ -1,0 +1,247 @@
+//! The shipped `Groups` on four hosts. Groups are created, moved, split and deleted, while the
+//! power fails, addresses change, and one host alternates between two volumes.
+
+mod program;
+mod range;
+mod repair;
+
+use std::sync::Arc;
+
+use quorate_raft::{GroupId, Groups, Member, NodeId};
+use quorate_raft_sim::Plan;
+use quorate_raft_sim::real::{Report, lock};
+use quorate_sim::Failure;
+
+use self::program::Store;
+use self::range::{Command, Range, Response};
+use crate::site::Hands;
+
+const HOSTS: [NodeId; 4] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
+const COPIES: usize = 3;
+/// Key 0 stays in the root. Each other key can get a group of its own.
+const KEYS: usize = 3;
+
+pub(super) fn groups(
+    seed: u64,
+    plan: &Plan,
+    trace: Option<&mut Vec<String>>,
+) -> Result<Report, Failure> {
+    let store = Arc::<Store>::default();
+    let (own, nodes) = (Arc::clone(&store), HOSTS.len() as u64);
+    store.site.run(
+        (seed, &Plan { nodes, ..*plan }, trace),
+        Box::new(move |computer, network| {
+            lock(&own.hosts).remove(&computer.id());
+            Box::pin(program::host(Arc::clone(&own), seed, computer, network))
+        }),
+        &|mut hands| {
+            let mut operator = Operator {
+                unlucky: hands.pick(&HOSTS),
+                hands,
+                store: &store,
+                ranges: Vec::new(),
+                child: None,
+                last_id: 0,
+            };
+            operator.run()
+        },
+    )
+}
+
+struct Operator<'a, 'b> {
+    hands: Hands<'a>,
+    store: &'b Arc<Store>,
+    /// The host that gets a second volume.
+    unlucky: NodeId,
+    /// The groups in use, by their keys.
+    ranges: Vec<GroupId>,
+    /// The group that is being created for the next key.
+    child: Option<Child>,
+    last_id: u64,
+}
+
+#[derive(Clone)]
+struct Child {
+    id: GroupId,
+    hosts: Vec<NodeId>,
+    /// The volume of the first host. On another one, `create` would be a second founding.
+    volume: Option<usize>,
+}
+
+impl Operator<'_, '_> {
+    fn run(&mut self) -> Result<(), Failure> {
+        for id in HOSTS {
+            let volume = self.hands.new_volume(id);
+            self.hands.boot(id, Some(volume));
+        }
+        let calm_at = self.hands.pick(&[0, 6, 12]);
+        for round in 0..12 {
+            if round == calm_at {
+                self.hands.lab.calm();
+            }
+            self.hands.pass_up_to(1_000)?;
+            let host = self.hands.pick(&HOSTS);
+            match self.hands.random.below(12) {
+                0 => self.cut_all_power(),
+                1 | 2 => self.hands.relocate(&[host]),
+                3 | 4 => self.exchange_volume(),
+                _ if self.ranges.is_empty() => self.split()?,
+                5 | 6 if self.ranges.len() < KEYS => self.split()?,
+                7 => self.delete_unused(host)?,
+                _ => self.begin_move(),
+            }
+        }
+        self.hands.lab.calm();
+        self.repair()?;
+        self.move_after_relocations()?;
+        self.cut_all_power();
+        self.settle()
+    }
+
+    fn host(&self, id: NodeId) -> Option<Groups<Range>> {
+        self.hands.process(id)?;
+        lock(&self.store.hosts).get(&id).cloned()
+    }
+
+    /// Any member of a group that knows a leader.
+    fn member(&mut self, group: GroupId) -> Option<Member<Range>> {
+        let mut hosts = HOSTS;
+        hosts.rotate_left(self.hands.random.below(4) as usize);
+        let mut members = hosts.iter().filter_map(|id| self.host(*id)?.get(group));
+        members.find(|member| member.status().raft.leader.is_some())
+    }
+
+    fn cut_all_power(&mut self) {
+        self.hands.count("the power fails everywhere");
+        for id in HOSTS {
+            self.hands.lab.cut_power(id);
+        }
+    }
+
+    fn exchange_volume(&mut self) {
+        let (id, site) = (self.unlucky, &self.store.site);
+        if site.volumes(id) == 1 {
+            self.hands.count("a volume is empty");
+            self.hands.new_volume(id);
+        } else {
+            self.hands.count("an earlier volume returns");
+        }
+        self.hands
+            .boot(id, site.mounted(id).map(|volume| 1 - volume));
+    }
+
+    /// Does not wait for the move, so the next slip can hit it. Some moves name a target that has
+    /// the group.
+    fn begin_move(&mut self) {
+        let group = self.hands.pick(&self.ranges);
+        let Some(member) = self.member(group) else {
+            return;
+        };
+        let members = member.status().raft.membership;
+        let free = HOSTS.into_iter().find(|id| !members.is_voter(*id));
+        let (from, any) = (self.hands.pick(&HOSTS), self.hands.pick(&HOSTS));
+        let to = self.hands.pick(&[free, free, free, None]).unwrap_or(any);
+        let address = self.store.site.addresses.of(to);
+        let process = self.hands.process(member.id()).expect("its member runs");
+        process.note(|| format!("moves {group} from {from} to {to}"));
+        process.clone().spawn(async move {
+            if member
+                .change(Some((to, &address)), Some(from))
+                .await
+                .is_ok()
+            {
+                process.count("a group moves");
+            }
+        });
+    }
+
+    fn write_to_root(&mut self, command: Command) -> Result<Option<Response>, Failure> {
+        let Some(root) = self.member(self.ranges[0]) else {
+            return Ok(None);
+        };
+        let answer = self
+            .hands
+            .call(root.id(), async move { root.write(command).await })?;
+        Ok(answer.and_then(Result::ok))
+    }
+
+    /// Continues with the unfinished child, or gives it up for a new one.
+    fn choose_child(&mut self) -> Child {
+        let site = &self.store.site;
+        if let Some(child) = self.child.clone() {
+            if child.volume == site.mounted(child.hosts[0]) && self.hands.random.below(2) == 0 {
+                return child;
+            }
+            self.hands.count("a split is cancelled");
+        }
+        let mut hosts = HOSTS.to_vec();
+        hosts.rotate_left(self.hands.random.below(4) as usize);
+        hosts.truncate(COPIES);
+        self.last_id += 1;
+        let (id, volume) = (GroupId(self.last_id), site.mounted(hosts[0]));
+        self.child.insert(Child { id, hosts, volume }).clone()
+    }
+
+    fn create(&mut self, child: Child, first: Range) -> Result<bool, Failure> {
+        let Some(host) = self.host(child.hosts[0]) else {
+            return Ok(false);
+        };
+        let id = host.id();
+        let create = async move { host.create(child.id, &child.hosts, first).await.map(drop) };
+        Ok(matches!(self.hands.call(id, create)?, Some(Ok(()))))
+    }
+
+    /// Tries once to give the next key a group. The first such group is the root.
+    fn split(&mut self) -> Result<(), Failure> {
+        let (key, planned) = (self.ranges.len() as u64, self.choose_child());
+        let child = planned.id;
+        if key == 0 {
+            if self.create(planned, Range::default())? {
+                let outside = &self.hands.outside;
+                for key in 0..KEYS as u64 {
+                    outside.spawn(program::client(
+                        Arc::clone(self.store),
+                        outside.clone(),
+                        child,
+                        key,
+                    ));
+                }
+                self.ranges.push(child);
+                self.child = None;
+            }
+            return Ok(());
+        }
+        let mut answer = self.write_to_root(Command::Freeze { key, child })?;
+        // Sometimes the operator is interrupted before the last step.
+        if let Some(Response::Value(value)) = &answer
+            && self.create(planned, Range::of(key, value.clone()))?
+            && self.hands.random.below(4) > 0
+        {
+            answer = self.write_to_root(Command::Drop { key, child })?;
+        }
+        if let Some(Response::Moved(child)) = answer {
+            self.hands.count("a range is split");
+            self.ranges.push(child);
+            self.child = None;
+        }
+        Ok(())
+    }
+
+    /// Deletes the children that were given up. During a split, it is not known which these are.
+    fn delete_unused(&mut self, id: NodeId) -> Result<(), Failure> {
+        let mut unused = self.host(id).map(|host| host.ids()).unwrap_or_default();
+        unused.retain(|group| self.child.is_none() && !self.ranges.contains(group));
+        for group in unused {
+            if let Some(host) = self.host(id)
+                && matches!(
+                    self.hands
+                        .call(id, async move { host.delete(group).await })?,
+                    Some(Ok(()))
+                )
+            {
+                self.hands.count("a copy is deleted");
+            }
+        }
+        Ok(())
+    }
+}
