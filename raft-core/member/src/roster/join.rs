@@ -114,6 +114,11 @@ impl Roster {
             let mut statuses = self.node.subscribe();
             let met = async { drop(statuses.wait_for(|node| node.raft.leader.is_some()).await) };
             let _ = self.link.env.timeout(TURN, met).await;
+        } else if node.raft.last.index == Index::ZERO && node.raft.leader.is_none() {
+            // It knows no member to greet, and may have restarted at another address.
+            let address = address.to_owned();
+            self.ask(&MemberChange::Move { id, address, disk }, deadline)
+                .await?;
         }
         // A voter that stops at an entry of the log could cost the cluster its majority.
         let read = catch_up(&*self.node, &*self.link.env, self.link.timeout).await;

@@ -61,6 +61,12 @@ pub(super) enum MemberChange {
         replaces: Option<NodeId>,
     },
     Remove(NodeId),
+    /// Records the address of a member. Unlike `Add`, it never adds one.
+    Move {
+        id: NodeId,
+        address: String,
+        disk: Option<u128>,
+    },
 }
 
 #[derive(Deserialize, Serialize)]
@@ -146,6 +152,19 @@ impl Roster {
                 let plan = |raft: &Status| match self.too_old(raft, id) {
                     Some(obstacle) => Ok(Next::Wait(obstacle)),
                     None => promote(raft, id, disk, replaces),
+                };
+                self.follow(deadline, plan).await
+            }
+            MemberChange::Move {
+                id,
+                ref address,
+                disk,
+            } => {
+                let plan = |raft: &Status| {
+                    if !raft.membership.contains(id) {
+                        return Err(Obstacle::NotAdded(id));
+                    }
+                    add(raft, id, address, disk, None)
                 };
                 self.follow(deadline, plan).await
             }

@@ -355,3 +355,31 @@ async fn the_leader_gives_no_vote_to_a_learner_below_the_version_of_the_cluster(
     }
     assert_eq!(members_of(&second).await, "voters n1, learners n2");
 }
+
+#[tokio::test]
+async fn a_newcomer_that_moves_before_its_first_entry_completes_its_join() {
+    let (seats, members) = found::<1>(|_| {}).await;
+    let [before, after] = [(); 2].map(|()| Seat::joining(2, &seats[0], None));
+    let (second, gate) = before.open().await;
+    gate.open();
+    let add = MemberChange::Add {
+        id: before.id,
+        address: before.address.to_string(),
+        disk: None,
+        replaces: None,
+    };
+    let deadline = second.link.env.now().saturating_add(PATIENCE);
+    second.insist(&add, deadline).await.unwrap();
+    second.ready().await.unwrap();
+    second.shutdown().await.unwrap();
+    // An empty log on the admitted disk. The restarted leader knows of no acknowledgement.
+    after.open().await.0.shutdown().await.unwrap();
+    fs::copy(
+        before.data.path().join("disk"),
+        after.data.path().join("disk"),
+    )
+    .unwrap();
+    members[0].shutdown().await.unwrap();
+    let _first = seats[0].start().await;
+    assert_eq!(members_of(&*after.start().await).await, "voters n1 n2");
+}
