@@ -212,7 +212,8 @@ impl<A: Stored> Table<A> {
         .await
     }
 
-    /// Deletes the copies that no leader will contact again, and looks for lost ones. Never returns.
+    /// Deletes the copies that no leader will contact again, and looks for lost ones. Never
+    /// returns.
     ///
     /// It deletes failed members that were replaced, groups that have left all the hosts that this
     /// copy knows, and abandoned moves.

@@ -23,10 +23,10 @@ async fn hosts_replace_lost_copies_but_no_deleted_ones() {
         let mut settings = hosts.settings(id);
         settings.replaces_itself = true;
         hosts.open_with(settings.clone()).await;
-        if id == 2 {
+        if id == 3 {
             let created = hosts.host(1).create(deleted, &FIRST, Lines::default());
             created.await.unwrap();
-            hosts.host(1).delete(deleted).await.unwrap();
+            hosts.host(3).delete(deleted).await.unwrap();
         }
         until("an empty copy", || hosts.host(id).get(GROUP).is_some()).await;
         hosts.stop(id).await;
@@ -40,7 +40,9 @@ async fn hosts_replace_lost_copies_but_no_deleted_ones() {
         })
         .await;
     }
-    assert_eq!(hosts.host(1).ids(), [GROUP]);
+    // The hosts look for lost copies every 2 s.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert_eq!(hosts.host(3).ids(), [GROUP]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
