@@ -20,7 +20,7 @@ jobs:
           - planted_in_drivers
           - exactly_once failovers
           - hot_paths
-          - rolling_deploy upgrade
+          - rolling_deploy rolling_members upgrade
           - lowest_versions newest_versions
     uses: ./.github/workflows/steps.yml
     with:

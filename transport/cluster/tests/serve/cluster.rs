@@ -3,12 +3,18 @@
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
-use quorate::api::{CounterValue, ProblemKind};
-use quorate_test_kit::eventually;
+use quorate::api::{CounterValue, ProblemKind, Status};
+use quorate::serve::{Replica, Server};
+use quorate_raft::seam::cluster_number;
+use quorate_raft_node::{Config, Node, NodeId};
+use quorate_tcp::{TcpOptions, TcpTransport};
+use quorate_test_kit::{eventually, free_address};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::support::{Answer, Http, Running, directory, founders, fresh_key, settled, three};
+use super::support::{
+    Answer, Http, Running, directory, founders, fresh_key, options, settled, three,
+};
 
 fn faults_for_all_but(node: &Running, nodes: &[Running]) -> String {
     let others: Vec<String> = nodes
@@ -322,6 +328,40 @@ async fn a_follower_that_is_far_behind_gets_a_snapshot() {
 }
 
 #[tokio::test]
+async fn a_node_without_the_http_address_of_the_leader_says_so() {
+    let (dir, address) = (directory(), free_address());
+    let mut options = options(2, dir.path().join("2"));
+    options
+        .add_peer(format!("1={address}").parse().unwrap())
+        .unwrap();
+    let config = Config::new(NodeId(1), options.voters());
+    let server = Server::start(options).await.unwrap();
+    // Node 1 tells no address for clients, like a server that listens on 0.0.0.0.
+    let peers = [(NodeId(2), server.raft_address().to_string())].into();
+    let tcp = TcpOptions::new(NodeId(1), cluster_number("quorate"), address, peers);
+    let tcp = TcpTransport::bind(tcp).await.unwrap();
+    let _one = Node::open(&dir.path().join("1"), config, tcp, Replica::default()).unwrap();
+    let http = Http::new(server.http_address());
+    for (method, body) in [(Method::PUT, "1"), (Method::GET, "")] {
+        let answer = eventually("that node 1 leads", async || {
+            let _ = server.node().hand_over().await;
+            let answer = http.send(method.clone(), "/v1/kv/a", &[], body).await;
+            answer
+                .text()
+                .contains("node 1 is the leader")
+                .then_some(answer)
+        })
+        .await;
+        let problem = answer.problem(ProblemKind::LeaderAddressUnknown);
+        assert_eq!(problem.leader, Some(1));
+        let advice = "restart node 1 with --advertise-http";
+        assert!(problem.detail.contains(advice), "{problem:?}");
+        // A retry would not help.
+        assert_eq!(answer.header("retry-after"), "");
+    }
+}
+
+#[tokio::test]
 async fn the_leader_tells_its_http_address_while_a_founder_is_absent() {
     let dir = directory();
     let nodes = founders(dir.path(), 2, |options| {
@@ -330,7 +370,7 @@ async fn the_leader_tells_its_http_address_while_a_founder_is_absent() {
         }
     })
     .await;
-    let has_address = |status: &quorate::api::Status| status.leader_http.is_some();
+    let has_address = |status: &Status| status.leader_http.is_some();
     nodes[1].wait_for("the address", has_address).await;
     let answer = nodes[1].http.put("/v1/kv/a", "1").await;
     let location = format!("http://{}/v1/kv/a", nodes[0].http.address());

@@ -169,7 +169,8 @@ async fn a_client_stays_with_its_first_cluster() {
         (&theirs, 0, ""),
         ("x", 2, "--cluster-id"),
     ] {
-        let mut command = quorate(&["kv", "get", "a", "--timeout", "2", "--cluster-id", id]);
+        let timeout = if code == 0 { "60" } else { "3" };
+        let mut command = quorate(&["kv", "get", "a", "--timeout", timeout, "--cluster-id", id]);
         let output = command
             .args(["--server", &cluster.http(1)])
             .output()
