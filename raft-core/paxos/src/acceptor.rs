@@ -80,7 +80,7 @@ impl Paxos {
                 Some((members, self.members_written))
             }
             Ordering::Greater => Some((Body::Behind, Receipt::default())),
-            Ordering::Equal if self.members.position(self.config.id).is_none() => None,
+            Ordering::Equal if !self.counts() => None,
             Ordering::Equal => match question {
                 Body::Prepare => self.vote(&key, ballot, None),
                 Body::Accept { change, and_next } => {

@@ -34,7 +34,9 @@ mod proposer;
 mod reconfigure;
 mod record;
 mod removal;
+mod seats;
 mod slots;
+mod tag;
 mod task;
 mod wire;
 
@@ -49,3 +51,5 @@ pub use message::{Body, Change, Listed, Message};
 pub use paxos::Paxos;
 pub use quorate_raft_core::QuorumSet;
 pub use record::{Record, RecordKey, Recovered};
+#[doc(hidden)]
+pub use tag::{Standing, Tag};

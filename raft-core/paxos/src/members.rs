@@ -6,6 +6,8 @@ use core::fmt;
 use quorate_clocks::NodeId;
 use quorate_raft_core::QuorumSet;
 
+use crate::seats::Seats;
+
 /// The members of an epoch. Each change of the members begins two new epochs: in the first one,
 /// which is *joint*, a decision needs a quorum of the old and one of the new voters.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
@@ -20,6 +22,7 @@ pub struct Members {
     /// For each of them, the epoch in which it joined. What it has accepted before does not count
     /// any more: the key may have been deleted while it was away.
     joined: Vec<u64>,
+    pub(crate) seats: Seats,
 }
 
 impl Members {
@@ -46,6 +49,7 @@ impl Members {
             floor,
             all,
             joined,
+            seats: Seats::default(),
         })
     }
 
@@ -89,6 +93,8 @@ impl Members {
             let joined = self.position(*id).and_then(|at| self.joined.get(at));
             joined.copied().unwrap_or(epoch)
         };
+        let mut seats = self.seats.clone();
+        seats.disks.retain(|id, _| all.contains(id));
         Self {
             epoch,
             voters,
@@ -96,6 +102,7 @@ impl Members {
             floor,
             joined: all.iter().map(joined).collect(),
             all,
+            seats,
         }
     }
 

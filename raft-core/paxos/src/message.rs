@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::{Ballot, Cell, Introduction, Members, Version};
+use crate::{Ballot, Cell, Introduction, Members, Tag, Version};
 
 /// A message about one key. An answer has the ballot of its question.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -55,6 +55,9 @@ pub enum Body {
     /// Tells the receiver's driver about disks. The machine sends none, and answers one like a
     /// question of the ballot's epoch.
     Introduction(Box<Introduction>),
+    /// Another body with the disk of its sender. The machine sends none.
+    #[doc(hidden)]
+    Tagged(Tag, Box<Self>),
 }
 
 /// Some keys that a member holds.

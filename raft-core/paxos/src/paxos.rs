@@ -27,6 +27,10 @@ pub struct Paxos {
     pub(crate) members: Members,
     /// The write of `members`.
     pub(crate) members_written: Receipt,
+    /// See `seats` for these three.
+    pub(crate) disk: Option<u64>,
+    pub(crate) abstains: bool,
+    pub(crate) binding: Option<Members>,
     pub(crate) now: Instant,
 
     /// The highest round that this node has seen.
@@ -52,8 +56,8 @@ pub struct Paxos {
     pub(crate) deleted: BTreeSet<Bytes>,
     pub(crate) remove_at: Instant,
     pub(crate) reconfiguration: Option<Reconfiguration>,
-    /// The outcomes of the operations of `reconfiguration`.
-    pub(crate) reports: VecDeque<Outcome>,
+    /// The outcomes of the operations of `reconfiguration` and `binding`.
+    pub(crate) reports: VecDeque<(Asker, Outcome)>,
 
     pub(crate) last_ticket: Ticket,
     /// The number of operations whose `Event::Done` has not been polled.
@@ -96,6 +100,9 @@ impl Paxos {
             incarnation,
             members,
             members_written: Receipt::default(),
+            disk: None,
+            abstains: false,
+            binding: None,
             now,
             round: rounds.max().unwrap_or(0).max(floor),
             floor,
@@ -267,8 +274,11 @@ impl Paxos {
         loop {
             if let Some(message) = self.gate.poll_own() {
                 self.receive(self.config.id, message);
-            } else if let Some(outcome) = self.reports.pop_front() {
-                self.reconfigure(outcome);
+            } else if let Some((asker, outcome)) = self.reports.pop_front() {
+                match asker {
+                    Asker::Seats => self.continue_binding(outcome),
+                    _ => self.reconfigure(outcome),
+                }
             } else {
                 return;
             }
@@ -276,7 +286,7 @@ impl Paxos {
     }
 
     fn receive(&mut self, from: NodeId, message: Message) {
-        let Message { key, ballot, body } = message;
+        let (tag, Message { key, ballot, body }) = message.untagged();
         match body {
             Body::Prepare
             | Body::Accept { .. }
@@ -290,7 +300,8 @@ impl Paxos {
             | Body::Refused(_)
             | Body::Forgotten
             | Body::Listed(_) => self.hear(from, &key, ballot, body),
-            Body::Behind if ballot.epoch == NO_EPOCH => self.handle_ping_reply(from, ballot),
+            Body::Behind if ballot.epoch == NO_EPOCH => self.handle_ping_reply(from, tag, ballot),
+            Body::Tagged(..) => self.ignored += 1,
             Body::Behind => self.introduce(from, key, ballot),
             Body::Members(members) => {
                 self.adopt(*members);

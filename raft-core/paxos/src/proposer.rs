@@ -444,7 +444,7 @@ impl Paxos {
     fn tell(&mut self, asker: Asker, outcome: Outcome) {
         match asker {
             Asker::Caller(ticket) => self.events.push_back(Event::Done { ticket, outcome }),
-            Asker::Members => self.reports.push_back(outcome),
+            Asker::Members | Asker::Seats => self.reports.push_back((asker, outcome)),
             Asker::Removal => {}
         }
     }
@@ -470,6 +470,7 @@ impl Paxos {
             }
             _ if attempt.is_refused => self.attempt(key, false),
             Phase::Resting => self.attempt(key, false),
+            Phase::Pinging => self.ping_again(),
             _ => self.ask_missing(key),
         }
     }
@@ -482,10 +483,11 @@ impl Paxos {
             .get(&key)
             .filter(|task| task.attempt.ballot == ballot);
         let question = question.and_then(|task| task.attempt.phase.question());
+        // No register holds a charter, so a crash of its author must not lose it after it is sent.
+        let after = self.disk.map(|_| self.members_written).unwrap_or_default();
         for body in [Some(members), question].into_iter().flatten() {
             let key = key.clone();
-            self.gate
-                .send(Receipt::default(), to, Message { key, ballot, body });
+            self.gate.send(after, to, Message { key, ballot, body });
         }
     }
 }

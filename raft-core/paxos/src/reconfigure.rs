@@ -5,7 +5,7 @@
 //! nodes change the members at the same time, one wins. The steps are:
 //!
 //! 1. Ping the voters of the joint epoch. Without a quorum of them, the next step would stop
-//!    the cluster.
+//!    the cluster. Their replies name the disks for their seats: see `seats`.
 //! 2. Write the *joint* epoch to the register: decisions need a quorum of the old and one of the
 //!    new voters.
 //! 3. Adopt it. From now on, this node refuses the old epoch, and tells everybody who the members
@@ -30,7 +30,7 @@ use quorate_transport::Receipt;
 use crate::task::{Asker, Command, Phase};
 use crate::{
     Abandoned, Ballot, Body, Cell, Event, Expected, Listed, Members, MembersRefused, Message,
-    Outcome, Paxos, Read, Record, Refused, Ticket, Version,
+    Outcome, Paxos, Read, Record, Refused, Tag, Ticket, Version,
 };
 
 /// The register that holds the newest members.
@@ -40,6 +40,9 @@ pub(crate) const MEMBERS: Bytes = Bytes::new();
 /// that have not joined.
 pub(crate) const NO_EPOCH: u64 = u64::MAX;
 
+/// For this many retries, a ping waits for all new voters, so that their seats are not left open.
+const PATIENCE: u8 = 2;
+
 /// A change of the members that this node carries out.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Reconfiguration {
@@ -48,6 +51,8 @@ pub(crate) struct Reconfiguration {
     /// The joint epoch that this change will begin. Obsolete if another node changes the members
     /// first.
     pub(crate) joint: Members,
+    /// What is left of [`PATIENCE`].
+    patience: u8,
     /// The version of the register.
     expected: Expected,
     /// What this node has written to the register last.
@@ -115,6 +120,11 @@ impl Paxos {
             ticket,
             target: next,
             joint,
+            patience: if self.members.has_seats() {
+                PATIENCE
+            } else {
+                0
+            },
             expected: Expected::Missing,
             written: Bytes::new(),
             unsettled: 0,
@@ -159,17 +169,11 @@ impl Paxos {
         };
         // Adopt only members that the register has chosen, and write it only by compare-and-swap.
         // So two nodes never begin different epochs with the same number.
-        change.expected = Expected::Missing;
-        if let Some(cell) = cell {
-            change.expected = Expected::Version(cell.version);
-            match Members::decode(&mut cell.value.clone()) {
-                Ok(members) => self.announce(members),
-                Err(_) => self.ignored += 1,
-            }
-        }
+        let expected = self.follow_register(cell);
         let Some(change) = &mut self.reconfiguration else {
             return;
         };
+        change.expected = expected;
         // The step follows from the members alone, so any node can resume a change.
         match &self.members.next {
             // The joint epoch has begun: copy all keys (step 4).
@@ -182,25 +186,65 @@ impl Paxos {
                 let version = Version(self.members.epoch);
                 self.end_reconfiguration(Outcome::Applied(version));
             }
-            // Another change has begun and ended in the meantime.
-            None if self.members.epoch >= change.joint.epoch => {
-                self.end_reconfiguration(Outcome::Differs(None));
-            }
-            None => self.submit(&MEMBERS, Asker::Members, Command::Ping),
+            None => match self.members.joint(change.target.clone()) {
+                // At most some seats were bound in the meantime.
+                Ok(joint) if joint.changes() <= change.joint.changes() => {
+                    change.joint = joint;
+                    self.submit(&MEMBERS, Asker::Members, Command::Ping);
+                }
+                // Another change has begun and ended.
+                _ => self.end_reconfiguration(Outcome::Differs(None)),
+            },
         }
     }
 
-    /// Counts a reply to the ping. With a quorum of the old and of the new voters, writes the joint
-    /// epoch (step 2).
-    pub(crate) fn handle_ping_reply(&mut self, from: NodeId, ballot: Ballot) {
+    /// Adopts the members that the register has chosen. Returns the condition for its next write.
+    pub(crate) fn follow_register(&mut self, cell: Option<Cell>) -> Expected {
+        let Some(cell) = cell else {
+            return Expected::Missing;
+        };
+        match Members::decode_with_seats(cell.value) {
+            Ok(members) => self.announce(members),
+            Err(_) => self.ignored += 1,
+        }
+        Expected::Version(cell.version)
+    }
+
+    /// Counts a reply to the ping, and gives its disk an open seat in the joint epoch.
+    pub(crate) fn handle_ping_reply(&mut self, from: NodeId, tag: Option<Tag>, ballot: Ballot) {
         if let Some(task) = self.tasks.get_mut(&MEMBERS)
             && task.attempt.ballot == ballot
-            && let Some(Reconfiguration { joint, .. }) = &self.reconfiguration
+            && let Some(Reconfiguration { joint, .. }) = &mut self.reconfiguration
             && let Some(at) = joint.position(from)
         {
+            let own = self.disk.filter(|_| from == self.config.id);
+            match (joint.seat(from), tag.map(|tag| tag.disk).or(own)) {
+                (Some(seat), Some(disk)) if seat != disk => return,
+                (None, Some(disk)) if joint.has_seats() => joint.seats.disks.extend([(from, disk)]),
+                // This voter has no tags, so it would vote without a seat.
+                (None, None) => joint.seats.disks.clear(),
+                _ => {}
+            }
             task.attempt.heard.add(at);
-            if joint.is_quorum(task.attempt.heard) {
-                let joint = joint.clone();
+            self.finish_ping();
+        }
+    }
+
+    pub(crate) fn ping_again(&mut self) {
+        if let Some(change) = &mut self.reconfiguration {
+            change.patience = change.patience.saturating_sub(1);
+        }
+        self.ask_missing(&MEMBERS);
+        self.finish_ping();
+    }
+
+    /// With a quorum of the old and of the new voters, writes the joint epoch (step 2).
+    fn finish_ping(&mut self) {
+        if let (Some(task), Some(change)) = (self.tasks.get(&MEMBERS), &self.reconfiguration) {
+            let (joint, heard) = (change.joint.clone(), task.attempt.heard);
+            let mut joined = joint.joined().iter().enumerate();
+            let has_all = joined.all(|(at, epoch)| *epoch < joint.epoch || heard.contains(at));
+            if joint.is_quorum(heard) && (has_all || change.patience == 0) {
                 self.leave(&MEMBERS);
                 self.write_members(&joint);
             }
@@ -227,7 +271,7 @@ impl Paxos {
 
     fn write_members(&mut self, members: &Members) {
         if let Some(change) = &mut self.reconfiguration {
-            change.written = members.encode();
+            change.written = members.encode_with_seats();
             let command = Command::Change {
                 expected: change.expected,
                 value: Some(change.written.clone()),
@@ -301,10 +345,18 @@ impl Paxos {
     }
 
     /// Replaces the members if these are newer.
-    pub(crate) fn adopt(&mut self, members: Members) -> bool {
-        if members.epoch <= self.members.epoch {
+    pub(crate) fn adopt(&mut self, mut members: Members) -> bool {
+        if self.disk.is_none() {
+            members.strip();
+        }
+        // A node without tags passes on members without their seats and their id.
+        if (members.epoch, members.has_seats()) <= (self.members.epoch, self.members.has_seats()) {
             return false;
         }
+        members.seats.cluster = members.cluster().or(self.members.cluster());
+        let only_binds =
+            members.changes() == self.members.changes() && members.floor == self.members.floor;
+        self.binding = None;
         self.events.push_back(Event::Members(members.clone()));
         self.members = members;
         // The members are written before the removals that follow from them. If a crash interrupts
@@ -312,8 +364,11 @@ impl Paxos {
         self.persist_members();
         self.raise_floor(self.members.floor);
         // Slots with only a promise would report an outdated floor, and their ballots have ended
-        // with the epoch.
-        self.remove_promises();
+        // with the epoch. But removing them can leave a write with an unknown outcome, which the
+        // binding of a seat should not cause.
+        if !only_binds {
+            self.remove_promises();
+        }
         self.remove_outdated();
         self.note_deletions();
         // Ballots of the old epoch are refused from now on, so restart every operation.

@@ -60,6 +60,8 @@ pub(crate) enum Asker {
     Caller(Ticket),
     /// A change of the members.
     Members,
+    /// The binding of open seats.
+    Seats,
     /// The removal of a deleted key. Any other operation on the key replaces it.
     Removal,
 }

@@ -215,8 +215,17 @@ impl<T: Transport<Message = Message>> Driver<T> {
     }
 
     /// Drops a message that the transport refuses. The machine and `peers` retry.
-    fn send(&mut self, transmit: Transmit<Message>) {
-        match self.transport.send(transmit) {
+    fn send(&mut self, mut transmit: Transmit<Message>) {
+        transmit.message = transmit.message.tagged(self.peers.tag());
+        let mut sent = self.transport.send(transmit);
+        if let Err(Refused::Unsupported(mut transmit)) = sent {
+            (_, transmit.message) = transmit.message.untagged();
+            if let Body::Members(members) = &mut transmit.message.body {
+                members.strip();
+            }
+            sent = self.transport.send(transmit);
+        }
+        match sent {
             Ok(()) => {}
             Err(Refused::Unsupported(Transmit { to, message, .. }))
                 if matches!(message.body, Body::Introduction(_)) =>

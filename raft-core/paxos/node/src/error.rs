@@ -110,8 +110,8 @@ pub enum Fault {
     /// this crate or in the transport.
     #[error("the tokio runtime ended before the node, or the node panicked")]
     Abandoned,
-    /// The node has a new directory, or one without the file `disk`, and a peer knows it on another
-    /// disk. It has not voted.
+    /// The members know this node on another disk. Its directory is new, was replaced, or lacks
+    /// the file `disk`. It has not voted.
     #[error(
         "{id} has run on another disk before, and has forgotten its promises. Check that its volume is mounted. If the disk is lost, \
          start a node with another id and `Config::joining`, and replace {id} with `Node::change_members`"

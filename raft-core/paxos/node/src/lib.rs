@@ -25,5 +25,6 @@ pub use quorate_paxos::{
     Cell, Config, Expected, Members, MembersRefused, Message, QuorumSet, Read, Refused, StartError,
     Version,
 };
+pub use quorate_raft_node::Founding;
 /// [`Memory`] connects members in one process.
 pub use quorate_transport::{Memory, Transport};

@@ -21,7 +21,7 @@ use crate::disk::Disk;
 use crate::driver::{Driver, Operation, Request, submit};
 use crate::peers::Peers;
 use crate::store::Store;
-use crate::{ChangeFailed, Failed, Fault, OpenError, sweep};
+use crate::{ChangeFailed, Failed, Fault, Founding, OpenError, sweep};
 
 /// A running member of a cluster. Clones are handles of the same node.
 ///
@@ -72,7 +72,25 @@ impl Node {
     where
         T: Transport<Message = Message> + Send + 'static,
     {
-        Self::start(directory, config, transport, false)
+        Self::open_with(directory, config, transport, Founding::Auto)
+    }
+
+    /// Like [`open`](Self::open), and says when empty founders may found a cluster. Use
+    /// [`Founding::All`] in production. `open` uses [`Founding::Auto`].
+    ///
+    /// # Errors
+    ///
+    /// Like [`open`](Self::open).
+    pub fn open_with<T>(
+        directory: &Path,
+        config: Config,
+        transport: T,
+        founding: Founding,
+    ) -> Result<Self, OpenError>
+    where
+        T: Transport<Message = Message> + Send + 'static,
+    {
+        Self::start(directory, config, transport, founding, false)
     }
 
     /// Like [`open`](Self::open), but refuses a directory without records. Use it for all starts
@@ -85,13 +103,14 @@ impl Node {
     where
         T: Transport<Message = Message> + Send + 'static,
     {
-        Self::start(directory, config, transport, true)
+        Self::start(directory, config, transport, Founding::Auto, true)
     }
 
     fn start<T>(
         directory: &Path,
         config: Config,
         transport: T,
+        founding: Founding,
         must_exist: bool,
     ) -> Result<Self, OpenError>
     where
@@ -104,6 +123,7 @@ impl Node {
             directory,
             config,
             transport,
+            founding,
             must_exist,
         )
     }
@@ -119,6 +139,7 @@ impl Node {
         directory: &Path,
         config: Config,
         mut transport: T,
+        founding: Founding,
         must_exist: bool,
     ) -> Result<Self, OpenError>
     where
@@ -150,7 +171,7 @@ impl Node {
             return Ok(node);
         };
         let incarnation = opened.identity.incarnation();
-        let admission = Admission::new(id, opened.identity, opened.disks);
+        let admission = Admission::new(id, opened.identity, opened.disks, founding);
         let peers = Peers::new(
             id,
             admission,
@@ -251,7 +272,8 @@ impl Node {
     ///
     /// Before, start the new nodes with [`Config::joining`], and tell the transports of all nodes
     /// where they are: with TCP by `TcpPeers::set` of `quorate-tcp`.
-    /// Afterwards, stop the nodes that are no voters any more.
+    /// Afterwards, read a key on each new node, which waits until that node
+    /// [counts](crate#who-counts). Then stop the nodes that are no voters any more.
     ///
     /// # Errors
     ///

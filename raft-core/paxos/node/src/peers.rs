@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::{Incarnation, Instant, NodeId};
-use quorate_paxos::{Ballot, Body, Members, Message, Paxos};
+use quorate_paxos::{Ballot, Body, Members, Message, Paxos, Tag};
 use quorate_transport::{Lane, Machine as _, Transmit};
 
 use crate::Fault;
@@ -43,6 +43,8 @@ pub(crate) struct Peers {
     informed: BTreeSet<NodeId>,
     /// The peers that were asked since the last retry.
     asked: BTreeSet<NodeId>,
+    /// The peers that were heard since the last retry.
+    heard: BTreeSet<NodeId>,
     /// The introductions to send, and whether each wants an answer.
     introductions: BTreeMap<NodeId, bool>,
     probes: BTreeSet<NodeId>,
@@ -72,6 +74,7 @@ impl Peers {
             epoch: 0,
             informed: BTreeSet::new(),
             asked: BTreeSet::new(),
+            heard: BTreeSet::new(),
             introductions: BTreeMap::new(),
             probes: BTreeSet::new(),
             held: VecDeque::new(),
@@ -91,11 +94,37 @@ impl Peers {
         paxos: &mut Paxos,
         now: Instant,
     ) {
+        let (tag, message) = message.untagged();
+        self.note_tag(from, tag);
+        self.dispatch(from, message, paxos, now);
+    }
+
+    /// Invariant: the held messages of a peer come from the disk of its last tag.
+    fn note_tag(&mut self, from: NodeId, tag: Option<Tag>) {
+        self.heard.insert(from);
+        if self.admission.tag_of(from) != tag {
+            self.asked.remove(&from);
+            self.informed.remove(&from);
+            self.is_dirty = true;
+        }
+        if !self.admission.note_tag(from, tag) {
+            self.held.retain(|(peer, _)| *peer != from);
+        }
+    }
+
+    fn dispatch(&mut self, from: NodeId, message: Message, paxos: &mut Paxos, now: Instant) {
         self.follow(paxos.members());
         let epoch = message.ballot.epoch;
         // Or an introduction, or the answer to either.
         let is_probe = message.ballot.life == NO_INCARNATION;
         match &message.body {
+            body if self.admission.is_foreign(from) => {
+                // The tag of the answer lets the other node report the mistake, too.
+                if matches!(body, Body::Introduction(introduction) if introduction.wants_answer) {
+                    self.introductions.entry(from).or_insert(false);
+                }
+            }
+            Body::Members(members) if self.admission.refuses(members) => self.is_dirty = true,
             Body::Introduction(introduction) => {
                 let (changes, needed) = (self.admission.changes(), self.admission.needs(from));
                 self.admission.hear(from, introduction, paxos.members());
@@ -122,7 +151,15 @@ impl Peers {
                     self.is_dirty = true;
                 }
             }
-            _ if self.passes(from, &message) => paxos.handle_message(from, message, now),
+            _ if self.passes(from, &message) => {
+                match (&message.body, self.admission.tag_of(from)) {
+                    // The reply to a ping names the disk for a seat.
+                    (Body::Behind, Some(tag)) => {
+                        paxos.handle_message(from, message.tagged(tag), now)
+                    }
+                    _ => paxos.handle_message(from, message, now),
+                }
+            }
             _ => {
                 if self.held.len() < self.max_held {
                     self.held.push_back((from, message));
@@ -138,21 +175,26 @@ impl Peers {
             Body::Members(_) => self.admission.is_kin(from),
             Body::Behind => self.admission.has_met(from),
             Body::Query if message.ballot.life == NO_INCARNATION => self.admission.has_met(from),
+            // So an answer to a caller shows that this node has its seat.
+            _ if !message.key.is_empty() && self.admission.has_open_seat() => false,
             _ => self.admission.listens_to(from),
         }
     }
 
     /// Handles a peer that has no introductions.
     pub(crate) fn trust(&mut self, peer: NodeId) {
+        self.note_tag(peer, None);
         self.admission.trust(peer);
-        self.asked.remove(&peer);
-        self.is_dirty = true;
+        if !self.admission.needs(peer) && self.admission.is_kin(peer) {
+            self.asked.remove(&peer);
+            self.is_dirty = true;
+        }
     }
 
     fn follow(&mut self, members: &Members) {
-        if members.epoch() != self.epoch {
+        if self.admission.follow(members) {
             self.epoch = members.epoch();
-            self.admission.follow(members);
+
             self.informed.clear();
             self.asked.clear();
             self.is_dirty = true;
@@ -176,16 +218,41 @@ impl Peers {
             return Ok(());
         }
         self.admission.decide(paxos.members(), self.patience > 0)?;
+        self.take_seat(paxos, retries && self.patience == 0, now);
         for (from, message) in mem::take(&mut self.held) {
-            self.receive(from, message, paxos, now);
+            self.dispatch(from, message, paxos, now);
         }
         if retries {
             self.held.clear();
+            self.heard.clear();
         }
+        self.is_dirty = false;
         self.follow(paxos.members());
         self.ask(paxos.members(), now);
-        self.is_dirty = false;
         Ok(())
+    }
+
+    /// Takes the next step of the founding, or of the binding of seats.
+    fn take_seat(&mut self, paxos: &mut Paxos, has_waited: bool, now: Instant) {
+        // The votes of a node for itself do not pass the admission.
+        let is_quorum = paxos.members().voters().is_quorum(|id| id == self.id);
+        paxos.set_disk(self.tag().disk, is_quorum && self.admission.is_new());
+        let changes = self.admission.changes();
+        if let Some(charter) = self.admission.found(&self.heard, has_waited) {
+            let (key, ballot, body) =
+                (Bytes::new(), Ballot::ZERO, Body::Members(Box::new(charter)));
+            paxos.handle_message(self.id, Message { key, ballot, body }, now);
+        } else if self.admission.changes() > changes {
+            // Tells the founders whom this one backs.
+            self.asked.clear();
+        } else if let Some(binding) = self.admission.binding() {
+            paxos.bind(binding, now);
+            self.retry_at.get_or_insert(now + self.retry_interval);
+        }
+    }
+
+    pub(crate) fn tag(&self) -> Tag {
+        self.admission.tag(self.saved == self.admission.changes())
     }
 
     /// Asks the voters, and the senders of held messages, for what is missing.

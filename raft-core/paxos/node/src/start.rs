@@ -12,9 +12,8 @@ use redb::{Database, Error, ReadableTable, WriteTransaction};
 use crate::OpenError;
 use crate::directory::FILE;
 use crate::identity::{Commits, DISK, Identity};
-use crate::tables::{ABOUT, DISKS, RECORDS};
-
-const FORMAT: u64 = 1;
+use crate::store::is_sole_voter;
+use crate::tables::{ABOUT, DISKS, NEWEST_FORMAT, RECORDS};
 
 /// The table `about`.
 struct About {
@@ -53,7 +52,7 @@ pub(crate) fn begin(
     let Some(about) = read_about(&transaction, id).map_err(failed)? else {
         return Err(OpenError::Foreign { path });
     };
-    if about.format != FORMAT {
+    if !(1..=NEWEST_FORMAT).contains(&about.format) {
         let format = about.format;
         return Err(OpenError::Format { path, format });
     }
@@ -63,13 +62,17 @@ pub(crate) fn begin(
     }
     // Invariant: the files are written after the commit that they describe. So if they are ahead of
     // the database, or belong to another disk, the database was replaced.
-    let found = Identity::read(files, directory).map_err(failed_beside)?;
+    let mut found = Identity::read(files, directory).map_err(failed_beside)?;
     if let Some(found) = &found {
         let commits = Commits::read(files, directory, found.disk).map_err(failed_beside)?;
         let is_older = about.incarnation < found.incarnation() || about.commits < commits;
         if is_older || about.disk.is_some_and(|disk| disk != found.disk) {
             return Ok(None);
         }
+    } else if is_sole_voter(&transaction, id).map_err(failed)? {
+        // No quorum could seat a new disk. Deleting the file `disk` accepts the loss.
+        let incarnations = Vec::new();
+        found = about.disk.map(|disk| Identity { disk, incarnations });
     }
     // Without the file `disk`, this is a new disk: the database is empty, or the file was lost. The
     // exception is a used database that has never named that file. It comes from a version without
@@ -97,7 +100,7 @@ fn read_about(transaction: &WriteTransaction, id: NodeId) -> Result<Option<About
         && transaction.list_multimap_tables()?.next().is_none();
     let table = transaction.open_table(ABOUT)?;
     let get = |name| Ok::<_, Error>(table.get(name)?.map(|number| number.value()));
-    let Some(format) = get("format")?.or_else(|| is_empty.then_some(FORMAT)) else {
+    let Some(format) = get("format")?.or_else(|| is_empty.then_some(1)) else {
         return Ok(None);
     };
     Ok(Some(About {
@@ -116,7 +119,9 @@ fn record_incarnation(
     is_new: bool,
 ) -> Result<(), Error> {
     let mut table = transaction.open_table(ABOUT)?;
-    table.insert("format", FORMAT)?;
+    if table.get("format")?.is_none() {
+        table.insert("format", 1)?;
+    }
     table.insert("node", id.0)?;
     table.insert("life", incarnation.0)?;
     if is_new {

@@ -13,12 +13,12 @@ use quorate_cells::WriteId;
 use quorate_clocks::{Incarnation, Instant, NodeId};
 use quorate_paxos::{KnownDisk, Record, RecordKey, Recovered};
 use quorate_raft_node::env::Env;
-use redb::{Database, Error, ReadableDatabase, ReadableTable, StorageBackend};
+use redb::{Database, Error, ReadableDatabase, ReadableTable, StorageBackend, WriteTransaction};
 
 use crate::admission::Disks;
 use crate::directory::{self, Backend, FILE};
 use crate::identity::{Commits, Identity};
-use crate::tables::{ABOUT, DISKS, RECORDS};
+use crate::tables::{ABOUT, DISKS, NEWEST_FORMAT, RECORDS};
 use crate::{OpenError, cells, start};
 
 const HELD: u8 = 0;
@@ -110,7 +110,11 @@ impl Store {
         let mut table = transaction.open_table(RECORDS)?;
         let now = self.now().as_nanos().to_le_bytes();
         let mut value = BytesMut::new();
+        let mut about = transaction.open_table(ABOUT)?;
         for record in records {
+            if matches!(record, Record::Members(members) if members.cluster().is_some()) {
+                about.insert("format", NEWEST_FORMAT)?;
+            }
             let key = table_key(record.key());
             if let Record::Removed(_) = record {
                 table.remove(&key[..])?;
@@ -121,13 +125,17 @@ impl Store {
             record.encode(&mut value);
             table.insert(&key[..], &value[..])?;
         }
-        let mut about = transaction.open_table(ABOUT)?;
+
         let count = about.get("commits")?.map_or(0, |count| count.value()) + 1;
         about.insert("commits", count)?;
         if let Some(disks) = disks {
             let mut table = transaction.open_table(DISKS)?;
             for known in disks.known.values() {
                 table.insert(known.node.0, (known.joined, known.disk, known.life.0))?;
+            }
+            if let Some((founder, disk)) = disks.backs {
+                about.insert("backs", founder.0)?;
+                about.insert("backs_disk", disk)?;
             }
             if !disks.is_new {
                 about.remove("new")?;
@@ -180,8 +188,11 @@ impl Store {
 
 fn recover_disks(database: &Database) -> Result<Disks, Error> {
     let transaction = database.begin_read()?;
+    let about = transaction.open_table(ABOUT)?;
+    let backs = about.get("backs")?.zip(about.get("backs_disk")?);
     let mut disks = Disks {
-        is_new: transaction.open_table(ABOUT)?.get("new")?.is_some(),
+        is_new: about.get("new")?.is_some(),
+        backs: backs.map(|(founder, disk)| (NodeId(founder.value()), disk.value())),
         ..Disks::default()
     };
     for entry in transaction.open_table(DISKS)?.iter()? {
@@ -191,6 +202,12 @@ fn recover_disks(database: &Database) -> Result<Disks, Error> {
         disks.known.insert(node, known);
     }
     Ok(disks)
+}
+
+pub(crate) fn is_sole_voter(transaction: &WriteTransaction, id: NodeId) -> Result<bool, Error> {
+    let table = transaction.open_table(RECORDS)?;
+    let found = table.get(&[MEMBERS][..])?.map(|value| parse(value.value()));
+    Ok(matches!(found.transpose()?, Some((_, Record::Members(members))) if members.all() == [id]))
 }
 
 /// Reads all records, and the time of the newest.

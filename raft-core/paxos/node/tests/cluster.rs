@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_paxos_node::{Changed, Config, Expected, Message, Node, NodeId, QuorumSet, Read};
+use quorate_paxos_node::{
+    Changed, Config, Expected, Founding, Message, Node, NodeId, QuorumSet, Read,
+};
 use quorate_tcp::{TcpOptions, TcpTransport};
 use quorate_test_kit::{PATIENCE, free_address};
 use tempfile::TempDir;
@@ -26,6 +28,12 @@ impl Cluster {
         }
     }
 
+    pub(crate) fn change_addresses(&mut self) {
+        self.addresses
+            .values_mut()
+            .for_each(|at| *at = free_address());
+    }
+
     pub(crate) fn directory(&self, id: u64) -> PathBuf {
         self.directory.path().join(id.to_string())
     }
@@ -40,11 +48,15 @@ impl Cluster {
     }
 
     pub(crate) async fn open_with(&self, config: Config) -> Node {
+        self.open_founding(config, Founding::Auto).await
+    }
+
+    pub(crate) async fn open_founding(&self, config: Config, founding: Founding) -> Node {
         let id = config.id.0;
         // A child process of another test holds the sockets of this one until it has started.
         let bind = async || TcpTransport::<Message>::bind(self.tcp(id)).await.ok();
         let transport = quorate_test_kit::eventually("the port", bind).await;
-        Node::open(&self.directory(id), config, transport).unwrap()
+        Node::open_with(&self.directory(id), config, transport, founding).unwrap()
     }
 
     /// Starts the founders so that each remembers the disks of the others. Returns nodes 2 and 3;
@@ -52,8 +64,10 @@ impl Cluster {
     pub(crate) async fn found(&self) -> [Node; 2] {
         let (one, two) = (self.open(1).await, self.open(2).await);
         create(&one, "first").await;
-        two.shutdown().await.unwrap();
         let three = self.open(3).await;
+        // Node 3 needs both others to take its seat.
+        assert!(exists(&three, "first").await);
+        two.shutdown().await.unwrap();
         create(&three, "second").await;
         one.shutdown().await.unwrap();
         let two = self.open(2).await;

@@ -37,6 +37,10 @@ fn counting_goes_on_with_two_processes_and_after_all_were_killed() {
         );
         count
     };
+    // A founder counts for quorums once it has answered a caller.
+    for member in &mut members {
+        count(member);
+    }
     for killed in 0..3 {
         members[killed].kill();
         // Whatever this process counts, it counts after the other one was killed.

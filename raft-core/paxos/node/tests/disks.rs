@@ -77,6 +77,7 @@ async fn a_wiped_member_does_not_make_a_second_owner() {
     // The advice of the fault works.
     let (one, four) = (cluster.open(1).await, cluster.open(4).await);
     change(&three, [1, 3, 4]).await;
+    assert!(exists(&four, "owner").await);
     stop([one]).await;
     assert!(exists(&four, "owner").await);
 }

@@ -146,3 +146,39 @@ async fn a_directory_of_the_release_keeps_everything() {
     retry.write = WriteId(1);
     assert!(matches!(cells.swap(&retry).await, Ok(Swapped::Done { .. })));
 }
+
+/// Makes node 1 the only voter of cluster 9, with its seat on this disk.
+fn add_seat(directory: &Path, disk: u64) -> Result<(), redb::Error> {
+    let [zero, one, two, cluster, disk] = [0, 1, 2, 9, disk].map(u64::to_le_bytes);
+    let voters = [&[0, 1, 0, 0, 0, 1, 0, 0, 0, 0][..], &one, &zero].concat();
+    let members = [&two[..], &zero, &[0], &voters, &[1, 0, 0, 0], &one].concat();
+    let record = [&zero[..], &[2, 3], &members, &cluster, &one, &[1], &disk].concat();
+    let database = Database::open(directory.join("registers.redb"))?;
+    let transaction = database.begin_write()?;
+    let records = TableDefinition::<&[u8], &[u8]>::new("records");
+    transaction
+        .open_table(records)?
+        .insert(&[2][..], &record[..])?;
+    Ok(transaction.commit()?)
+}
+
+#[tokio::test]
+async fn a_directory_of_format_2_keeps_its_seats() {
+    let start = async |seat| {
+        let directory = tempfile::tempdir().unwrap();
+        write_format_1(directory.path()).unwrap();
+        let about = [("format", 2), ("disk", 77), ("commits", 5), ("new", 1)];
+        add_admission(directory.path(), &about).unwrap();
+        add_seat(directory.path(), seat).unwrap();
+        let id = NodeId(1);
+        let transport = Memory::mesh([id], 64).remove(0);
+        let node = Node::reopen(directory.path(), Config::joining(id), transport).unwrap();
+        let found = node.load("owner", Read::Newest, PATIENCE).await;
+        node.shutdown()
+            .await
+            .map(|()| found.unwrap().unwrap().value)
+    };
+    assert_eq!(start(77).await.unwrap(), "ann");
+    let other = start(66).await;
+    assert!(matches!(other, Err(Fault::LostDisk { .. })), "{other:?}");
+}

@@ -7,6 +7,7 @@ mod counter;
 mod deadlines;
 mod disks;
 mod formats;
+mod founding;
 mod guards;
 mod members;
 mod processes;

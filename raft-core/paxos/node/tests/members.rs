@@ -65,6 +65,9 @@ async fn all_members_can_be_replaced_one_after_the_other() {
             .change_members(next, PATIENCE)
             .await
             .unwrap();
+        for member in &members {
+            assert!(exists(&member.node, "0").await);
+        }
         let old = members.remove(0);
         old.node.shutdown().await.unwrap();
         for member in &members {
@@ -109,17 +112,13 @@ async fn a_change_without_a_quorum_can_be_completed_later() {
 /// Node 3 knows only the founders, and node 4 has no operation that would tell it more.
 #[tokio::test]
 async fn a_member_that_missed_a_change_works() {
-    for has_run_before in [false, true] {
-        let cluster = Cluster::new();
-        if has_run_before {
-            stop(cluster.found().await).await;
-        }
-        let founders = [cluster.open(1).await, cluster.open(2).await];
-        let four = cluster.open(4).await;
-        create(&founders[0], "owner").await;
-        change(&founders[0], [1, 3, 4]).await;
-        stop(founders).await;
-        assert!(exists(&cluster.open(3).await, "owner").await);
-        stop([four]).await;
-    }
+    let cluster = Cluster::new();
+    stop(cluster.found().await).await;
+    let founders = [cluster.open(1).await, cluster.open(2).await];
+    let four = cluster.open(4).await;
+    create(&founders[0], "owner").await;
+    change(&founders[0], [1, 3, 4]).await;
+    stop(founders).await;
+    assert!(exists(&cluster.open(3).await, "owner").await);
+    stop([four]).await;
 }

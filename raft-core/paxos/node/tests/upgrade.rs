@@ -70,4 +70,19 @@ async fn a_peer_of_version_1_is_a_part_of_quorums() {
 #[tokio::test]
 async fn a_peer_with_another_driver_is_a_part_of_quorums() {
     found_and_join_with::<2>().await;
+    found_and_join_with::<3>().await;
+}
+
+#[tokio::test]
+async fn a_peer_without_tags_can_join_a_cluster_with_seats() {
+    let cluster = Cluster::new();
+    let (two, three) = (cluster.open(2).await, cluster.open(3).await);
+    create(&two, "key").await;
+    let transport = TcpTransport::bind(cluster.tcp(1)).await.unwrap();
+    tokio::spawn(answer::<2>(transport));
+    let four = cluster.open(4).await;
+    change(&two, [1, 4]).await;
+    assert!(exists(&four, "key").await);
+    stop([two, three]).await;
+    create(&four, "later").await;
 }

@@ -6,6 +6,14 @@
 //! | whether the epoch is joint | 1 |
 //! | the voters, and in a joint epoch the next ones | each as a membership of `quorate-raft-core` without learners |
 //! | for each voter, by id, the epoch in which it joined | count 4, then 8 each |
+//!
+//! If the cluster has an id, its seats follow: in messages since version 3, in records of format 2,
+//! and in the register of the members, where earlier versions ignore them.
+//!
+//! | part | bytes |
+//! |---|---|
+//! | the id of the cluster, the number of epochs that have only bound seats | 8, 8 |
+//! | for each voter, by id | a flag, and with flag 1 its disk 8 |
 
 use alloc::vec::Vec;
 
@@ -61,17 +69,43 @@ impl Members {
         }
         Ok(members)
     }
+
+    pub(crate) fn encode_with_seats(&self) -> Bytes {
+        let mut out = BytesMut::from(self.encode());
+        if let Some(cluster) = self.cluster() {
+            out.put_u64_le(cluster);
+            out.put_u64_le(self.seats.bindings);
+            for seat in self.all().iter().map(|id| self.seat(*id)) {
+                out.put_u8(u8::from(seat.is_some()));
+                out.extend(seat.into_iter().flat_map(u64::to_le_bytes));
+            }
+        }
+        out.freeze()
+    }
+
+    pub(crate) fn decode_with_seats(bytes: Bytes) -> Result<Self, WireError> {
+        take_members(&mut Reader::new(&bytes), &bytes, true)
+    }
 }
 
 /// Takes the members from the end of `body`, which `from` reads.
-pub(super) fn take_members(from: &mut Reader<'_>, body: &Bytes) -> Result<Members, WireError> {
-    let len = from.rest().len() as u64;
-    let mut rest = body.slice_ref(from.bytes(len)?);
-    let members = Members::decode(&mut rest)?;
-    match rest.len() {
-        0 => Ok(members),
-        left => Err(WireError::Trailing { left }),
+pub(super) fn take_members(
+    from: &mut Reader<'_>,
+    body: &Bytes,
+    may_have_seats: bool,
+) -> Result<Members, WireError> {
+    let mut rest = body.slice_ref(from.rest());
+    let mut members = Members::decode(&mut rest)?;
+    from.bytes((from.rest().len() - rest.len()) as u64)?;
+    if may_have_seats && !rest.is_empty() {
+        (members.seats.cluster, members.seats.bindings) = (Some(from.u64()?), from.u64()?);
+        for at in 0..members.all().len() {
+            if take_flag(from)? {
+                members.seats.disks.insert(members.all()[at], from.u64()?);
+            }
+        }
     }
+    Ok(members)
 }
 
 fn take_voters(bytes: &mut Bytes) -> Result<QuorumSet, WireError> {

@@ -10,12 +10,13 @@
 //!
 //! A message is its ballot, its key, and then the fields of its kind. The frame names the kind and
 //! the version. The bytes of a released version never change. Version 2 only adds the introduction,
-//! in which nodes tell each other about their disks.
+//! in which nodes tell each other about their disks. Version 3 adds tags and seats.
 
 mod fields;
 mod introduction;
 mod members;
 mod record;
+mod tag;
 #[cfg(test)]
 mod tests;
 
@@ -34,8 +35,11 @@ use fields::{
 };
 use introduction::{introduction_len, put_introduction, take_introduction};
 use members::take_members;
+use tag::{TAG_BYTES, put_tag, take_tag};
 
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
+
+const TAGGED: u8 = 15;
 
 /// Enough for the members, for an introduction, and for the fixed fields of any message.
 const FIXED_BYTES: usize = 8 << 10;
@@ -56,44 +60,20 @@ impl Wire for Message {
     const OLDEST: u8 = 1;
 
     fn since(&self) -> u8 {
-        match self.body {
+        match &self.body {
+            Body::Tagged(..) => 3,
+            Body::Members(members) if members.cluster().is_some() => 3,
             Body::Introduction(_) => 2,
             _ => 1,
         }
     }
 
     fn kind(&self) -> u8 {
-        match self.body {
-            Body::Prepare => 1,
-            Body::Promise(_) => 2,
-            Body::Accept { .. } => 3,
-            Body::Accepted => 4,
-            Body::Query => 5,
-            Body::Answer(_) => 6,
-            Body::Refused(_) => 7,
-            Body::Forget => 8,
-            Body::Forgotten => 9,
-            Body::Behind => 10,
-            Body::Members(_) => 11,
-            Body::List(_) => 12,
-            Body::Listed(_) => 13,
-            Body::Introduction(_) => 14,
-        }
+        kind_of(&self.body)
     }
 
     fn encoded_len(&self) -> usize {
-        let body = match &self.body {
-            Body::Promise(change) | Body::Answer(change) => change_len(change),
-            Body::Accept { change, .. } => 1 + change_len(change),
-            Body::Refused(_) => BALLOT_BYTES,
-            Body::List(after) => 4 + after.len(),
-            Body::Members(members) => members.encode().len(),
-            // The floor takes 8 bytes, a flag 1, and the number of keys 4.
-            Body::Listed(listed) => 13 + listed.keys.iter().map(|key| 4 + key.len()).sum::<usize>(),
-            Body::Introduction(introduction) => introduction_len(introduction),
-            _ => 0,
-        };
-        BALLOT_BYTES + 4 + self.key.len() + body
+        BALLOT_BYTES + 4 + self.key.len() + body_len(&self.body)
     }
 
     fn encode(&self, out: &mut BytesMut) {
@@ -119,7 +99,11 @@ impl Wire for Message {
         let from = &mut Reader::new(&body);
         let ballot = take_ballot(from)?;
         let key = take_key(from)?;
-        let said = match kind {
+        let (tag, kind) = match kind {
+            TAGGED if version >= 3 => (Some(take_tag(from)?), from.u8()?),
+            _ => (None, kind),
+        };
+        let mut said = match kind {
             1 => Body::Prepare,
             2 => Body::Promise(take_change(from)?),
             3 => Body::Accept {
@@ -133,12 +117,15 @@ impl Wire for Message {
             8 => Body::Forget,
             9 => Body::Forgotten,
             10 => Body::Behind,
-            11 => Body::Members(Box::new(take_members(from, &body)?)),
+            11 => Body::Members(Box::new(take_members(from, &body, version >= 3)?)),
             12 => Body::List(take_key(from)?),
             13 => Body::Listed(Box::new(take_listed(from)?)),
             14 if version >= 2 => Body::Introduction(Box::new(take_introduction(from)?)),
             _ => return Err(WireError::UnknownKind { kind, version }),
         };
+        if let Some(tag) = tag {
+            said = Body::Tagged(tag, Box::new(said));
+        }
         match from.rest().len() {
             0 => Ok(Self {
                 key,
@@ -150,11 +137,55 @@ impl Wire for Message {
     }
 }
 
+const fn kind_of(body: &Body) -> u8 {
+    match body {
+        Body::Prepare => 1,
+        Body::Promise(_) => 2,
+        Body::Accept { .. } => 3,
+        Body::Accepted => 4,
+        Body::Query => 5,
+        Body::Answer(_) => 6,
+        Body::Refused(_) => 7,
+        Body::Forget => 8,
+        Body::Forgotten => 9,
+        Body::Behind => 10,
+        Body::Members(_) => 11,
+        Body::List(_) => 12,
+        Body::Listed(_) => 13,
+        Body::Introduction(_) => 14,
+        Body::Tagged(..) => TAGGED,
+    }
+}
+
+fn body_len(body: &Body) -> usize {
+    match body {
+        Body::Tagged(_, body) => TAG_BYTES + 1 + body_len(body),
+        Body::Promise(change) | Body::Answer(change) => change_len(change),
+        Body::Accept { change, .. } => 1 + change_len(change),
+        Body::Refused(_) => BALLOT_BYTES,
+        Body::List(after) => 4 + after.len(),
+        Body::Members(members) => members.encode_with_seats().len(),
+        // The floor takes 8 bytes, a flag 1, and the number of keys 4.
+        Body::Listed(listed) => 13 + listed.keys.iter().map(|key| 4 + key.len()).sum::<usize>(),
+        Body::Introduction(introduction) => introduction_len(introduction),
+        _ => 0,
+    }
+}
+
 /// Appends everything but the value of a change, which comes last.
 fn put_without_value<'m>(message: &'m Message, out: &mut BytesMut) -> Option<&'m Bytes> {
     put_ballot(message.ballot, out);
     put_key(&message.key, out);
-    match &message.body {
+    put_body(&message.body, out)
+}
+
+fn put_body<'m>(body: &'m Body, out: &mut BytesMut) -> Option<&'m Bytes> {
+    match body {
+        Body::Tagged(tag, body) => {
+            put_tag(*tag, out);
+            out.put_u8(kind_of(body));
+            return put_body(body, out);
+        }
         Body::Promise(change) | Body::Answer(change) => {
             put_change_header(change, out);
             return change.value.as_ref();
@@ -165,7 +196,7 @@ fn put_without_value<'m>(message: &'m Message, out: &mut BytesMut) -> Option<&'m
             return change.value.as_ref();
         }
         Body::Refused(ballot) => put_ballot(*ballot, out),
-        Body::Members(members) => out.put_slice(&members.encode()),
+        Body::Members(members) => out.put_slice(&members.encode_with_seats()),
         Body::List(after) => put_key(after, out),
         Body::Listed(listed) => put_listed(listed, out),
         Body::Introduction(introduction) => put_introduction(introduction, out),

@@ -2,7 +2,7 @@
 //!
 //! | part | bytes |
 //! |---|---|
-//! | format | 1: 1 |
+//! | format | 1: 2 for the members of a cluster with an id, otherwise 1 |
 //! | kind: 0 held, 1 removed, 2 floor, 3 members | 1 |
 //! | held | the key, the promised ballot, the change |
 //! | removed | the key |
@@ -22,7 +22,7 @@ use super::fields::{
 use super::members::take_members;
 use crate::Record;
 
-const FORMAT: u8 = 1;
+const FORMAT: u8 = 2;
 
 const HELD: u8 = 0;
 const REMOVED: u8 = 1;
@@ -30,9 +30,13 @@ const FLOOR: u8 = 2;
 const MEMBERS: u8 = 3;
 
 impl Record {
+    fn format(&self) -> u8 {
+        1 + u8::from(matches!(self, Self::Members(members) if members.cluster().is_some()))
+    }
+
     /// Appends the record to `out`.
     pub fn encode(&self, out: &mut BytesMut) {
-        out.put_u8(FORMAT);
+        out.put_u8(self.format());
         match self {
             Self::Held {
                 key,
@@ -55,7 +59,7 @@ impl Record {
             }
             Self::Members(members) => {
                 out.put_u8(MEMBERS);
-                out.put_slice(&members.encode());
+                out.put_slice(&members.encode_with_seats());
             }
         }
     }
@@ -68,7 +72,7 @@ impl Record {
     pub fn decode(bytes: Bytes) -> Result<Self, WireError> {
         let from = &mut Reader::new(&bytes);
         let format = from.u8()?;
-        if format != FORMAT {
+        if !(1..=FORMAT).contains(&format) {
             return Err(WireError::UnknownVersion {
                 version: format,
                 newest: FORMAT,
@@ -82,10 +86,13 @@ impl Record {
             },
             REMOVED => Self::Removed(take_key(from)?),
             FLOOR => Self::Floor(from.u64()?),
-            MEMBERS => Self::Members(Box::new(take_members(from, &bytes)?)),
+            MEMBERS => Self::Members(Box::new(take_members(from, &bytes, true)?)),
             kind => return Err(invalid(format!("a record is of kind {kind}, not 0 to 3"))),
         };
         match from.rest().len() {
+            0 if format != record.format() => {
+                Err(invalid(format!("format {format} lacks this record")))
+            }
             0 => Ok(record),
             left => Err(WireError::Trailing { left }),
         }

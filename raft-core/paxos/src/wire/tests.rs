@@ -14,6 +14,7 @@ use quorate_transport::{Pieces, Wire, WireError};
 use crate::acceptor::LISTED;
 use crate::{
     Ballot, Body, Change, Config, Introduction, KnownDisk, Listed, Members, Message, Record,
+    Standing, Tag,
 };
 
 const BALLOT: Ballot = Ballot {
@@ -129,7 +130,7 @@ fn messages_of_version_1_have_these_bytes() {
         let expected = bytes_of(&format!("BALLOT KEY {expected}"));
         assert_eq!((message.kind(), hex(&bytes)), (kind, expected));
         assert_eq!(message.since(), 1);
-        for version in [1, 2] {
+        for version in [1, 2, 3] {
             assert_eq!(
                 Message::decode(version, kind, bytes.clone()).as_ref(),
                 Ok(&message)
@@ -163,6 +164,46 @@ fn an_introduction_of_version_2_has_these_bytes() {
     );
     assert!(Message::decode(1, 14, bytes.clone()).is_err());
     assert_eq!(Message::decode(2, 14, bytes), Ok(message));
+}
+
+#[test]
+fn tags_and_seats_of_version_3_and_format_2_have_these_bytes() {
+    let mut seated = Box::new(members().binding(9, [(NodeId(2), 8)].into()));
+    seated.epoch = 2;
+    let seats = "MEMBERS 0900000000000000 0100000000000000 00 01 0800000000000000 00";
+    for (standing, expected) in [
+        (Standing::Member(9), "00 0900000000000000 0000000000000000"),
+        (Standing::Unnamed, "01 0000000000000000 0000000000000000"),
+        (Standing::Empty, "02 0000000000000000 0000000000000000"),
+        (
+            Standing::Backs(NodeId(1), 7),
+            "03 0100000000000000 0700000000000000",
+        ),
+    ] {
+        let plain = Message {
+            key: "key".into(),
+            ballot: BALLOT,
+            body: Body::Members(seated.clone()),
+        };
+        assert!(Message::decode(2, 11, encode(&plain)).is_err());
+        let message = plain.tagged(Tag { disk: 8, standing });
+        let bytes = encode(&message);
+        let expected = bytes_of(&format!(
+            "BALLOT KEY 0800000000000000 {expected} 0b {seats}"
+        ));
+        assert_eq!(
+            (message.kind(), message.since(), hex(&bytes)),
+            (15, 3, expected)
+        );
+        assert!(Message::decode(2, 15, bytes.clone()).is_err());
+        assert_eq!(Message::decode(3, 15, bytes).as_ref(), Ok(&message));
+        let twice = message.tagged(Tag { disk: 8, standing });
+        assert!(Message::decode(3, 15, encode(&twice)).is_err());
+    }
+    let record = Record::Members(seated);
+    let bytes = encode_record(&record);
+    assert_eq!(hex(&bytes), bytes_of(&format!("02 03 {seats}")));
+    assert_eq!(Record::decode(bytes), Ok(record));
 }
 
 #[test]
@@ -238,10 +279,10 @@ fn what_has_another_encoding_is_refused() {
         let error = Message::decode(1, 13, encode(&keys_of(keys))).unwrap_err();
         assert_eq!(error.to_string(), "a list of keys is not sorted");
     }
-    let newer = Record::decode(Bytes::from_static(&[2, 0])).unwrap_err();
+    let newer = Record::decode(Bytes::from_static(&[3, 0])).unwrap_err();
     let expected = WireError::UnknownVersion {
-        version: 2,
-        newest: 1,
+        version: 3,
+        newest: 2,
     };
     assert_eq!(newer, expected);
 }
@@ -255,7 +296,7 @@ fn bytes() -> impl Strategy<Value = Bytes> {
 proptest! {
     #[test]
     fn a_message_has_one_encoding(kind in 0..16_u8, bytes in bytes()) {
-        if let Ok(message) = Message::decode(2, kind, bytes.clone()) {
+        if let Ok(message) = Message::decode(3, kind, bytes.clone()) {
             prop_assert_eq!(message.kind(), kind);
             prop_assert_eq!(encode(&message), bytes);
         }

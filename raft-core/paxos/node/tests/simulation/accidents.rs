@@ -72,10 +72,15 @@ pub(super) fn watch(member: &Member, message: &Message, is_accident: bool) {
         let known = known.filter(|known| Some(known.node) == *victim);
         remembered.extend(known.map(|known| (id, known.life)));
     }
+    // With the founders as voters, only seats begin a new epoch.
+    let has_seats = message.ballot.epoch > 1;
     if is_vote(message) && *victim == Some(id) {
         if is_accident {
             computer.fail(format!("amnesia: {id} votes on a disk that has gone back"));
-        } else if !shared.changes_members && remembered.len() < shared.founders.len() / 2 {
+        } else if !has_seats
+            && !shared.changes_members
+            && remembered.len() < shared.founders.len() / 2
+        {
             computer.fail(format!(
                 "admission: {id} votes before a majority knows its disk"
             ));

@@ -63,8 +63,16 @@ pub(super) struct Picky {
 impl Transport for Picky {
     type Message = Message;
 
-    fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
+    fn send(&mut self, whole: Transmit<Message>) -> Result<(), Refused<Message>> {
         let computer = &self.member.computer;
+        let (tag, message) = whole.message.clone().untagged();
+        let transmit = Transmit { message, ..whole };
+        let shared = lock(&self.member.shared);
+        // A sole founder has an id from the start.
+        if tag.is_some() && computer.true_now() < shared.upgrade_at && shared.founders.len() > 1 {
+            return Err(Refused::Unsupported(whole));
+        }
+        drop(shared);
         lock(&self.member.shared).last_message = computer.true_now();
         accidents::watch(&self.member, &transmit.message, self.is_accident);
         if accidents::loses(&self.member, &transmit) {
@@ -84,7 +92,7 @@ impl Transport for Picky {
         if computer.faults().has(Fault::Loss) && SplitMix64::new(seed).below(10) < lost_of_ten {
             return Ok(());
         }
-        self.socket.send(transmit)
+        self.socket.send(whole)
     }
 
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Message>> {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use quorate_paxos_node::{Config, Fault, Message, Node, NodeId, OpenError, QuorumSet};
+use quorate_paxos_node::{Config, Fault, Founding, Message, Node, NodeId, OpenError, QuorumSet};
 use quorate_raft_log::files::{Fate, Operation};
 use quorate_raft_sim::real::{Computer, Network, Program, lock};
 use tokio::sync::Notify;
@@ -44,6 +44,8 @@ pub(super) struct Shared {
     /// next.
     pub(super) contest: (u64, NodeId, NodeId),
     pub(super) last_message: Instant,
+    /// Until then, messages have no tags. So the cluster is founded without an id.
+    pub(super) upgrade_at: Instant,
 }
 
 /// One incarnation of a computer.
@@ -173,7 +175,15 @@ impl Member {
             computer.env(),
             accident.unwrap_or_else(|| Path::new(DIRECTORY)),
         );
-        let node = Node::open_in(env, File::open, directory, config, transport, must_exist)?;
+        let node = Node::open_in(
+            env,
+            File::open,
+            directory,
+            config,
+            transport,
+            Founding::Auto,
+            must_exist,
+        )?;
         if !computer.is_dead() && accident.is_none() {
             let mut shared = lock(&self.shared);
             shared.opened.insert(id);

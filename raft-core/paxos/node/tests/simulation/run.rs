@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_clocks::Instant;
 use quorate_paxos_node::{Bytes, Changed, Expected, NodeId, QuorumSet, Read};
 use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{self, Lab, Report, lock};
@@ -38,6 +39,7 @@ pub(super) fn lab(seed: u64, plan: &Plan) -> Lab<Cluster> {
         accidents: Accidents::of(
             (!seed.is_multiple_of(3)).then_some(NodeId(seed / 3 % plan.nodes + 1)),
         ),
+        upgrade_at: Instant::ORIGIN + [0, 4, 0, 1_000][(seed % 4) as usize] * SECOND,
         ..Shared::default()
     };
     let cluster = Cluster {
@@ -138,6 +140,7 @@ fn miss_a_change(lab: &mut Lab<Cluster>) -> Result<Vec<NodeId>, Failure> {
     // A complete change with all nodes ends every earlier one, which could need node 3.
     change_to(lab, &[one, two])?;
     change_to(lab, &[one, two, three])?;
+    write(lab, three)?;
     lab.switch_off(three);
     lab.program().members[&one].computer.add(four);
     let voters = vec![one, three, four];

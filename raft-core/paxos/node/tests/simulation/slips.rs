@@ -1,11 +1,11 @@
 //! An operator founds a cluster for the second time on the same computers, and then makes slips.
 //! No key may get two owners in one cluster, and the right volumes must bring the cluster back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_clocks::SplitMix64;
-use quorate_paxos_node::{NodeId, QuorumSet};
+use quorate_paxos_node::{Founding, Members, NodeId, QuorumSet};
 use quorate_raft_sim::real::{self, Lab, Report, lock};
 use quorate_sim::Failure;
 use quorate_test_kit::{bound, seeds};
@@ -20,6 +20,16 @@ pub(super) type Script = fn(&mut Operator<'_>) -> Result<(), Failure>;
 #[test]
 fn a_stray_directory_changes_nothing() {
     sweep(strays, bound(0..1, 0..4));
+}
+
+#[test]
+fn no_slip_loses_a_write() {
+    sweep(slips, bound(0..1, 0..4));
+}
+
+#[test]
+fn founders_found_one_cluster() {
+    sweep(founding, bound(0..1, 0..3));
 }
 
 fn sweep(script: Script, default: std::ops::Range<u64>) {
@@ -58,6 +68,9 @@ pub(super) fn strays(operator: &mut Operator<'_>) -> Result<(), Failure> {
     let (site, founders) = (operator.site.clone(), &IDS[..3]);
     operator.lab.calm();
     lock(&site.0).founders = founders.to_vec();
+    // The step at which the nodes get tags: each cluster may have an id or none.
+    let upgrade = operator.random.below(4);
+    lock(&site.0).is_old = upgrade > 0;
     operator.begin_again(&IDS, Some(1))?;
     operator.claim_everything(founders)?;
     for _ in 0..=operator.random.below(2) {
@@ -65,8 +78,10 @@ pub(super) fn strays(operator: &mut Operator<'_>) -> Result<(), Failure> {
         operator.change(IDS[0], &voters)?;
     }
     operator.begin_again(founders, Some(2))?;
+    lock(&site.0).is_old = upgrade > 1;
     operator.claim_everything(founders)?;
     operator.lab.pass(WITHIN)?;
+    lock(&site.0).is_old = upgrade > 2;
     let right = lock(&site.0).mounted.clone();
     lock(&site.0).loss_ppm = operator.pick(&[0, 200_000]);
     for _ in 0..8 {
@@ -76,6 +91,54 @@ pub(super) fn strays(operator: &mut Operator<'_>) -> Result<(), Failure> {
     }
     lock(&site.0).mounted = right;
     lock(&site.0).loss_ppm = 0;
+    operator.claim_everything(founders)
+}
+
+/// Volumes are empty or return, founders are late or never run, and addresses and members change.
+pub(super) fn slips(operator: &mut Operator<'_>) -> Result<(), Failure> {
+    let (site, founders) = (
+        operator.site.clone(),
+        &IDS[..operator.pick(&[2, 3, 3, 3, 5])],
+    );
+    let is_calm = operator.random.below(3) > 0;
+    if is_calm {
+        operator.lab.calm();
+    }
+    let founding = operator.pick(&[Founding::Auto, Founding::Auto, Founding::All]);
+    lock(&site.0).founders = founders.to_vec();
+    lock(&site.0).founding = founding;
+    lock(&site.0).loss_ppm = operator.pick(&[0, 0, 50_000, 300_000]);
+    for steps in [8, 24] {
+        let absent = operator.pick(&IDS);
+        let is_present = |id: &NodeId| *id != absent || founding == Founding::All;
+        operator.begin_again(
+            &IDS.into_iter().filter(is_present).collect::<Vec<_>>(),
+            None,
+        )?;
+        operator.pass()?;
+        for _ in 0..steps {
+            operator.pass()?;
+            operator.slip(is_calm);
+        }
+    }
+    operator.lab.calm();
+    lock(&site.0).loss_ppm = 0;
+    operator.repair()
+}
+
+/// Founders start under faults, and keep their volumes. They must end up in one cluster.
+pub(super) fn founding(operator: &mut Operator<'_>) -> Result<(), Failure> {
+    let (site, founders) = (operator.site.clone(), &IDS[..operator.pick(&[3, 3, 5])]);
+    lock(&site.0).founders = founders.to_vec();
+    operator.begin_again(founders, Some(1))?;
+    for _ in 0..12 {
+        let pairs =
+            (0..founders.len().pow(2)).map(|_| (operator.pick(founders), operator.pick(founders)));
+        lock(&site.0).outdated = pairs.collect();
+        operator.pass()?;
+    }
+    operator.lab.calm();
+    lock(&site.0).outdated.clear();
     operator.claim_everything(founders)
 }
 
@@ -119,6 +182,80 @@ impl Operator<'_> {
         lock(&self.site.0).mounted.insert(id, volume);
     }
 
+    fn slip(&mut self, may_cut_power: bool) {
+        let (id, site) = (self.pick(&IDS), self.site.clone());
+        let has_volume = lock(&site.0).volumes.iter().any(|volume| volume.id == id);
+        match self.random.below(12) {
+            0 => drop(lock(&site.0).mounted.remove(&id)),
+            1..=3 if has_volume => self.mount_any(id),
+            1..=4 => lock(&site.0).mount_empty(id, None),
+            5 => lock(&site.0).outdated = IDS.map(|peer| (peer, id)).into(),
+            6 => lock(&site.0).outdated.clear(),
+            7 if may_cut_power => {
+                self.lab.switch_off(id);
+                self.lab.switch_on(id);
+            }
+            _ => {
+                if let Some(Running { computer, node, .. }) = site.running(id) {
+                    let voters = self.draw_voters();
+                    computer.clone().spawn(async move {
+                        if node.change_members(voters, 2 * WITHIN).await.is_ok() {
+                            computer.count("the members change");
+                        }
+                    });
+                }
+            }
+        }
+    }
+
+    /// Each cluster that has answered a client must work again on its right volumes.
+    fn repair(&mut self) -> Result<(), Failure> {
+        let site = self.site.clone();
+        let state = lock(&site.0);
+        let owners = state.volumes.iter().flat_map(|volume| &volume.owners);
+        let clusters: BTreeSet<_> = owners.filter_map(|(cluster, ..)| *cluster).collect();
+        drop(state);
+        for cluster in clusters {
+            self.begin_again(&[], None)?;
+            // A disk may know of later members than were ever sent.
+            let mut members = Members::default();
+            while let Some(newer) = site.newest(cluster).filter(|newest| *newest != members) {
+                members = newer;
+                lock(&site.0).mount_right(cluster, &members);
+                self.lab.pass(WITHIN)?;
+                // Completes the change that is under way, or reads one that nobody has adopted.
+                for Running { computer, node, .. } in IDS.iter().filter_map(|id| site.running(*id))
+                {
+                    let voters = members.next().unwrap_or_else(|| members.voters()).clone();
+                    computer.spawn(async move { drop(node.change_members(voters, WITHIN).await) });
+                }
+                self.lab.pass(WITHIN)?;
+            }
+            let seated: Vec<_> = lock(&site.0)
+                .mounted
+                .keys()
+                .copied()
+                .filter(|id| members.all().contains(id))
+                .collect();
+            if seated.is_empty() {
+                return Err(self.lab.failure(format!("liveness: {members} has no disk")));
+            }
+            self.claim_everything(&seated)?;
+            // The other nodes are removed, and join again on empty volumes.
+            self.change(seated[0], &QuorumSet::majority(seated.clone()).unwrap())?;
+            self.lab.pass(WITHIN)?;
+            lock(&site.0).founders.clear();
+            for id in IDS.into_iter().filter(|id| !seated.contains(id)) {
+                lock(&site.0).mount_empty(id, None);
+            }
+            self.lab.pass(WITHIN / 4)?;
+            self.change(seated[0], &QuorumSet::majority(IDS).unwrap())?;
+            self.claim_everything(&IDS)?;
+            self.lab.outside().count("a cluster is repaired");
+        }
+        Ok(())
+    }
+
     fn pass(&mut self) -> Result<(), Failure> {
         lock(&self.site.0).last_key += u64::from(self.random.below(3) == 0);
         let millis = self.pick(&[5, 60, 300, 900]);
@@ -129,8 +266,8 @@ impl Operator<'_> {
     fn check(&self) -> Result<(), Failure> {
         let mut owners = BTreeMap::new();
         for volume in &lock(&self.site.0).volumes {
-            for (key, owner) in &volume.owners {
-                let first = *owners.entry((volume.cluster, key)).or_insert(owner);
+            for (cluster, key, owner) in &volume.owners {
+                let first = *owners.entry((cluster, key)).or_insert(owner);
                 if first != owner {
                     return Err(self
                         .lab

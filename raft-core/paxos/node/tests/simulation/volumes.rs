@@ -7,7 +7,10 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use quorate_paxos_node::{Bytes, Changed, Config, Expected, Fault, Message, Node, NodeId};
+use quorate_paxos::{Body, Members, Standing};
+use quorate_paxos_node::{
+    Bytes, Changed, Config, Expected, Fault, Founding, Message, Node, NodeId,
+};
 use quorate_raft_sim::real::{Computer, Network, Program, Socket, lock};
 use quorate_transport::{Received, Refused, Transmit, Transport};
 
@@ -30,17 +33,28 @@ pub(super) struct State {
     /// The first node has an outdated address of the second one, until it starts again.
     pub(super) outdated: BTreeSet<(NodeId, NodeId)>,
     pub(super) loss_ppm: u32,
+    pub(super) founding: Founding,
+    /// Messages lose their tags, so new clusters get no id.
+    pub(super) is_old: bool,
+    /// The members that were sent, by cluster and epoch. Only the checks know them.
+    pub(super) epochs: BTreeMap<(u64, u64), Members>,
     /// Clients claim the keys up to this one.
     pub(super) last_key: u64,
     claims: u64,
+    /// The disks by cluster, voter, and the epoch in which it joined.
+    seats: BTreeMap<(u64, NodeId, u64), u64>,
 }
 
 pub(super) struct Volume {
     pub(super) id: NodeId,
-    /// Only the checks know this.
+    /// The script's own name for the cluster, if it knows which one the volume joins.
     pub(super) cluster: Option<u64>,
-    /// The keys and owners that clients were told on this volume.
-    pub(super) owners: BTreeSet<(u64, Bytes)>,
+    /// The cluster and the disk in the tags. Only the checks know them.
+    pub(super) named: Option<u64>,
+    pub(super) disk: Option<u64>,
+    has_voted: bool,
+    /// The clusters, keys and owners that clients were told on this volume.
+    pub(super) owners: BTreeSet<(Option<u64>, u64, Bytes)>,
 }
 
 #[derive(Clone)]
@@ -51,11 +65,32 @@ pub(super) struct Running {
 }
 
 impl State {
+    /// Mounts the seated volumes that no other cluster has taken. A former voter keeps running, as it
+    /// may be the only one that knows these members.
+    pub(super) fn mount_right(&mut self, cluster: u64, members: &Members) {
+        self.founding = Founding::Never;
+        self.mounted.clear();
+        for (at, volume) in self.volumes.iter().enumerate() {
+            let is_right = match members.seat(volume.id) {
+                Some(seat) => {
+                    volume.disk == Some(seat) && volume.named.is_none_or(|own| own == cluster)
+                }
+                None => volume.named == Some(cluster),
+            };
+            if is_right {
+                self.mounted.insert(volume.id, at);
+            }
+        }
+    }
+
     pub(super) fn mount_empty(&mut self, id: NodeId, cluster: Option<u64>) {
         self.mounted.insert(id, self.volumes.len());
         self.volumes.push(Volume {
             id,
             cluster,
+            named: None,
+            disk: None,
+            has_voted: false,
             owners: BTreeSet::new(),
         });
     }
@@ -79,6 +114,15 @@ impl Program for Site {
 }
 
 impl Site {
+    pub(super) fn newest(&self, cluster: u64) -> Option<Members> {
+        let state = lock(&self.0);
+        let newest = state
+            .epochs
+            .range((cluster, 0)..=(cluster, u64::MAX))
+            .next_back();
+        newest.map(|(_, members)| members.clone())
+    }
+
     /// The node of a computer, if it runs on the mounted volume.
     pub(super) fn running(&self, id: NodeId) -> Option<Running> {
         let state = lock(&self.0);
@@ -101,9 +145,10 @@ impl Site {
             Err(_) => return false,
         };
         running.computer.count("a client learns an owner");
-        lock(&self.0).volumes[running.volume]
+        let volume = &mut lock(&self.0).volumes[running.volume];
+        volume
             .owners
-            .insert((key, owner));
+            .insert((volume.cluster.or(volume.named), key, owner));
         true
     }
 
@@ -121,11 +166,20 @@ impl Site {
             socket: network.open(),
             computer: computer.clone(),
             site: self.clone(),
+            volume,
         };
         let directory = PathBuf::from(format!("/volume-{volume}"));
         computer.note(|| format!("starts on volume {volume}"));
-        let node = match Node::open_in(computer.env(), File::open, &directory, config, link, false)
-        {
+        let founding = lock(&self.0).founding;
+        let node = match Node::open_in(
+            computer.env(),
+            File::open,
+            &directory,
+            config,
+            link,
+            founding,
+            false,
+        ) {
             Ok(node) => node,
             Err(_) if has_bad_disk() => return computer.sleep(WITHIN).await,
             Err(error) => return computer.fail(format!("start: {id}: {error}")),
@@ -162,13 +216,70 @@ struct Link {
     socket: Socket<Message>,
     computer: Computer,
     site: Site,
+    volume: usize,
+}
+
+impl Link {
+    /// A disk belongs to one cluster, an epoch has one set of seats, and only those disks vote.
+    fn watch(&self, state: &mut State, message: Message) {
+        let (Some(tag), Message { ballot, body, .. }) = message.untagged() else {
+            return;
+        };
+        state.volumes[self.volume].disk = Some(tag.disk);
+        let (Standing::Member(cluster), id) = (tag.standing, self.computer.id()) else {
+            return;
+        };
+        let is_vote = matches!(body, Body::Promise(_) | Body::Accepted | Body::Answer(_));
+        let volume = &mut state.volumes[self.volume];
+        // A crash can undo the adoption of a cluster before the first vote.
+        if volume
+            .named
+            .replace(cluster)
+            .is_some_and(|first| first != cluster)
+            && volume.has_voted
+        {
+            self.computer
+                .fail(format!("clusters: a disk of {id} changes its cluster"));
+        }
+        volume.has_voted |= is_vote;
+        if let Body::Members(members) = body {
+            for (voter, joined) in members.all().iter().zip(members.joined()) {
+                if let Some(disk) = members.seat(*voter)
+                    && *state
+                        .seats
+                        .entry((cluster, *voter, *joined))
+                        .or_insert(disk)
+                        != disk
+                {
+                    self.computer.fail(format!("seats: {voter} has two disks"));
+                }
+            }
+            let known = state.epochs.entry((cluster, members.epoch()));
+            if *known.or_insert_with(|| *members.clone()) != *members {
+                self.computer
+                    .fail(format!("epochs: {members} exists twice"));
+            }
+        } else if let Some(members) = state.epochs.get(&(cluster, ballot.epoch))
+            && is_vote
+            && members.seat(id) != Some(tag.disk)
+        {
+            self.computer
+                .fail(format!("seats: {id} votes without its seat"));
+        }
+    }
 }
 
 impl Transport for Link {
     type Message = Message;
 
     fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
-        let state = lock(&self.site.0);
+        let mut state = lock(&self.site.0);
+        if state.is_old && matches!(transmit.message.body, Body::Tagged(..)) {
+            return Err(Refused::Unsupported(transmit));
+        }
+        if !self.computer.is_dead() {
+            self.watch(&mut state, transmit.message.clone());
+        }
         let is_outdated = state.outdated.contains(&(self.computer.id(), transmit.to));
         if is_outdated || self.computer.chance(state.loss_ppm) {
             return Err(Refused::Unreachable(transmit));

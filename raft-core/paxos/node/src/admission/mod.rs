@@ -2,6 +2,14 @@
 //! promises, and must not vote again. Chandra et al. describe the problem ("Paxos Made Live",
 //! §5.1); the rules are our own.
 //!
+//! Safety rests on two checks: the machine votes only on the disk that has its seat
+//! (`Paxos::counts`), and it gets no message of another cluster ([`Admission::is_foreign`]). An
+//! empty disk adopts a cluster once, with the first members that give its seat to no other disk.
+//! Until then it votes only by rule 3, in a cluster without an id.
+//!
+//! The rules below add what seats cannot do. Rules 1, 2 and 4 notice many older copies of a seated
+//! disk. The other rules, and the first disk in rule 2, apply only where seats or tags are missing.
+//!
 //! 1. Each disk has a random id. After each start, a voter introduces its disk and its last
 //!    incarnations to its peers. It ignores the requests and votes of a peer until that peer
 //!    *vouches* for it: the peer remembers this disk and this incarnation.
@@ -22,10 +30,13 @@
 //!
 //! A peer without introductions vouches for everybody. It runs an older version, or another driver.
 
+mod founding;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_clocks::NodeId;
-use quorate_paxos::{Introduction, KnownDisk, Members};
+use quorate_clocks::{Incarnation, NodeId};
+use quorate_paxos::{Introduction, KnownDisk, Members, Standing, Tag};
+use quorate_raft_node::Founding;
 
 use crate::Fault;
 use crate::identity::{Identity, has_lost};
@@ -33,10 +44,12 @@ use crate::identity::{Identity, has_lost};
 /// The part of the admission that is in the database.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disks {
-    /// This node's disk is not admitted.
+    /// This node's disk is not admitted by rule 3. A seated disk does not need that.
     pub(crate) is_new: bool,
-    /// One entry for each node that was ever a voter. This node has one only if a peer knows it on
-    /// another disk.
+    /// The other founder that this one backs, and its disk.
+    pub(crate) backs: Option<(NodeId, u64)>,
+    /// One entry for each node that was ever a voter. This node has one only for its seat, or if a
+    /// peer knows it on another disk.
     pub(crate) known: BTreeMap<NodeId, KnownDisk>,
 }
 
@@ -44,6 +57,12 @@ pub(crate) struct Admission {
     id: NodeId,
     identity: Identity,
     disks: Disks,
+    founding: Founding,
+    members: Members,
+    /// The tag of each peer's last message.
+    tags: BTreeMap<NodeId, Option<Tag>>,
+    /// While this disk was empty, it was sent members that give its seat to another one.
+    is_refused: bool,
     /// Counts the changes of `disks`.
     changes: u64,
     /// Some voters have not vouched since the start, and still have time to.
@@ -62,11 +81,15 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    pub(crate) const fn new(id: NodeId, identity: Identity, disks: Disks) -> Self {
+    pub(crate) fn new(id: NodeId, identity: Identity, disks: Disks, founding: Founding) -> Self {
         Self {
             id,
             identity,
             disks,
+            founding,
+            members: Members::default(),
+            tags: BTreeMap::new(),
+            is_refused: false,
             changes: 0,
             is_starting: true,
             joined: None,
@@ -85,9 +108,105 @@ impl Admission {
         self.changes
     }
 
+    pub(crate) fn tag_of(&self, peer: NodeId) -> Option<Tag> {
+        *self.tags.get(&peer)?
+    }
+
+    fn cluster_of(&self, peer: NodeId) -> Option<u64> {
+        match self.tag_of(peer)?.standing {
+            Standing::Member(cluster) => Some(cluster),
+            _ => None,
+        }
+    }
+
+    /// Whether the last message of `peer` came from another cluster.
+    pub(crate) fn is_foreign(&self, peer: NodeId) -> bool {
+        let both = self.cluster_of(peer).zip(self.members.cluster());
+        both.is_some_and(|(theirs, ours)| theirs != ours)
+    }
+
+    /// Whether both nodes have the id of a cluster. Then `is_foreign` replaces rule 6.
+    fn is_named(&self, peer: NodeId) -> bool {
+        self.cluster_of(peer).and(self.members.cluster()).is_some()
+    }
+
+    /// Whether `peer` has no tags, or belongs to a cluster without an id.
+    fn is_unnamed(&self, peer: NodeId) -> bool {
+        let is_unnamed =
+            |tag: &Option<Tag>| tag.is_none_or(|tag| tag.standing == Standing::Unnamed);
+        self.tags.get(&peer).is_some_and(is_unnamed)
+    }
+
+    fn has_empty_disk(&self, peer: NodeId) -> bool {
+        self.cluster_of(peer).is_none() && !self.is_unnamed(peer)
+    }
+
+    const fn is_empty(&self) -> bool {
+        self.disks.is_new && self.members.cluster().is_none()
+    }
+
+    pub(crate) fn has_open_seat(&self) -> bool {
+        let is_voter = self.members.all().contains(&self.id);
+        is_voter && self.members.has_seats() && self.members.seat(self.id).is_none()
+    }
+
+    /// Whether this node has had another disk since it joined.
+    fn is_lost(&self) -> bool {
+        if self.members.has_seats() {
+            return self.rival_in(&self.members).is_some();
+        }
+        // An entry for an earlier membership is harmless (rule 5).
+        let earlier = self
+            .disks
+            .known
+            .get(&self.id)
+            .filter(|known| known.disk != self.identity.disk);
+        let has_earlier = earlier.is_some_and(|earlier| Some(earlier.joined) == self.joined);
+        self.disks.is_new && (self.is_refused || has_earlier)
+    }
+
+    /// The other disk that has the seat of this node.
+    fn rival_in(&self, members: &Members) -> Option<KnownDisk> {
+        seated(members, self.id).filter(|seat| seat.disk != self.identity.disk)
+    }
+
+    /// Whether this disk is empty, and has no place in these members. A founder then never founds.
+    pub(crate) fn refuses(&mut self, members: &Members) -> bool {
+        let rival = self.rival_in(members).filter(|_| self.is_empty());
+        if let Some(rival) = rival
+            && !self.is_refused
+        {
+            self.is_refused = true;
+            let joined = self.joined.unwrap_or(rival.joined);
+            self.remember(KnownDisk::new(self.id, joined, rival.disk, rival.life));
+        }
+        rival.is_some()
+    }
+
+    /// Notes the tag of a message. Returns false if the peer's earlier messages may have come from
+    /// another disk or cluster.
+    pub(crate) fn note_tag(&mut self, from: NodeId, tag: Option<Tag>) -> bool {
+        let cluster = self.cluster_of(from);
+        let before = self.tags.insert(from, tag).flatten();
+        let is_same = before.map(|tag| tag.disk) == tag.map(|tag| tag.disk)
+            && (cluster.is_none() || cluster == self.cluster_of(from));
+        if !is_same {
+            self.met.remove(&from);
+            self.vouchers.remove(&from);
+        }
+        if before != tag && self.is_foreign(from) {
+            tracing::warn!("the node {}", ignores(from));
+        }
+        is_same
+    }
+
     /// Whether this node is a voter that has just started, or whose disk is not admitted.
-    pub(crate) const fn is_waiting(&self) -> bool {
-        self.joined.is_some() && (self.is_starting || self.disks.is_new)
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.is_lost() || self.joined.is_some() && (self.is_starting || self.is_new())
+    }
+
+    pub(crate) fn is_new(&self) -> bool {
+        self.disks.is_new && !self.members.has_seats()
     }
 
     /// Whether this node is a voter for which `peer` has not vouched.
@@ -102,23 +221,43 @@ impl Admission {
 
     /// Whether this node may tell `peer` its members.
     pub(crate) fn has_met(&self, peer: NodeId) -> bool {
-        self.disks.is_new || self.met.contains_key(&peer)
+        self.is_kin(peer) || self.has_empty_disk(peer) || self.met.contains_key(&peer)
     }
 
     /// Whether this node may adopt the members of `peer`.
     pub(crate) fn is_kin(&self, peer: NodeId) -> bool {
-        self.disks.is_new || self.met.get(&peer) == Some(&true)
+        self.is_empty() || self.is_named(peer) || self.met.get(&peer) == Some(&true)
     }
 
-    /// Call this after each change of the members, before the next message.
-    pub(crate) fn follow(&mut self, members: &Members) {
-        let joined = joined(members, self.id);
+    /// Call this before each message. Returns whether the members have changed.
+    pub(crate) fn follow(&mut self, members: &Members) -> bool {
+        let version = |members: &Members| (members.epoch(), members.has_seats());
+        if version(members) == version(&self.members) {
+            return false;
+        }
+        self.members = members.clone();
+        self.is_refused = false;
+        for seat in members.all().iter().filter_map(|id| seated(members, *id)) {
+            let is_seat =
+                |known: &KnownDisk| (known.joined, known.disk) == (seat.joined, seat.disk);
+            if !self.disks.known.get(&seat.node).is_some_and(is_seat) {
+                self.remember(seat);
+            }
+        }
+        let joined = joined(members, self.id).filter(|_| !self.has_open_seat());
         if joined != self.joined {
             self.joined = joined;
             self.vouchers.clear();
             self.doubters.clear();
             self.witness = None;
         }
+        true
+    }
+
+    /// Whether this node is an empty founder that knows of no cluster without an id.
+    fn awaits_charter(&self) -> bool {
+        let has_unnamed = self.members.all().iter().any(|id| self.is_unnamed(*id));
+        self.is_empty() && self.members.epoch() == 1 && !has_unnamed
     }
 
     /// Ends the start, and admits a new disk if a quorum vouches for it. With `needs_all`, every
@@ -126,7 +265,7 @@ impl Admission {
     ///
     /// # Errors
     ///
-    /// If the disk is new, and this node has had another one.
+    /// If this node has had another disk. With `needs_all`, newer members may still disprove that.
     pub(crate) fn decide(&mut self, members: &Members, needs_all: bool) -> Result<(), Fault> {
         // Rule 3. A quorum remembers the disk before its first vote. Any later quorum overlaps with
         // that one, so a replacement of the disk meets a peer that knows better. The exception is
@@ -135,14 +274,15 @@ impl Admission {
         let vouches = |id| id == self.id || self.vouchers.contains(&id);
         let waits_for_all = needs_all && !members.all().iter().copied().all(vouches);
         self.is_starting &= waits_for_all && self.joined.is_some();
-        if self.joined.is_none() || !self.disks.is_new {
-            return Ok(());
-        }
-        // This node has an entry for itself only if a peer knows it on another disk. An entry for
-        // an earlier membership is harmless (rule 5).
-        let earlier = self.disks.known.get(&self.id);
-        if earlier.is_some_and(|earlier| Some(earlier.joined) == self.joined) {
+        if self.is_lost() && !needs_all {
             return Err(Fault::LostDisk { id: self.id });
+        }
+        // The backed founder may have written a charter with this disk.
+        let backs = self.disks.backs.filter(|_| members.epoch() == 1);
+        let is_founding =
+            self.awaits_charter() || backs.is_some_and(|(id, _)| !self.is_unnamed(id));
+        if self.joined.is_none() || !self.is_new() || self.is_lost() || is_founding {
+            return Ok(());
         }
         let is_quorum = members.voters().is_quorum(vouches)
             && members.next().is_none_or(|next| next.is_quorum(vouches));
@@ -160,7 +300,9 @@ impl Admission {
             .disks
             .known
             .values()
-            .filter(|known| is_current(known, members));
+            .filter(|known| is_current(known, members))
+            // Such an entry came from another cluster, and would keep this disk from its seat.
+            .filter(|known| known.node != self.id || !self.has_open_seat());
         let mut introduction = Introduction::default();
         introduction.joined = self.joined.unwrap_or(0);
         introduction.disk = self.identity.disk;
@@ -171,19 +313,26 @@ impl Admission {
         introduction
     }
 
-    /// Handles a peer that has no introductions.
+    /// Handles a peer that has no introductions. A seated disk has them.
     pub(crate) fn trust(&mut self, peer: NodeId) {
-        self.vouchers.insert(peer);
-        self.met.insert(peer, true);
+        if self.members.seat(peer).is_none() {
+            self.vouchers.insert(peer);
+            self.met.insert(peer, true);
+        }
     }
 
     /// Handles an introduction: checks the sender first, and then learns the disks that it knows.
     pub(crate) fn hear(&mut self, from: NodeId, introduction: &Introduction, members: &Members) {
+        // Where seats decide, the first disk to call has no claim.
+        if self.awaits_charter() || members.has_seats() && self.has_empty_disk(from) {
+            return;
+        }
         let own = introduction
             .known
             .iter()
             .find(|known| known.node == self.id);
-        let has_votes = !self.disks.is_new && self.joined.is_some();
+        let needs_kin = !self.is_empty() && !self.is_named(from);
+        let has_votes = needs_kin && (self.joined.is_some() || members.cluster().is_some());
         let knows_this_disk = own.is_some_and(|own| own.disk == self.identity.disk);
         let is_known = |disks: &Disks| {
             disks
@@ -192,7 +341,7 @@ impl Admission {
                 .is_some_and(|known| known.disk == introduction.disk)
         };
         // A known peer may only have missed that this node was added again, with another disk.
-        if let Some(own) = own.filter(|_| !knows_this_disk && !self.disks.is_new)
+        if let Some(own) = own.filter(|_| !knows_this_disk && needs_kin)
             && (Some(own.joined) >= self.joined || !is_known(&self.disks))
         {
             self.met.remove(&from);
@@ -263,11 +412,10 @@ impl Admission {
         let applies = Some(known.joined) == self.joined;
         if known.disk != self.identity.disk {
             // The entry is durable, so a restart does not give a new disk a second chance.
-            if self.disks.is_new && self.is_news(known) {
+            if self.is_new() && self.is_news(known) {
                 self.remember(*known);
             }
-            if (applies || !self.disks.is_new && !self.has_met(from)) && self.doubters.insert(from)
-            {
+            if (applies || !self.has_met(from)) && self.doubters.insert(from) {
                 tracing::warn!(peer = %from, "a peer knows this node on another disk, and does not work with it");
             }
         } else if applies && known.life == self.identity.incarnation() {
@@ -296,6 +444,20 @@ impl Admission {
         if let Some(witness) = self.witness {
             return Some(abstains(witness));
         }
+        if let Some(peer) = self.tags.keys().find(|peer| self.is_foreign(**peer)) {
+            return Some(ignores(*peer));
+        }
+        if self.has_open_seat() {
+            return Some(
+                "has an open seat, and needs a quorum of the other voters to take it".into(),
+            );
+        }
+        if self.awaits_charter() {
+            let founding = self.founding;
+            return Some(format!(
+                "has an empty disk, and waits for a cluster or for the other founders (founding: {founding})"
+            ));
+        }
         if let Some(doubter) = self.doubters.first() {
             return Some(format!(
                 "is known to {doubter} on another disk. Check the directory of this node and the address of {doubter}. \
@@ -303,8 +465,17 @@ impl Admission {
             ));
         }
         let waits = "has a new disk, and votes once a quorum remembers that disk";
-        (self.joined.is_some() && self.disks.is_new).then(|| waits.into())
+        (self.joined.is_some() && self.is_new()).then(|| waits.into())
     }
+}
+
+fn ignores(peer: NodeId) -> String {
+    format!("ignores {peer}, which belongs to another cluster. Check the directory of both nodes")
+}
+
+fn seated(members: &Members, id: NodeId) -> Option<KnownDisk> {
+    let (joined, disk) = (joined(members, id)?, members.seat(id)?);
+    Some(KnownDisk::new(id, joined, disk, Incarnation(0)))
 }
 
 fn abstains(witness: NodeId) -> String {
@@ -327,7 +498,6 @@ fn joined(members: &Members, id: NodeId) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_clocks::Incarnation;
     use quorate_paxos::QuorumSet;
 
     use super::*;
@@ -345,6 +515,7 @@ mod tests {
                     incarnations,
                 },
                 Disks::default(),
+                Founding::Auto,
             );
             one.follow(&members);
             one.trust(NodeId(2));

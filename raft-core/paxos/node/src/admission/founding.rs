@@ -1,0 +1,98 @@
+//! How a cluster gets its id and its seats.
+//!
+//! Empty founders agree on one *charter*: their members with a random id and with their disks.
+//!
+//! 1. A founder that hears enough empty founders *backs* the disk of the lowest id, durably.
+//! 2. From then on, it only follows whom that founder backs.
+//! 3. A founder that backs no other, and has enough backers with itself, writes the charter. It
+//!    seats all empty founders that it hears.
+//! 4. Nobody founds while it hears a node that has a cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_clocks::{NodeId, SplitMix64};
+use quorate_paxos::{Members, Standing, Tag};
+use quorate_raft_node::Founding;
+
+use super::Admission;
+
+impl Admission {
+    /// A founder names whom it backs only if that `is_durable`.
+    pub(crate) fn tag(&self, is_durable: bool) -> Tag {
+        let disk = self.identity.disk;
+        let (founder, backed) = self.disks.backs.unwrap_or((self.id, disk));
+        let founds = self.members.epoch() == 1 && self.founding != Founding::Never;
+        let standing = match self.members.cluster() {
+            Some(cluster) => Standing::Member(cluster),
+            None if !self.disks.is_new => Standing::Unnamed,
+            None if founds && is_durable && !self.is_lost() => Standing::Backs(founder, backed),
+            None => Standing::Empty,
+        };
+        Tag { disk, standing }
+    }
+
+    /// Takes a step with the peers that were heard `recently`. Returns the charter, if this node
+    /// writes it. `has_waited` says that the silent founders have had their time.
+    pub(crate) fn found(
+        &mut self,
+        recently: &BTreeSet<NodeId>,
+        has_waited: bool,
+    ) -> Option<Members> {
+        let (mut disks, mut backing) = (BTreeMap::new(), BTreeMap::new());
+        let peers = recently.iter().map(|id| (*id, self.tag_of(*id)));
+        let tags = peers.chain([(self.id, Some(self.tag(true)))]);
+        for (id, tag) in tags.filter(|(id, _)| self.members.all().contains(id)) {
+            disks.insert(id, tag?.disk);
+            match tag?.standing {
+                Standing::Backs(founder, disk) => backing.extend([(id, (founder, disk))]),
+                Standing::Empty => {}
+                Standing::Member(_) | Standing::Unnamed => return None,
+            }
+        }
+        let is_enough = |has: &dyn Fn(NodeId) -> bool| {
+            let may_lack = has_waited && self.founding == Founding::Auto;
+            self.members.all().iter().all(|id| has(*id))
+                || may_lack && self.members.voters().is_quorum(has)
+        };
+        let own = *backing.get(&self.id)?;
+        let (&lowest, _) = backing.first_key_value()?;
+        let backed = match self.disks.backs {
+            Some((founder, _)) => *backing.get(&founder)?,
+            None if is_enough(&|id| backing.get(&id) == Some(&own)) => {
+                return Some(self.members.binding(self.new_cluster(), disks));
+            }
+            None if is_enough(&|id| backing.contains_key(&id)) => (lowest, disks[&lowest]),
+            None => own,
+        };
+        if backed != own {
+            self.disks.backs = Some(backed);
+            self.changes += 1;
+        }
+        None
+    }
+
+    /// The epoch that this node should propose: it takes its open seat, or it seats all voters of
+    /// a cluster without seats, once all are admitted and have tags.
+    pub(crate) fn binding(&self) -> Option<Members> {
+        let mut disks = BTreeMap::from([(self.id, self.identity.disk)]);
+        if self.members.has_seats() {
+            let cluster = self.members.cluster().filter(|_| self.has_open_seat())?;
+            return Some(self.members.binding(cluster, disks));
+        }
+        let mut cluster = self.new_cluster();
+        for &peer in self.members.all().iter().filter(|peer| **peer != self.id) {
+            let tag = self.tag_of(peer).filter(|_| self.listens_to(peer))?;
+            match tag.standing {
+                Standing::Member(theirs) => cluster = theirs,
+                Standing::Unnamed => {}
+                Standing::Empty | Standing::Backs(..) => return None,
+            }
+            disks.insert(peer, tag.disk);
+        }
+        (self.joined.is_some() && !self.is_waiting()).then(|| self.members.binding(cluster, disks))
+    }
+
+    fn new_cluster(&self) -> u64 {
+        SplitMix64::new(self.identity.disk ^ self.identity.incarnation().0).next_u64()
+    }
+}
