@@ -78,6 +78,11 @@ impl Transport for Picky {
         if accidents::loses(&self.member, &transmit) {
             return Ok(());
         }
+        // Then the peers keep asking a node that has not heard their verdict.
+        let is_introduction = matches!(transmit.message.body, Body::Introduction(_));
+        if self.is_accident && is_introduction && computer.life().seed.is_multiple_of(2) {
+            return Ok(());
+        }
         let is_accept = matches!(transmit.message.body, Body::Accept { .. });
         if lock(&self.member.rival).is_some_and(|rival| is_accept || transmit.to == rival) {
             return Ok(());

@@ -32,6 +32,11 @@ fn founders_found_one_cluster() {
     sweep(founding, bound(0..1, 0..3));
 }
 
+#[test]
+fn a_replaced_directory_does_not_count() {
+    sweep(replacement, bound(0..1, 0..3));
+}
+
 fn sweep(script: Script, default: std::ops::Range<u64>) {
     let (mut sum, mut failures) = (Report::default(), Vec::new());
     for seed in seeds(default) {
@@ -123,6 +128,31 @@ pub(super) fn slips(operator: &mut Operator<'_>) -> Result<(), Failure> {
     }
     operator.lab.calm();
     lock(&site.0).loss_ppm = 0;
+    operator.repair()
+}
+
+/// A voter is removed and added again on a new volume. Then it starts on its others, too.
+pub(super) fn replacement(operator: &mut Operator<'_>) -> Result<(), Failure> {
+    let (site, founders) = (operator.site.clone(), &IDS[..3]);
+    let first = |count| QuorumSet::majority(IDS.into_iter().take(count)).unwrap();
+    operator.lab.calm();
+    lock(&site.0).founders = founders.to_vec();
+    operator.begin_again(founders, None)?;
+    operator.claim_everything(founders)?;
+    lock(&site.0).founders.clear();
+    lock(&site.0).mounted.remove(&IDS[2]);
+    operator.change(IDS[0], &first(2))?;
+    lock(&site.0).mount_empty(IDS[3], None);
+    for count in [3, 4] {
+        lock(&site.0).mount_empty(IDS[2], None);
+        operator.pass()?;
+        operator.change(IDS[0], &first(count))?;
+    }
+    for _ in 0..6 {
+        operator.mount_any(IDS[2]);
+        operator.pass()?;
+        operator.slip(true);
+    }
     operator.repair()
 }
 

@@ -30,6 +30,7 @@ fn planted_bugs_of_seats_are_found() {
             "PaxosIgnoresAdvice" => continue,
             "PaxosBelievesStranger" => slips::strays,
             "PaxosFoundsWithoutBackers" | "PaxosBacksTwice" => slips::founding,
+            "PaxosVotesOnAnyDisk" | "PaxosRebindsSeat" => slips::replacement,
             _ => slips::slips,
         };
         let fails = |seed| {
