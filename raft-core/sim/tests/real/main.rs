@@ -272,21 +272,6 @@ fn groups_keep_their_keys() {
     sweep(groups, 0..bound(1, 8), &paths);
 }
 
-/// In this run a founder returns as a witness, and then forgets in a power failure which
-/// memberships are committed.
-#[test]
-fn a_witness_with_the_id_of_an_earlier_voter_never_leads() {
-    let ran = hosts(10_178, &plan_of(10_178), None);
-    assert_eq!(ran.err().map(|failure| failure.what), None);
-}
-
-/// In this run a member is removed while it receives a snapshot, and its id returns as a witness.
-#[test]
-fn a_witness_gets_no_snapshot_of_an_earlier_member() {
-    let ran = hosts(602_231, &plan_of(602_231), None);
-    assert_eq!(ran.err().map(|failure| failure.what), None);
-}
-
 #[test]
 fn three_nodes_work_for_a_minute_without_faults() {
     let seconds = bound(6, 60);

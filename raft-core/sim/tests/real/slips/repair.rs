@@ -108,18 +108,19 @@ impl Operator<'_, '_> {
         })
     }
 
-    /// Helps a `Member` whose join does not end. A learner is added by hand. Any other is
-    /// restarted, because all addresses in its settings may have changed.
+    /// Helps a `Member` whose join does not end. An earlier volume that has taken the seat of a
+    /// learner is promoted by hand. Any other is restarted, because its settings may be outdated.
     fn complete_join(&mut self, id: NodeId) -> Result<(), Failure> {
         let Some((Handle::Member(leader), raft)) = self.leader(0) else {
             return Ok(());
         };
-        if raft.membership.is_learner(id) {
+        let follows = raft.peers.iter().any(|peer| peer.id == id && peer.active);
+        if raft.membership.is_learner(id) && follows {
             let address = self.setup.site.addresses.of(id);
             self.hands.call(raft.id, async move {
                 leader.change(Some((id, &address)), None).await
             })?;
-        } else if !raft.membership.contains(id) {
+        } else if !raft.membership.is_voter(id) {
             self.hands.lab.cut_power(id);
         }
         Ok(())

@@ -41,6 +41,8 @@ struct Town {
     /// The delayed verdicts by their senders, which send them when `are_verdicts_due`.
     verdicts: BTreeMap<u64, Vec<Message>>,
     are_verdicts_due: bool,
+    /// All connections have version 3 of the messages, which has no tags.
+    lacks_tags: bool,
     election_delay: Duration,
     last_command: u64,
     acknowledged: Vec<Acknowledged>,

@@ -13,7 +13,9 @@ impl Operator<'_> {
     pub(super) fn lose_majority(&mut self) -> Result<(), Failure> {
         let mut survivors = vec![1, 2, 3, 4, 5];
         self.town().election_delay = Duration::from_millis(self.pick(&[0, 0, 0, 2_500]));
+        let are_old = self.random.below(2) == 0;
         for &computer in &survivors {
+            self.machine(computer, |machine| machine.has_old_directory = are_old);
             self.install(computer, &[1, 2, 3, 4, 5]);
         }
         self.lab.pass(Duration::from_secs(3))?;

@@ -58,6 +58,13 @@ impl Operator<'_> {
             }
             if !is_ready {
                 is_ready = self.grow(&sides, &without_id, founding)?;
+                if is_ready && self.random.below(2) == 0 {
+                    self.town().lacks_tags = true;
+                    sides
+                        .concat()
+                        .into_iter()
+                        .for_each(|computer| self.switch(computer, true));
+                }
             } else if step < 16 || slips < 6 {
                 slips += 1;
                 self.slip(&mut sides, without_id.len())?;

@@ -60,32 +60,33 @@ impl Switchboard {
         true
     }
 
-    /// The message as a node of version 2 gets it.
-    fn for_old_node(&self, message: &Message) -> Message {
+    /// The message as a node of an earlier version gets it.
+    fn for_old_node(&self, version: u8, message: &Message) -> Message {
         let has_id = |payload: &Payload| matches!(payload, Payload::Membership(members) if members.cluster().is_some());
-        if matches!(message, Message::Append(append) if append.entries.iter().any(|entry| has_id(entry.payload)))
+        if version == 2
+            && matches!(message, Message::Append(append) if append.entries.iter().any(|entry| has_id(entry.payload)))
         {
             self.computer
                 .fail("unreadable: a node of version 2 gets the id of its cluster");
         }
         let mut bytes = BytesMut::new();
-        message.encode_version(2, &mut bytes);
-        Message::decode(2, message.kind(), bytes.freeze()).unwrap()
+        message.encode_version(version, &mut bytes);
+        Message::decode(version, message.kind(), bytes.freeze()).unwrap()
     }
 }
 
-/// Cuts an append short, and keeps its tag, which precedes the content on the wire.
+/// Cuts an append short. Only its bytes can keep the tag.
 fn without_entries(message: &Message) -> Message {
-    let content = message.clone().untagged();
-    let tag_bytes = message.encoded_len() - content.encoded_len();
-    let Message::Append(append) = content else {
+    let Message::Append(append) = message.clone().untagged() else {
         return message.clone();
     };
     let (mut bytes, entries) = (BytesMut::new(), Entries::default());
+    let empty = Message::Append(Append { entries, ..append });
     message.encode(&mut bytes);
-    bytes.truncate(tag_bytes);
-    Message::Append(Append { entries, ..append }).encode(&mut bytes);
-    Message::decode(Message::VERSION, message.kind(), bytes.freeze()).unwrap()
+    bytes.truncate(empty.encoded_len());
+    let cut = Message::decode(Message::VERSION, message.kind(), bytes.freeze()).unwrap();
+    assert_eq!(cut.clone().untagged(), empty);
+    cut
 }
 
 impl Transport for Switchboard {
@@ -104,6 +105,8 @@ impl Transport for Switchboard {
         let is_old = [me, target]
             .iter()
             .any(|end| town.machines.get(end).is_some_and(|machine| machine.is_old));
+        let version = if is_old { 2 } else { 3 };
+        let is_old = is_old || town.lacks_tags;
         let is_starved = town.starved.contains(&target);
         let is_cut = town.island.contains(&me) != town.island.contains(&target);
         drop(town);
@@ -118,8 +121,10 @@ impl Transport for Switchboard {
         }
         let message = match &transmit.message {
             message if is_starved => without_entries(message),
-            message if is_old && message.since() > 2 => return Err(Refused::Unsupported(transmit)),
-            message if is_old => self.for_old_node(message),
+            message if is_old && message.since() > version => {
+                return Err(Refused::Unsupported(transmit));
+            }
+            message if is_old => self.for_old_node(version, message),
             message => message.clone(),
         };
         if side(target) != side(me) {
