@@ -30,7 +30,7 @@ use quorate_transport::Receipt;
 use crate::task::{Asker, Command, Phase};
 use crate::{
     Abandoned, Ballot, Body, Cell, Event, Expected, Listed, Members, MembersRefused, Message,
-    Outcome, Paxos, Read, Record, Refused, Tag, Ticket, Version,
+    Outcome, Paxos, Read, Record, Refused, Standing, Tag, Ticket, Version,
 };
 
 /// The register that holds the newest members.
@@ -217,9 +217,15 @@ impl Paxos {
             && let Some(Reconfiguration { joint, .. }) = &mut self.reconfiguration
             && let Some(at) = joint.position(from)
         {
+            let is_empty = |tag: Tag| matches!(tag.standing, Standing::Empty | Standing::Backs(..));
             let own = self.disk.filter(|_| from == self.config.id);
             match (joint.seat(from), tag.map(|tag| tag.disk).or(own)) {
                 (Some(seat), Some(disk)) if seat != disk => return,
+                // An empty disk joins this cluster first. Otherwise another cluster could take it,
+                // and leave the joint epoch without a quorum.
+                _ if joint.has_seats() && tag.is_some_and(is_empty) => {
+                    return self.introduce(from, MEMBERS, ballot);
+                }
                 (None, Some(disk)) if joint.has_seats() => joint.seats.disks.extend([(from, disk)]),
                 // This voter has no tags, so it would vote without a seat.
                 (None, None) => joint.seats.disks.clear(),

@@ -65,8 +65,8 @@ pub(super) struct Running {
 }
 
 impl State {
-    /// Mounts the seated volumes that no other cluster has taken. A former voter keeps running, as it
-    /// may be the only one that knows these members.
+    /// Mounts the seated volumes that no other cluster has taken. A former voter keeps running, as
+    /// it may be the only one that knows these members.
     pub(super) fn mount_right(&mut self, cluster: u64, members: &Members) {
         self.founding = Founding::Never;
         self.mounted.clear();
@@ -244,6 +244,17 @@ impl Link {
         volume.has_voted |= is_vote;
         if let Body::Members(members) = body {
             for (voter, joined) in members.all().iter().zip(members.joined()) {
+                let has_adopted = |disk| {
+                    state
+                        .volumes
+                        .iter()
+                        .any(|at| (at.disk, at.named) == (Some(disk), Some(cluster)))
+                };
+                if *joined > 1 && !members.seat(*voter).is_none_or(has_adopted) {
+                    self.computer.fail(format!(
+                        "seats: the disk of {voter} may still join another cluster"
+                    ));
+                }
                 if let Some(disk) = members.seat(*voter)
                     && *state
                         .seats

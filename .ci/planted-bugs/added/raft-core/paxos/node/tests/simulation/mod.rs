@@ -30,7 +30,9 @@ fn planted_bugs_of_seats_are_found() {
             "PaxosIgnoresAdvice" => continue,
             "PaxosBelievesStranger" => slips::strays,
             "PaxosFoundsWithoutBackers" | "PaxosBacksTwice" => slips::founding,
-            "PaxosVotesOnAnyDisk" | "PaxosRebindsSeat" => slips::replacement,
+            "PaxosVotesOnAnyDisk" | "PaxosRebindsSeat" | "PaxosSeatsEmptyDisk" => {
+                slips::replacement
+            }
             _ => slips::slips,
         };
         let fails = |seed| {
