@@ -13,7 +13,7 @@ use super::{Operator, member};
 #[derive(Clone, Copy, Eq, PartialEq)]
 enum Founding {
     Three,
-    /// The third founder never starts on these many sides. They have old directories, and get no id.
+    /// The third founder never starts on these many sides. Their old directories get no id.
     Incomplete(usize),
     /// The first member founds each cluster alone. The second one begins with a backup of the
     /// first.
