@@ -5,7 +5,7 @@ use std::ops::Range;
 
 /// Whether the tests use their full bounds: `QUORATE_THOROUGH` is `1`, as in `cargo thorough`.
 ///
-/// Only the full bounds reach every rare path. All other assertions hold at any bounds.
+/// Assertions about rare paths, statistics and the size of a search need the full bounds.
 pub fn is_thorough() -> bool {
     match env::var("QUORATE_THOROUGH").unwrap_or_default().as_str() {
         "" | "0" => false,
