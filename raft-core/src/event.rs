@@ -188,7 +188,8 @@ pub enum Event {
     Rejected(Rejection),
     /// Another node belongs to another cluster, or runs on a new disk. This member ignores it.
     Conflict(Conflict),
-    /// A node says that others reach it at this address: connect to it.
+    /// A node says that others reach it at this address: connect to it. The node can be a
+    /// second process with that id, so prefer an address that answers.
     PeerAddress { peer: NodeId, address: String },
     /// The survivors have agreed to [`Raft::recover`](crate::Raft::recover), and this member leads
     /// them. The new membership ends in [`Event::Committed`] or [`Event::ProposalLost`].

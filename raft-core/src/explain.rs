@@ -97,6 +97,8 @@ pub enum Leadership {
     /// Another node has recovered the cluster without this member, which does not vote while they
     /// are in contact.
     Superseded { by: NodeId },
+    /// See [`Status::paused_by`](crate::Status::paused_by).
+    Paused { by: NodeId },
 }
 
 /// What the next commit waits for. `commit` is the last committed entry, `last` the last entry of
@@ -190,6 +192,9 @@ impl Raft {
         }
         if let Some(by) = self.superseded_by() {
             return Leadership::Superseded { by };
+        }
+        if let Some(by) = self.paused_by() {
+            return Leadership::Paused { by };
         }
         match (self.role, self.leader) {
             _ if self.is_halted() => lacks,

@@ -119,11 +119,11 @@
 //!   commands that it acknowledged;
 //! * it was removed, and its leader has confirmed that.
 //!
-//! A cluster gets a random [id](Status::cluster) once all founders have run. From then on, an
-//! address that leads to another cluster harms neither: the nodes ignore each other, and log it.
-//! [`admission`](quorate_raft_core::admission) has the rules. They need a transport that [reports
-//! new connections](Transport::report_new_connections), as TCP does. On a [`Host`] or a `Mux`, only
-//! the transport's own number of the cluster keeps strangers apart.
+//! A cluster gets a random [id](Status::cluster) before its first election. An address that leads
+//! to another cluster harms neither: the nodes ignore each other, and log it. In production, set
+//! [`Founding::All`]. [`admission`](quorate_raft_core::admission) has the rules and their limits.
+//! Beside a member of 0.1.0, they need a transport that [reports new
+//! connections](Transport::report_new_connections), as TCP does without a [`Host`] or a `Mux`.
 //!
 //! To replace member 2, whose disk is lost, by member 4:
 //!

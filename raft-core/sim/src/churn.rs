@@ -5,21 +5,22 @@
 //! operator removes it, and adds it again with an empty disk.
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Membership, MembershipChange, Raft};
+use quorate_raft_core::{MembershipChange, Raft};
 use quorate_sim::{Knob, World};
 
 use crate::cluster::{Cluster, Replacement, call_noted, leading};
-use crate::record::Seen;
+use crate::slips::{confuse_disks, lose_disk, may_lose_disk};
 
 const CHURN: Knob = Knob::named("churn");
-const IDENTITY: Knob = Knob::named("identity");
 
 /// The average number of turns between two steps of a replacement.
 const PAUSE: u64 = 8;
 
 /// Sometimes takes the next step of the replacement, or begins a new one.
 pub(crate) fn replace(world: &mut World<Cluster>, turn: u64) {
-    if world.draws().below(CHURN, 0, 0, turn, PAUSE) == 0 {
+    confuse_disks(world, turn);
+    let has_slipped = (world.process().identities.as_ref()).is_some_and(|it| it.stray.is_some());
+    if !has_slipped && world.draws().below(CHURN, 0, 0, turn, PAUSE) == 0 {
         take_step(world, turn);
     }
 }
@@ -55,15 +56,10 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
         if let (true, Some(newest)) = (is_settled && voters.len() > 2, newest) {
             let at = draws.below(CHURN, 1, 1, turn, voters.len() as u64);
             let (old, mut new) = (voters[at as usize], NodeId(newest.0 + 1));
-            if !can_found_without(world, members, old) {
-                return;
-            }
             let has_lost_disk = draws.chance(CHURN, 2, 2, turn, world.process().lost_disks_ppm)
                 && may_lose_disk(world, raft, old);
             if has_lost_disk {
-                // On a new disk, a node that founded the cluster alone would found a second one.
-                let is_alone = world.process().config.founders.members() == [old];
-                lose_disk(world, old, is_alone);
+                lose_disk(world, old, false);
                 world.note(|| format!("{old} loses its disk"));
                 if draws.below(CHURN, 3, 3, turn, 2) == 0 {
                     new = old;
@@ -100,6 +96,7 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
         // The removal is committed, so no entry depends on this disk alone.
         world.process_mut().replacement = None;
         world.leave(old);
+        world.process_mut().removed.push(old);
         return;
     }
     let change = match (members.contains(new), members.is_voter(new)) {
@@ -143,95 +140,4 @@ fn bring_back(world: &mut World<Cluster>, replacement: Replacement) {
         (false, true) => raft.change().voter(id),
     };
     propose(world, leader, &change, &format!("bring back {id}"));
-}
-
-/// Whether founders that have not taken part yet can still do so without this node. Enough founders
-/// must know their disks.
-fn can_found_without(world: &World<Cluster>, members: &Membership, gone: NodeId) -> bool {
-    let config = &world.process().config;
-    let Some(identities) = &world.process().identities else {
-        return true;
-    };
-    let founders = config.founders.members().iter().copied();
-    let stays = |id: &NodeId| {
-        *id != gone && members.contains(*id) && identities.lost_disks(*id).next().is_none()
-    };
-    let staying: Vec<NodeId> = founders.filter(stays).collect();
-    let others = config.founders.members().len() - 1;
-    let needed = if config.strict_founding {
-        others / 2 + 1
-    } else {
-        others.div_ceil(2)
-    };
-    staying.len() > needed || staying.iter().all(|id| identities.is_admitted(*id))
-}
-
-/// Whether the cluster survives the loss of this disk: the other members can decide without it, and
-/// no change of the members is under way that the leader does not know.
-fn may_lose_disk(world: &World<Cluster>, leader: &Raft, id: NodeId) -> bool {
-    let config = &world.process().config;
-    let Some(identities) = &world.process().identities else {
-        return false;
-    };
-    let committed = leader.position_at(leader.commit());
-    let knows_all = committed.is_some_and(|committed| committed.term == leader.term());
-    // A deposed leader does not know the memberships of its successor.
-    let mut disks = world.ids().filter_map(|id| world.disk(id));
-    let is_newest = disks.all(|disk| disk.hard_state.term <= leader.term());
-    let is_there = |other| other != id && identities.is_admitted(other);
-    // With the default settings, all founders must know all disks before one may be lost.
-    let is_aware = |(_, raft): (_, &Raft)| raft.unaware_founders().is_empty();
-    let is_founded =
-        config.strict_founding || world.machine(id).is_some() && world.machines().all(is_aware);
-    knows_all && is_newest && is_founded && leader.membership().is_quorum(is_there)
-}
-
-/// Stops a node and replaces its disk by an empty one.
-///
-/// `is_readded` says that an operator does this to add the node again. It then starts without the
-/// list of founders, and no connection of the old process is left.
-fn lose_disk(world: &mut World<Cluster>, id: NodeId, is_readded: bool) {
-    world.crash(id);
-    let disk = world.disk(id).cloned().unwrap_or_default();
-    world.replace_disk(id);
-    if is_readded {
-        world.disconnect(id);
-    }
-    let cluster = world.process_mut();
-    cluster.record.note(Seen::DiskLost { node: id });
-    if let Some(identities) = &mut cluster.identities {
-        identities.lose(id, disk, is_readded);
-    }
-}
-
-/// Saves the records that are due, stops the nodes that were rejected, and sometimes restarts the
-/// one that has lost its disk, as a supervisor does.
-pub(crate) fn supervise(world: &mut World<Cluster>, turn: u64) {
-    if world.process().identities.is_none() {
-        return;
-    }
-    for id in world.ids().collect::<Vec<_>>() {
-        if world.machine(id).is_none() || world.is_paused(id) {
-            continue;
-        }
-        let identities = world.process_mut().identities.as_mut();
-        if let Some(number) = identities.and_then(|identities| identities.save(id)) {
-            world.call(id, |raft, now| raft.remembered(number, now));
-        }
-    }
-    let identities = world.process_mut().identities.as_mut();
-    let rejected = identities.map(|identities| core::mem::take(&mut identities.rejected));
-    for (id, has_reason) in rejected.into_iter().flatten() {
-        world.crash(id);
-        if !has_reason {
-            // The node was added again, and an outdated leader has named its earlier disk.
-            world.restart(id);
-        }
-    }
-    let replacement = world.process().replacement;
-    if let Some(Replacement { old, .. }) = replacement.filter(|it| it.has_lost_disk)
-        && world.draws().below(IDENTITY, 0, 0, turn, 4) == 0
-    {
-        world.restart(old);
-    }
 }

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use bytes::{BufMut, Bytes};
 use quorate_clocks::{Incarnation, Instant, NodeId};
 use quorate_raft_core::{
-    Cause, Config, Conflict, Entries, Event, Fate, Index, Membership, Message, Payload, Persist,
-    Position, ProposeTicket, Raft, ReadTicket, Rejection, Role, Snapshot,
+    Cause, Config, Conflict, Entries, Event, Fate, Founding, Index, Membership, Message, Payload,
+    Persist, Position, ProposeTicket, Raft, ReadTicket, Rejection, Role, Snapshot,
 };
 use quorate_sim::{Codec, Damage, Life, Process, World};
 use quorate_transport::{Expected, FRAME_HEADER_BYTES, Hello, LaneGroup, Wire};
@@ -51,6 +51,8 @@ pub(crate) struct Cluster {
     pub(crate) keep_entries: u64,
     pub(crate) record: Record,
     pub(crate) replacement: Option<Replacement>,
+    /// The nodes whose replacement is complete.
+    pub(crate) removed: Vec<NodeId>,
     /// Only in runs in which disks are lost.
     pub(crate) identities: Option<Identities>,
     /// Whether one node has founded the cluster, and operators still add the others.
@@ -70,6 +72,7 @@ impl Cluster {
             keep_entries: 5,
             record: Record::default(),
             replacement: None,
+            removed: Vec::new(),
             identities: None,
             is_growing: false,
             lost_disks_ppm: 0,
@@ -161,24 +164,22 @@ impl Cluster {
 
     /// Checks that a node is stopped for a reason.
     fn rejected(&mut self, id: NodeId, cause: &Rejection) {
-        let may_reject = self.replacement.is_some_and(|it| it.may_reject(id));
-        let names_old_disk =
-            matches!(cause, Rejection::OtherDisk { .. }) && self.lost_disks(id).next().is_some();
-        if !(may_reject || names_old_disk) || matches!(cause, Rejection::OtherFounders { .. }) {
+        let may_reject = self.replacement.is_some_and(|it| it.may_reject(id))
+            || self.removed.contains(&id)
+            || self.identities.as_ref().is_some_and(|it| it.is_stray(id));
+        if !may_reject || matches!(cause, Rejection::OtherFounders { .. }) {
             let what = format!("rejected: {id} must stop without a reason: {cause}");
             self.record.fail(what);
         }
         if let Some(identities) = &mut self.identities {
-            identities.rejected.push((id, may_reject));
+            identities.rejected.push(id);
         }
     }
 
     /// Checks that a node ignores another one for a reason.
     fn noticed(&mut self, id: NodeId, conflict: &Conflict) {
         let has_lost_disk = self.lost_disks(conflict.peer()).next().is_some();
-        // A member that has missed the first id does not recognise a new one whose log is behind.
-        let is_behind = matches!(conflict, Conflict::OtherCluster { ours, theirs, .. } if ours.is_none() || theirs.is_none());
-        if !(has_lost_disk || is_behind) || matches!(conflict, Conflict::OtherFounders { .. }) {
+        if !has_lost_disk || !matches!(conflict, Conflict::OtherDisk { .. }) {
             let what = format!("conflict: {id} ignores a node without a reason: {conflict}");
             self.record.fail(what);
         }
@@ -448,6 +449,15 @@ impl Process for Cluster {
             Event::Remember { record, number } => {
                 if let Some(identities) = &mut self.identities {
                     identities.remember(machine, *record, number, now);
+                    // Only a sole founder, or a quorum that needs no more, can found again.
+                    let is_exempt = self.config.founders.members().len() == 1
+                        || self.config.founding == Founding::Auto && !self.config.strict_founding;
+                    if identities.founded_again.contains(&id)
+                        && (!is_exempt || identities.lost.is_empty())
+                    {
+                        self.record
+                            .fail(format!("second cluster: {id} has founded one"));
+                    }
                 }
             }
             Event::Rejected(cause) => self.rejected(id, &cause),

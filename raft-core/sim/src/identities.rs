@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{DiskId, DiskRecord, DiskState, Identity, Raft};
+use quorate_raft_core::{ClusterId, DiskId, DiskRecord, Identity, Raft};
 use quorate_sim::Life;
 
 use crate::by_node::ByNode;
@@ -17,10 +17,17 @@ pub(crate) struct Identities {
     saved: ByNode<Option<DiskRecord>>,
     /// Records that are not durable yet, with their numbers.
     unsaved: ByNode<Option<(DiskRecord, u64)>>,
-    /// Nodes that must stop, because the others have rejected them, and whether they had a reason.
-    pub(crate) rejected: Vec<(NodeId, bool)>,
-    /// All lost disks.
-    lost: Vec<(NodeId, Disk)>,
+    /// Nodes that must stop, because the others have rejected them.
+    pub(crate) rejected: Vec<NodeId>,
+    /// The disks that are not in use, with their records.
+    pub(crate) lost: Vec<(NodeId, Disk, Option<DiskRecord>)>,
+    /// Where in `lost` a member's right disk is, while the member runs on a replaced one.
+    pub(crate) stray: Option<usize>,
+    /// The first cluster that a disk has adopted durably.
+    cluster: Option<ClusterId>,
+    /// Nodes that are about to found a second cluster. The invariants cover one cluster, so these
+    /// nodes are emptied. Other tests show that two clusters never mix.
+    pub(crate) founded_again: Vec<NodeId>,
     /// Founders that were removed and added again. They start without the list of founders.
     readded: BTreeSet<NodeId>,
 }
@@ -29,6 +36,7 @@ impl Identities {
     /// The identity with which a node starts. On an empty disk it is new.
     pub(crate) fn start(&mut self, life: Life) -> Identity {
         *self.unsaved.of(life.id) = None;
+        self.rejected.retain(|id| *id != life.id);
         let saved = self.saved.of(life.id).clone();
         let new = || DiskRecord::new(DiskId(u128::from(life.seed) << 64));
         let mut identity = Identity::new(saved.unwrap_or_else(new));
@@ -60,28 +68,47 @@ impl Identities {
     /// Makes the pending record of a node durable. Returns its number.
     pub(crate) fn save(&mut self, id: NodeId) -> Option<u64> {
         let (record, number) = self.unsaved.of(id).take()?;
+        if record
+            .cluster()
+            .is_some_and(|it| *self.cluster.get_or_insert(it) != it)
+        {
+            self.founded_again.push(id);
+            return None;
+        }
         *self.saved.of(id) = Some(record);
         Some(number)
     }
 
     pub(crate) fn lose(&mut self, id: NodeId, disk: Disk, is_readded: bool) {
-        *self.saved.of(id) = None;
-        self.lost.push((id, disk));
+        self.founded_again.retain(|it| *it != id);
+        self.lost.push((id, disk, self.saved.of(id).take()));
         if is_readded {
             self.readded.insert(id);
         }
     }
 
-    /// Whether a member votes and acknowledges entries on its disk.
-    pub(crate) fn is_admitted(&self, id: NodeId) -> bool {
-        let saved = self.saved.get(id).and_then(Option::as_ref);
-        saved.is_some_and(|record| matches!(record.state, DiskState::Admitted { .. }))
+    /// Notes that a member has left `disk` for the lost one at this position.
+    pub(crate) fn swap(&mut self, at: usize, disk: Disk) {
+        let (id, lost, record) = &mut self.lost[at];
+        *lost = disk;
+        core::mem::swap(record, self.saved.of(*id));
+        self.stray = self.stray.xor(Some(at));
+    }
+
+    pub(crate) fn is_stray(&self, id: NodeId) -> bool {
+        self.stray.is_some_and(|at| self.lost[at].0 == id)
+    }
+
+    /// The disk with this id, if it is not in use.
+    pub(crate) fn lost_disk(&self, id: DiskId) -> Option<&Disk> {
+        let has_id = |record: &Option<DiskRecord>| record.as_ref().is_some_and(|it| it.disk == id);
+        self.lost.iter().find(|it| has_id(&it.2)).map(|it| &it.1)
     }
 
     /// The disks that a node has lost, as they were.
     pub(crate) fn lost_disks(&self, id: NodeId) -> impl Iterator<Item = &Disk> {
         let lost = self.lost.iter();
-        lost.filter(move |(node, _)| *node == id)
-            .map(|(_, disk)| disk)
+        lost.filter(move |(node, ..)| *node == id)
+            .map(|(_, disk, _)| disk)
     }
 }

@@ -190,6 +190,7 @@ mod record;
 mod run;
 mod shrink;
 mod simulation;
+mod slips;
 mod trial;
 
 /// Parts for a [`Process`](quorate_sim::Process) of your own around Raft.

@@ -39,7 +39,7 @@ pub struct Plan {
     ///
     /// Raft does not tolerate [`Fault::Amnesia`] alone. With [`Fault::Churn`], members recognise
     /// lost disks, and operators replace the members that lose them. Then some founders also start
-    /// late, and clients propose on any member.
+    /// late, replaced disks return, and clients propose on any member.
     pub faults: Faults,
     /// A bug to plant, to see that an invariant catches it.
     pub plant: Plant,

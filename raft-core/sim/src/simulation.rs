@@ -5,7 +5,7 @@ use std::panic::{self, AssertUnwindSafe};
 
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Config, Index, Raft};
+use quorate_raft_core::{Config, Founding, Index, Raft};
 use quorate_sim::{Draws, Failure, Fault, Knob, Ladder, World};
 
 use crate::client::{self, CLIENT};
@@ -14,7 +14,7 @@ use crate::identities::Identities;
 use crate::invariants::{INVARIANTS, Invariants};
 use crate::leader_faults::LeaderFaults;
 use crate::plan::may_lose_disks;
-use crate::{Outcome, Plan, churn, operator};
+use crate::{Outcome, Plan, churn, operator, slips};
 
 const SETTING: Knob = Knob::named("setting");
 
@@ -58,7 +58,11 @@ impl Simulation {
         let mut late = Vec::new();
         let mut cluster = Cluster::new(config, plan.plant);
         if plan.replaces_lost_disks() {
-            cluster.config.strict_founding = draws.below(SETTING, 4, 4, 0, 2) == 0;
+            match draws.below(SETTING, 4, 4, 0, 4) {
+                0 => cluster.config.strict_founding = true,
+                1 => cluster.config.founding = Founding::All,
+                _ => {}
+            }
             cluster.identities = Some(Identities::default());
             cluster.lost_disks_ppm = faults.amnesia_ppm;
             // Disks are lost only when the cluster can survive that.
@@ -169,7 +173,7 @@ impl Simulation {
             let held = check(&mut self.invariants, &self.world);
             held.map_err(|what| self.world.failure(what))?;
         }
-        churn::supervise(&mut self.world, self.turns);
+        slips::supervise(&mut self.world, self.turns);
         self.invariants.forget_seen(&mut self.world);
         Ok(())
     }
@@ -199,7 +203,7 @@ impl Simulation {
                 probe.acknowledged = probe.acknowledged.or(seen);
             }
             self.invariants.forget_seen(&mut self.world);
-            churn::supervise(&mut self.world, self.turns);
+            slips::supervise(&mut self.world, self.turns);
             let world = &mut self.world;
             // Operators first replace the member that has lost its disk.
             if world.process().identities.is_some() && world.process().replacement.is_some() {
@@ -246,6 +250,7 @@ impl Simulation {
 
     fn calm(&mut self) {
         let zones = core::mem::take(&mut self.world.process_mut().config.zones);
+        slips::correct_disks(&mut self.world);
         self.world.calm();
         self.start_late_founders(Instant::MAX);
         if !zones.is_empty() {
@@ -402,11 +407,11 @@ fn config(draws: Draws, ids: &[NodeId]) -> Config {
     config
 }
 
-/// The founders that start up to five seconds after the first one.
+/// The founders that start after the first one. Some never run while there are faults.
 fn late_founders(draws: Draws, ids: &[NodeId]) -> Vec<(Instant, NodeId)> {
     let others = ids.iter().skip(1).copied();
     let late = others.filter(|id| draws.below(SETTING, 5, id.0, 0, 4) == 0);
-    let after = |id: NodeId| draws.below(SETTING, 6, id.0, 0, 5_000);
+    let after = |id: NodeId| draws.below(SETTING, 6, id.0, 0, 150).pow(2);
     late.map(|id| (Instant::from_millis(after(id)), id))
         .collect()
 }

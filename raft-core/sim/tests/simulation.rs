@@ -51,6 +51,27 @@ fn five_nodes_are_safe_and_recover() {
     }
 }
 
+/// Disks are lost and replaced, the old ones are started again, and founders come late or never.
+#[test]
+fn slips_of_operators_lose_nothing() {
+    let mut wiped = 0;
+    for seed in seeds(0..bound(3, 60)) {
+        let mut plan = Plan::swarm(seed, 3 + seed % 3);
+        let faults = plan.faults.with(Fault::Churn).with(Fault::Crashes);
+        plan.faults = Faults {
+            amnesia_ppm: 900_000,
+            ..faults
+                .without(Fault::BitRot)
+                .without(Fault::MisdirectedWrites)
+        };
+        wiped += run(seed, &plan)
+            .unwrap_or_else(|failure| panic!("{failure}"))
+            .stats
+            .wiped_disks;
+    }
+    assert!(wiped > 0 || !is_thorough());
+}
+
 #[test]
 fn one_seed_is_one_run() {
     for seed in seeds(0..3) {

@@ -45,6 +45,7 @@ impl Raft {
     /// Asks for the greetings that this member needs, if it is time.
     #[inline(never)]
     pub(crate) fn ask_peers(&mut self) {
+        self.continue_founding();
         let now = self.now;
         let Some(own) = self.admission.as_mut() else {
             return;
@@ -71,7 +72,6 @@ impl Raft {
         };
         let first = self.config.heartbeat_interval / 4;
         own.peers.ask_again(now, first, longest, members);
-        self.continue_founding();
         // A member without a leader may have been removed.
         let asks_all = self.leader.is_none();
         let wants_id = self.role == Role::Leader && self.lacks_id();

@@ -131,7 +131,12 @@ impl Raft {
             return;
         };
         let confirms = |id| {
-            let is_confirmation = |said: &Said| said.knows_me && said.cluster.is_none();
+            // An empty disk with tags founds only by a charter.
+            let is_confirmation = |said: &Said| {
+                said.knows_me
+                    && said.cluster.is_none()
+                    && (said.wire < TAGS_SINCE || !said.is_new())
+            };
             own.peers.get(id).is_some_and(|peer| peer.cannot_greet)
                 || own.peers.said(id).is_some_and(is_confirmation)
         };

@@ -56,6 +56,8 @@ mod cluster;
 mod conflict;
 mod contacts;
 mod copies;
+#[cfg(test)]
+mod exhaustive;
 mod filter;
 mod founding;
 mod introduce;
@@ -88,7 +90,7 @@ pub(crate) use self::summary::Summarized;
 use self::verdict::PendingVerdict;
 use crate::membership::Records;
 use crate::progress::Progress;
-use crate::{DiskId, Event, Index, Raft, Rejection, Role, Term};
+use crate::{Cause, DiskId, Event, Index, Raft, Rejection, Role, Term};
 
 /// What a member tells the others about itself: its disk and its addresses.
 ///
@@ -255,17 +257,19 @@ impl Raft {
         };
         own.durable = own.durable.max(number.min(own.newest));
         let is_alone = self.config.founders.members() == [self.config.id];
-        if (1..=own.durable).contains(&own.adoption) {
+        let has_adopted = (1..=own.durable).contains(&own.adoption);
+        if has_adopted {
             own.adoption = 0;
-            if own.stands || is_alone {
-                self.election_at = self.now;
-            }
         }
+        let stands = has_adopted && (own.stands || is_alone);
         if own.durable >= own.promised {
             for to in core::mem::take(&mut own.owed) {
                 let asks = self.peer(to).is_some_and(|peer| self.must_ask(peer));
                 self.introduce(to, if asks { Purpose::Ask } else { Purpose::Tell });
             }
+        }
+        if stands {
+            self.stand_for_election(Cause::Asked);
         }
         self.report_role();
     }
@@ -375,7 +379,7 @@ impl Raft {
 }
 
 impl AdmissionState {
-    const fn is_admitted(&self) -> bool {
+    fn is_admitted(&self) -> bool {
         matches!(self.record.state, DiskState::Admitted { .. })
             && self.durable >= self.adoption
             && self.rejected.is_none()

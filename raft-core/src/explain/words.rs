@@ -77,6 +77,11 @@ impl fmt::Display for Explanation {
                 f,
                 "{by} has recovered the cluster without {id}, so {id} does not vote; stop {id}, or the recovered cluster if that was a mistake"
             )?,
+            Leadership::Paused { by } => write!(
+                f,
+                "{id} leads, but refuses commands and reads: the founder {by} belongs to another cluster, so this one was probably \
+                 founded on lost disks. To keep this one, stop or remove {by}"
+            )?,
             Leadership::Rejected(cause) => write!(f, "{cause}")?,
             Leadership::Standing {
                 term,

@@ -16,6 +16,7 @@ mod recording;
 mod recovery;
 mod regression;
 mod relay;
+mod seats;
 mod snapshots;
 mod transfer;
 mod wire;

@@ -14,6 +14,7 @@ use quorate_sim::World;
 use super::Step;
 use crate::by_node::ByNode;
 use crate::cluster::Cluster;
+use crate::disk::Disk;
 use crate::label::names;
 
 /// The number of entries to check again after a crash.
@@ -46,8 +47,9 @@ impl Roster {
     fn learn_of(&mut self, id: NodeId, raft: &Raft) {
         let (index, membership) = (raft.membership_index(), raft.membership());
         // An unchanged membership is the same value, so the comparison is fast.
-        let is_known =
-            |(at, known, _): &(Index, Membership, _)| *at == index && known == membership;
+        let is_known = |(at, known, _): &(Index, Membership, _)| {
+            *at == index && known.is_identical(membership)
+        };
         if !self.last.of(id).as_ref().is_some_and(is_known) {
             let shared = self.shared(index, membership);
             *self.last.of(id) = Some((index, membership.clone(), shared));
@@ -57,7 +59,7 @@ impl Roster {
     /// The shared copy of a membership. Adds it if it is new.
     fn shared(&mut self, index: Index, membership: &Membership) -> Rc<Membership> {
         let mut all = self.memberships.iter();
-        let known = all.find(|(at, known)| *at == index && **known == *membership);
+        let known = all.find(|(at, known)| *at == index && known.is_identical(membership));
         if let Some((_, known)) = known {
             return Rc::clone(known);
         }
@@ -143,15 +145,20 @@ impl Decided {
     }
 }
 
-/// Whether the disk of a node stores an entry. A lost disk counts until an operator replaces the
-/// node: nobody may decide without the other holders until then.
-fn holds(world: &World<Cluster>, id: NodeId, position: Position) -> bool {
-    let cluster = world.process();
-    let is_lost = cluster
-        .replacement
-        .is_some_and(|it| it.old == id && it.has_lost_disk);
-    let mut lost = cluster.lost_disks(id).filter(|_| is_lost);
-    world.disk(id).is_some_and(|disk| disk.holds(position)) || lost.any(|disk| disk.holds(position))
+/// Whether the seated disk of a member stores an entry. A lost disk counts until an operator
+/// replaces the node: nobody may decide without the other holders until then.
+fn holds(world: &World<Cluster>, members: &Membership, id: NodeId, position: Position) -> bool {
+    let (cluster, has_it) = (world.process(), |disk: &Disk| disk.holds(position));
+    match members.contact(id).and_then(|contact| contact.disk) {
+        Some(seat) => {
+            let lost = cluster
+                .identities
+                .as_ref()
+                .and_then(|it| it.lost_disk(seat));
+            lost.or(world.disk(id)).is_some_and(has_it)
+        }
+        None => cluster.lost_disks(id).chain(world.disk(id)).any(has_it),
+    }
 }
 
 /// The nodes that store an entry, in the log or in a snapshot.
@@ -171,9 +178,8 @@ fn is_durable<'a>(
     said: &impl Fn() -> String,
     deciding: impl IntoIterator<Item = &'a Rc<Membership>>,
 ) -> Result<(), String> {
-    let holds = |id| holds(world, id, position);
     let mut deciding = deciding.into_iter();
-    if deciding.any(|membership| membership.is_quorum(holds)) {
+    if deciding.any(|members| members.is_quorum(|id| holds(world, members, id, position))) {
         return Ok(());
     }
     let holders: Vec<NodeId> = holders(world, position).map(|(id, _)| id).collect();

@@ -1,28 +1,19 @@
 //! A node votes for at most one candidate in a term, and its term never goes back. Both also hold
 //! after a crash (Raft §5.2, §5.4 and figure 2: persistent state).
 //!
-//! A new disk starts without a term or a vote. But it must not vote in a term in which the node has
-//! sent another vote from a lost disk.
-
-use std::collections::BTreeMap;
+//! Each disk of a node has its own votes. Only the seated one counts.
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{HardState, Message, Term};
+use quorate_raft_core::HardState;
 
 use super::{Invariant, Step};
 use crate::by_node::ByNode;
 use crate::label::vote;
 use crate::record::Seen;
 
-type Votes = BTreeMap<Term, NodeId>;
-
 #[derive(Clone, Default)]
 pub(crate) struct OneVote {
     states: ByNode<HardState>,
-    /// The votes that each node has sent from its disk.
-    sent: ByNode<Votes>,
-    /// The votes that each node has sent from lost disks.
-    lost: ByNode<Votes>,
 }
 
 impl Invariant for OneVote {
@@ -32,20 +23,7 @@ impl Invariant for OneVote {
         for seen in step.seen {
             match seen {
                 Seen::Voted { node, state } => self.store(*node, *state)?,
-                Seen::DiskLost { node } => {
-                    *self.states.of(*node) = HardState::default();
-                    let sent = core::mem::take(self.sent.of(*node));
-                    self.lost.of(*node).extend(sent);
-                }
-                Seen::Said { node, to, message } if step.world.process().identities.is_some() => {
-                    match message {
-                        Message::Vote(request) => self.send(*node, request.term, *node)?,
-                        Message::VoteReply(reply) if reply.granted => {
-                            self.send(*node, reply.term, *to)?;
-                        }
-                        _ => {}
-                    }
-                }
+                Seen::DiskLost { node } => *self.states.of(*node) = HardState::default(),
                 _ => {}
             }
         }
@@ -66,15 +44,5 @@ impl OneVote {
             ));
         }
         Ok(())
-    }
-
-    fn send(&mut self, node: NodeId, term: Term, candidate: NodeId) -> Result<(), String> {
-        self.sent.of(node).insert(term, candidate);
-        match self.lost.of(node).get(&term) {
-            Some(before) if *before != candidate => Err(format!(
-                "{node} votes for {candidate} in {term}, but it voted for {before} before it lost its disk"
-            )),
-            _ => Ok(()),
-        }
     }
 }

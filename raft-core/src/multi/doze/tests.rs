@@ -327,3 +327,17 @@ fn a_follower_without_a_leader_does_not_doze() {
     let later = raft.now + raft.config.election_timeout;
     assert!(dozing_follower(&raft, later).is_none());
 }
+
+#[test]
+fn a_dozing_leader_does_not_count_the_reply_of_another_disk() {
+    let (_, mut dozing, now) = leaders();
+    let (
+        from,
+        Heartbeat {
+            term, round, mark, ..
+        },
+    ) = beats(&mut dozing, now + INTERVAL)[0];
+    let reply = HeartbeatReply { term, round, mark };
+    assert_eq!(dozing.handle_reply(from, Tag(7), &reply), None);
+    assert!(dozing.handle_reply(from, Tag::NONE, &reply).is_some());
+}

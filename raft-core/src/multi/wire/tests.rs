@@ -118,6 +118,17 @@ proptest! {
         prop_assert_eq!(Parcel::decode(Parcel::VERSION, parcel.kind(), bytes), Ok(parcel));
     }
 
+    #[test]
+    fn version_3_gets_the_same_heartbeats_without_tags(parcel in parcel()) {
+        let mut bytes = BytesMut::new();
+        parcel.encode_version(3, &mut bytes);
+        let old = Parcel::decode(3, parcel.kind(), bytes.freeze()).unwrap();
+        if let (Parcel::Beats(old), Parcel::Beats(new)) = (old, parcel) {
+            prop_assert_eq!(old.len(), new.len());
+            prop_assert!(tags(&old).all(|tag| tag == Tag::NONE));
+        }
+    }
+
     /// No bytes panic, and each parcel has one encoding.
     #[test]
     fn what_is_decoded_is_encoded_the_same(

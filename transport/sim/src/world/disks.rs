@@ -195,6 +195,15 @@ impl<P: Process> World<P> {
         }
     }
 
+    /// Gives a stopped node another disk, and returns the one that it had.
+    #[doc(hidden)]
+    pub fn swap_disk(&mut self, id: NodeId, disk: P::Disk) -> Option<P::Disk> {
+        let at = self
+            .find(id)
+            .filter(|at| self.nodes[*at].machine.is_none())?;
+        Some(core::mem::replace(&mut self.nodes[at].disk, disk))
+    }
+
     fn wipe(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         node.disk = P::Disk::default();

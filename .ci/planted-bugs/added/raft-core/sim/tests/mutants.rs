@@ -164,3 +164,22 @@ fn every_bug_is_caught() {
         expect_file![path].assert_eq(&format!("{HEAD}{table}{FOOT}"));
     }
 }
+
+/// Wrong advice may stop members, so only the invariants of safety must hold.
+#[test]
+fn random_advice_loses_nothing() {
+    use quorate_sim::{Fault, Faults};
+
+    for seed in quorate_test_kit::seeds(0..500) {
+        let mut plan = plan(seed);
+        let faults = plan.faults.with(Fault::Churn).without(Fault::BitRot);
+        plan.faults = Faults {
+            amnesia_ppm: 900_000,
+            ..faults.without(Fault::MisdirectedWrites)
+        };
+        plan.liveness /= 10;
+        if let Err(failure) = planted::with("RandomAdvice", || run(seed, &plan)) {
+            assert_eq!(failure.kind(), "no progress", "{failure}");
+        }
+    }
+}

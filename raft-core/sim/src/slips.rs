@@ -1,0 +1,90 @@
+//! Lost disks, the slips of an operator, and the supervisor of the processes.
+
+use quorate_clocks::NodeId;
+use quorate_raft_core::Raft;
+use quorate_sim::{Knob, World};
+
+use crate::cluster::Cluster;
+use crate::record::Seen;
+
+const IDENTITY: Knob = Knob::named("identity");
+
+/// Whether the cluster survives the loss of this disk without a recovery. This limits the fault,
+/// not the operator, so it may look at all disks.
+pub(crate) fn may_lose_disk(world: &World<Cluster>, leader: &Raft, id: NodeId) -> bool {
+    let committed = leader.position_at(leader.commit());
+    let knows_all = committed.is_some_and(|committed| committed.term == leader.term());
+    // A deposed leader does not know the memberships of its successor.
+    let mut disks = world.ids().filter_map(|id| world.disk(id));
+    let is_newest = disks.all(|disk| disk.hard_state.term <= leader.term());
+    let members = leader.membership();
+    let stays = |other| other != id && members.contact(other).is_some_and(|it| it.disk.is_some());
+    world.process().identities.is_some() && knows_all && is_newest && members.is_quorum(stays)
+}
+
+/// Stops a node and replaces its disk by an empty one. If it `joins`, an operator has done this to
+/// add the node again, and starts it without the list of founders.
+pub(crate) fn lose_disk(world: &mut World<Cluster>, id: NodeId, joins: bool) {
+    world.crash(id);
+    let disk = world.disk(id).cloned().unwrap_or_default();
+    world.replace_disk(id);
+    let cluster = world.process_mut();
+    cluster.record.note(Seen::DiskLost { node: id });
+    if let Some(identities) = &mut cluster.identities {
+        identities.lose(id, disk, joins);
+    }
+}
+
+/// Sometimes starts a member on one of its replaced disks, or corrects that slip.
+pub(crate) fn confuse_disks(world: &mut World<Cluster>, turn: u64) -> Option<()> {
+    let (cluster, draws) = (world.process(), world.draws());
+    let identities = cluster
+        .identities
+        .as_ref()
+        .filter(|it| !it.lost.is_empty())?;
+    if identities.stray.is_some() && draws.below(IDENTITY, 1, 1, turn, 60) == 0 {
+        return correct_disks(world);
+    }
+    let is_due = identities.stray.is_none() && cluster.replacement.is_none();
+    let at = draws.below(IDENTITY, 2, 2, turn, 4 * identities.lost.len() as u64);
+    swap_disks(world, is_due.then_some(at as usize)?)
+}
+
+/// Gives a member its right disk back.
+pub(crate) fn correct_disks(world: &mut World<Cluster>) -> Option<()> {
+    swap_disks(world, world.process().identities.as_ref()?.stray?)
+}
+
+fn swap_disks(world: &mut World<Cluster>, at: usize) -> Option<()> {
+    let (id, disk, _) = world.process().identities.as_ref()?.lost.get(at)?.clone();
+    world.crash(id);
+    let before = world.swap_disk(id, disk)?;
+    let cluster = world.process_mut();
+    cluster.record.note(Seen::DiskLost { node: id });
+    cluster.identities.as_mut()?.swap(at, before);
+    world.note(|| format!("operator: start {id} on its other disk"));
+    world.restart(id);
+    Some(())
+}
+
+/// Saves the records that are due, stops the nodes that were rejected, and sometimes restarts the
+/// one that has lost its disk, as a supervisor does.
+pub(crate) fn supervise(world: &mut World<Cluster>, turn: u64) -> Option<()> {
+    for id in core::mem::take(&mut world.process_mut().identities.as_mut()?.founded_again) {
+        lose_disk(world, id, true);
+        world.restart(id);
+    }
+    for id in world.ids().collect::<Vec<_>>() {
+        if world.machine(id).is_some()
+            && !world.is_paused(id)
+            && let Some(number) = world.process_mut().identities.as_mut()?.save(id)
+        {
+            world.call(id, |raft, now| raft.remembered(number, now));
+        }
+    }
+    for id in core::mem::take(&mut world.process_mut().identities.as_mut()?.rejected) {
+        world.crash(id);
+    }
+    let lost = world.process().replacement.filter(|it| it.has_lost_disk)?;
+    (world.draws().below(IDENTITY, 0, 0, turn, 4) == 0).then(|| world.restart(lost.old))
+}

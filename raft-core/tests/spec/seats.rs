@@ -1,0 +1,258 @@
+//! Slips of operators: old disks return, volumes are empty, and a founder never runs.
+
+use bytes::BytesMut;
+use quorate_clocks::NodeId;
+use quorate_raft_core::{
+    Conflict, DiskRecord, Founding, Message, ProposeError, ReadError, Rejection, Role,
+};
+
+use super::admission::{conflicts, leader, others, rejection, three};
+use super::clusters::id;
+use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
+
+/// Removes a member, and adds it again on an empty disk. Returns its old disk.
+fn replace(cluster: &mut Cluster, member: u64) -> Disk {
+    let (leader, id) = (leader(cluster), NodeId(member));
+    cluster.crash(member);
+    let old = cluster.node(member).disk.clone();
+    cluster.change(leader, |change| change.remove(id)).unwrap();
+    cluster.run(HEARTBEAT);
+    cluster.change(leader, |change| change.learner(id)).unwrap();
+    cluster.boot(member, Disk::default());
+    cluster.run(TIMEOUT);
+    cluster.change(leader, |change| change.voter(id)).unwrap();
+    cluster.run(TIMEOUT);
+    old
+}
+
+#[test]
+fn a_replaced_disk_makes_no_majority_after_all_have_restarted() {
+    for version in [3, 4] {
+        let mut cluster = three();
+        let [member, _] = others(leader(&cluster));
+        // The second disk was admitted after the last entry that a restarted node knows as
+        // committed.
+        replace(&mut cluster, member);
+        let old = replace(&mut cluster, member);
+        (cluster.old, cluster.old_version) = (vec![member], version);
+        (1..=3).for_each(|id| cluster.restart(id));
+        cluster.boot(member, old);
+        let [first, second] = others(member);
+        cluster.run(HEARTBEAT);
+        cluster.elect(first);
+        cluster.crash(second);
+        let written = cluster.propose(first, "a");
+        cluster.run(TIMEOUT * 5);
+        assert!(cluster.raft(first).commit() < written.index);
+        assert_eq!(cluster.leaders(), [0; 0]);
+
+        cluster.restart(second);
+        cluster.run(TIMEOUT * 6);
+        assert!(matches!(
+            rejection(&mut cluster, member),
+            Some(Rejection::OtherDisk { .. })
+        ));
+    }
+}
+
+#[test]
+fn a_founder_that_has_never_run_is_no_spare() {
+    let mut cluster = Cluster::with_identities(3, |_| {});
+    (1..=2).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 15);
+    cluster.crash(1);
+    cluster.run(TIMEOUT * 3);
+    cluster.boot(3, Disk::default());
+    cluster.run(TIMEOUT * 15);
+    assert_eq!(cluster.leaders(), [0; 0]);
+    assert_eq!(cluster.raft(2).unaware_founders(), [NodeId(3)]);
+
+    let now = cluster.now;
+    cluster
+        .raft(2)
+        .recover(Some(vec![NodeId(1)]), None, now)
+        .unwrap();
+    cluster.run(TIMEOUT * 8);
+    cluster.propose(2, "a");
+    cluster.run(TIMEOUT);
+    assert_eq!(cluster.applied(3), ["a"]);
+}
+
+/// The founders 1 and 2 start on empty disks while 3 is down.
+fn two_empty_volumes(founding: Founding) -> Cluster {
+    let mut cluster = three();
+    cluster.propose(leader(&cluster), "a");
+    cluster.run(HEARTBEAT);
+    cluster.crash(3);
+    cluster.config.founding = founding;
+    (1..=2).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 15);
+    cluster
+}
+
+#[test]
+fn two_empty_founders_wait_unless_founding_is_automatic() {
+    for founding in [Founding::All, Founding::Never] {
+        let mut cluster = two_empty_volumes(founding);
+        assert_eq!([1, 2].map(|member| id(&mut cluster, member)), [None; 2]);
+        cluster.restart(3);
+        cluster.run(TIMEOUT);
+        assert!(matches!(
+            rejection(&mut cluster, 1),
+            Some(Rejection::OtherDisk { .. })
+        ));
+    }
+}
+
+#[test]
+fn a_second_cluster_pauses_until_the_third_founder_stops_or_is_removed() {
+    for is_removed in [false, true] {
+        let mut cluster = two_empty_volumes(Founding::Auto);
+        let (leader, before) = (leader(&cluster), cluster.node(3).disk.entries.clone());
+        cluster.restart(3);
+        cluster.run(TIMEOUT * 20);
+        let (now, raft) = (cluster.now, cluster.raft(leader));
+        assert_eq!(raft.status().paused_by, Some(NodeId(3)));
+        assert!(matches!(
+            raft.propose("b".into(), now),
+            Err(ProposeError::NotLeader { leader: None, .. })
+        ));
+        assert_eq!(raft.read(now), Err(ReadError::NotLeader { leader: None }));
+        assert!(raft.lease_read(now).is_err());
+        let why = raft.explain(now).to_string();
+        assert!(
+            why.contains("the founder n3 belongs to another cluster"),
+            "{why}"
+        );
+
+        if is_removed {
+            cluster
+                .change(leader, |change| change.remove(NodeId(3)))
+                .unwrap();
+        } else {
+            cluster.crash(3);
+        }
+        cluster.run(TIMEOUT * 10);
+        cluster.propose(leader, "b");
+        cluster.settle();
+        assert_eq!(cluster.applied(leader), ["b"]);
+        assert_eq!(cluster.node(3).disk.entries, before);
+        assert_eq!(rejection(&mut cluster, 3), None);
+    }
+}
+
+#[test]
+fn a_founder_that_never_founds_takes_its_open_seat() {
+    let mut cluster = Cluster::with_identities(3, |_| {});
+    (2..=3).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.config.founding = Founding::Never;
+    cluster.boot(1, Disk::default());
+    cluster.run(TIMEOUT * 5);
+    assert!(id(&mut cluster, 1).is_some());
+    assert_eq!(cluster.raft(2).unaware_founders(), []);
+}
+
+#[test]
+fn founders_follow_their_choice_and_begin_again_if_its_disk_is_lost() {
+    for is_lost in [false, true] {
+        let mut cluster = Cluster::with_identities(3, |_| {});
+        (2..=3).for_each(|id| cluster.boot(id, Disk::default()));
+        cluster.run(TIMEOUT);
+        // 3 backs 2, which does not hear of that.
+        cluster.isolate(3);
+        cluster.run(TIMEOUT * 11);
+        let record = cluster.node(3).disk.record.clone().unwrap();
+        let mut bytes = BytesMut::new();
+        record.encode(&mut bytes);
+        assert_eq!(DiskRecord::decode(&mut bytes.freeze()), Ok(record));
+
+        cluster.config.founding = Founding::All;
+        cluster.boot(1, Disk::default());
+        if is_lost {
+            cluster.boot(2, Disk::default());
+        }
+        cluster.run(TIMEOUT);
+        cluster.heal();
+        cluster.run(TIMEOUT * 4);
+        assert_eq!(cluster.leaders().len(), 1);
+        assert_eq!(cluster.raft(1).unaware_founders(), []);
+    }
+}
+
+#[test]
+fn an_older_copy_elects_nobody_with_a_member_that_has_seen_a_later_start() {
+    let mut cluster = three();
+    let first = leader(&cluster);
+    let [copied, behind] = others(first);
+    let copy = cluster.node(copied).disk.clone();
+    for _ in 0..2 {
+        cluster.restart(copied);
+        cluster.run(HEARTBEAT * 2);
+    }
+    cluster.crash(behind);
+    cluster.propose(first, "a");
+    cluster.run(HEARTBEAT);
+    cluster.crash(first);
+    cluster.boot(copied, copy);
+    cluster.restart(behind);
+    cluster.run(TIMEOUT * 10);
+    assert_eq!(cluster.leaders(), [0; 0]);
+    assert_eq!(
+        conflicts(&mut cluster, behind),
+        [Conflict::OlderCopy {
+            peer: NodeId(copied)
+        }]
+    );
+
+    // The leader repairs the copy, which then counts again.
+    cluster.restart(first);
+    cluster.run(TIMEOUT * 6);
+    cluster.crash(first);
+    cluster.run(TIMEOUT * 6);
+    assert_eq!(cluster.applied(leader(&cluster)), ["a"]);
+}
+
+#[test]
+fn a_sole_founder_continues_on_a_backup_as_another_cluster() {
+    let mut cluster = Cluster::with_identities(1, |_| {});
+    cluster.boot(1, Disk::default());
+    cluster.run(TIMEOUT * 3);
+    cluster.propose(1, "a");
+    let (before, mut backup) = (id(&mut cluster, 1), cluster.node(1).disk.clone());
+    backup.record = None;
+    cluster.boot(1, backup);
+    cluster.run(TIMEOUT * 4);
+    assert_eq!(cluster.raft(1).role(), Role::Leader);
+    assert_eq!(cluster.applied(1), ["a"]);
+    assert_ne!(id(&mut cluster, 1), before);
+}
+
+#[test]
+fn a_member_goes_back_to_a_release_without_tags_and_forth() {
+    let mut cluster = three();
+    let leader = leader(&cluster);
+    let [member, other] = others(leader);
+    cluster.crash(other);
+    cluster.old_version = 3;
+    for (old, command) in [(vec![member], "a"), (vec![], "b")] {
+        cluster.old = old;
+        cluster.restart(member);
+        cluster.propose(leader, command);
+        cluster.run(HEARTBEAT * 6);
+    }
+    assert_eq!(cluster.applied(member), ["a", "b"]);
+    assert_eq!(conflicts(&mut cluster, leader), []);
+}
+
+/// Members of different builds must compute the same tag.
+#[test]
+fn the_tag_of_two_disks_never_changes() {
+    let mut cluster = three();
+    cluster.propose(leader(&cluster), "a");
+    let (.., message) = cluster.network.pop_front().unwrap();
+    let tagged = cluster.raft(1).seal(NodeId(2), message.untagged());
+    assert!(matches!(tagged, Message::Tagged(_)));
+    let mut bytes = BytesMut::new();
+    quorate_transport::Wire::encode(&tagged, &mut bytes);
+    assert_eq!(bytes[..4], [0, 0, 0, 0]);
+}
