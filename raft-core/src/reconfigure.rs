@@ -99,6 +99,11 @@ impl Raft {
             // A joint membership contains the old and the new members.
             return Err(ChangeError::Invalid(MembershipError::TooMany));
         }
+        let seats = self.with_records(&membership, change.addresses());
+        if let Some(id) = seats.needed_open_seat(self.config.id) {
+            let (matched, last) = (Index::ZERO, self.log.last().index);
+            return Err(ChangeError::NotCaughtUp { id, matched, last });
+        }
         Ok(self.append_membership(&membership, change.addresses()))
     }
 

@@ -93,7 +93,7 @@ impl Survivors<'_> {
             reply.has_state && (reply.holds_committed || reply.to.committed != committed)
         };
         let eligible = self.all().filter(|(_, reply)| is_eligible(reply));
-        match eligible.max_by_key(|(id, reply)| (reply.last, *id == self.me)) {
+        match eligible.max_by_key(|(id, reply)| (reply.last, reply.is_admitted, *id == self.me)) {
             Some((id, _)) if id == self.me => Ok(()),
             Some((newer, _)) => Err(RecoverError::Behind { newer }),
             None if self.own.has_state => Err(RecoverError::Behind { newer: knower }),
