@@ -88,7 +88,13 @@ pub(crate) async fn await_cluster(local: &Local, settings: &Settings) {
     while is_new() {
         for address in &others {
             match Card::at(&local.link, address).await {
-                Some(card) if card.is_empty => silent.retain(|other| other != address),
+                // An address can lead to this member itself.
+                Some(card)
+                    if card.is_empty
+                        || card.id == Some(settings.id) && card.clusters.is_empty() =>
+                {
+                    silent.retain(|other| other != address)
+                }
                 Some(_) => return allow(Founding::Never),
                 None => {}
             }

@@ -101,7 +101,7 @@ pub(crate) fn answer<'a>(
             }
         };
         match answer {
-            Ok(answer) => reply(&match pin.and(local.roster.clusters()[0]) {
+            Ok(answer) => reply(&match pin.and_then(|_| local.roster.clusters()[0]) {
                 Some(cluster) => Reply::Pinned(cluster, answer),
                 None => Reply::Answer(answer),
             }),

@@ -172,7 +172,7 @@ impl Settings {
                 .rsplit_once('-')
                 .filter(|(set, _)| !set.is_empty());
             let id = pod
-                .map_or(value.trim(), |(_, number)| number)
+                .map_or_else(|| value.trim(), |(_, number)| number)
                 .parse()
                 .map(NodeId);
             id.map_err(|_| format!("{name} has the id {value:?}; it must be a number such as 2, or a name such as bank-2"))

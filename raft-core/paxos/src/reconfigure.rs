@@ -359,7 +359,7 @@ impl Paxos {
         if (members.epoch, members.has_seats()) <= (self.members.epoch, self.members.has_seats()) {
             return false;
         }
-        members.seats.cluster = members.cluster().or(self.members.cluster());
+        members.seats.cluster = members.cluster().or_else(|| self.members.cluster());
         let only_binds =
             members.changes() == self.members.changes() && members.floor == self.members.floor;
         self.binding = None;

@@ -43,7 +43,7 @@ impl Raft {
         let running = |id| self.disk_of(id).filter(|_| is_welcome(id));
         let seat = |id| running(id).or_else(|| self.known_disk(id));
         let mut records = self.records(next, &Addresses::new(), seat);
-        records.lineage = lineage.or(self.claim()).or(records.lineage);
+        records.lineage = lineage.or_else(|| self.claim()).or(records.lineage);
         next.with_records(records)
     }
 
@@ -121,8 +121,11 @@ impl Raft {
         if !self.seats().records().is_empty() || first_id.is_some() {
             let mut records = self.records(current, &Addresses::new(), |id| self.next_seat(id));
             records.lineage = records.lineage.or(first_id);
-            if records != *current.records() {
-                self.append_own(Payload::Membership(current.with_records(records)));
+            let next = current.with_records(records);
+            // A lone seat can lead, but a few more seats may be no quorum. Wait for enough of them.
+            let can_elect = |it: &Membership| it.needed_open_seat(self.config.id).is_none();
+            if !next.is_identical(current) && (current.lone_seat().is_none() || can_elect(&next)) {
+                self.append_own(Payload::Membership(next));
             }
         }
         if let Some(own) = self.admission.as_mut() {

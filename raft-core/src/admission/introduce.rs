@@ -149,7 +149,7 @@ impl Raft {
             decided_at: self.membership_index(),
         };
         let charter = record.charter().filter(|_| said.is_none_or(Said::is_new));
-        let cluster = self.claim().or(self.membership().records().lineage);
+        let cluster = self.claim().or_else(|| self.membership().records().lineage);
         let is_sure = said.is_some_and(Said::is_new) && self.is_in_every_quorum();
         let credentials = Credentials {
             cluster,

@@ -169,12 +169,18 @@ impl Raft {
     pub fn handle_unsupported(&mut self, peer: NodeId, now: Instant) {
         self.advance(now);
         self.close_proposals();
+        // A driver can report several tagged messages before the next greeting.
+        let may_get_tags = if self.lacks_id() {
+            TAGS_SINCE
+        } else {
+            GREETINGS_SINCE
+        };
         let Some(known) = (self.admission.as_mut()).and_then(|own| own.peers.entry(peer, self.now))
         else {
             return;
         };
         // The node has gone back to an earlier release. The next greeting shows to which one.
-        if let Some(said) = known.said.as_mut().filter(|said| said.wire >= TAGS_SINCE) {
+        if let Some(said) = known.said.as_mut().filter(|said| said.wire >= may_get_tags) {
             said.wire = GREETINGS_SINCE;
             return self.handle_unreachable(peer, now);
         }

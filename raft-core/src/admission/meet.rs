@@ -86,7 +86,9 @@ impl Raft {
     fn notice_impostor(&mut self, id: NodeId, said: &Said) -> bool {
         let is_taken = self.peer(id).is_some_and(|peer| {
             let is_other = peer.said.as_ref().is_some_and(|it| it.disk != said.disk);
-            let answers = said.answer.map_or(said.is_new(), |it| it == peer.question);
+            let answers = said
+                .answer
+                .map_or_else(|| said.is_new(), |it| it == peer.question);
             is_other && !answers && self.conflict(peer).is_none()
         });
         let Some(conflict) = self.objection(id, said).filter(|_| is_taken) else {

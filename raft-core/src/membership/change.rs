@@ -162,8 +162,8 @@ impl MembershipChange {
     /// Accepts new voters that have not caught up.
     ///
     /// Until they have, the cluster tolerates fewer failures than its size suggests, or none. With
-    /// [identities](crate::admission), a new voter counts once a leader has seated it. If the
-    /// seated voters are no quorum and the leader fails before that, the cluster needs a recovery.
+    /// [identities](crate::admission), a new voter counts once a leader has seated it. The change is
+    /// refused if no leader could be elected until then: add such a member as a learner first.
     #[must_use]
     pub const fn even_if_behind(mut self) -> Self {
         self.even_if_behind = true;

@@ -254,5 +254,23 @@ fn the_tag_of_two_disks_never_changes() {
     assert!(matches!(tagged, Message::Tagged(_)));
     let mut bytes = BytesMut::new();
     quorate_transport::Wire::encode(&tagged, &mut bytes);
-    assert_eq!(bytes[..4], [0, 0, 0, 0]);
+    assert_eq!(bytes[..4], [146, 23, 1, 119]);
+}
+
+#[test]
+fn one_voter_adds_four_that_start_at_different_times() {
+    let mut cluster = Cluster::with_identities(1, |_| {});
+    (1..=2).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 3);
+    cluster
+        .change(1, |change| {
+            (2..=5)
+                .fold(change, |it, id| it.voter(NodeId(id)))
+                .even_if_behind()
+        })
+        .unwrap();
+    cluster.run(TIMEOUT * 5);
+    (3..=5).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 8);
+    assert_eq!(cluster.members(5), "voters n1 n2 n3 n4 n5");
 }

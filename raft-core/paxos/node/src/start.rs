@@ -71,7 +71,8 @@ pub(crate) fn begin(
         }
     } else if is_sole_voter(&transaction, id).map_err(failed)? {
         // No quorum could seat a new disk. Deleting the file `disk` accepts the loss.
-        let incarnations = Vec::new();
+        // If the cluster has grown since, each start that a peer remembers counts as lost.
+        let incarnations = vec![Incarnation(1)];
         found = about.disk.map(|disk| Identity { disk, incarnations });
     }
     // Without the file `disk`, this is a new disk: the database is empty, or the file was lost. The

@@ -155,7 +155,7 @@ fn holds(world: &World<Cluster>, members: &Membership, id: NodeId, position: Pos
                 .identities
                 .as_ref()
                 .and_then(|it| it.lost_disk(seat));
-            lost.or(world.disk(id)).is_some_and(has_it)
+            lost.or_else(|| world.disk(id)).is_some_and(has_it)
         }
         None => cluster.lost_disks(id).chain(world.disk(id)).any(has_it),
     }

@@ -103,13 +103,13 @@ fn choose(
     match (computer.below(6), learner) {
         (0 | 1, None) => {
             let id = newcomer(seat, status, false)?;
-            Some((change.learner(id).at(id, &address(id)), "a learner joins"))
+            Some((change.learner(id).at(id, address(id)), "a learner joins"))
         }
         (2, _) if membership.witnesses().is_empty() => {
             let id = newcomer(seat, status, true)?;
             seat.book().members.get_mut(&id)?.adds += 1;
             Some((
-                change.witness(id).at(id, &address(id)).even_if_behind(),
+                change.witness(id).at(id, address(id)).even_if_behind(),
                 "a witness joins",
             ))
         }

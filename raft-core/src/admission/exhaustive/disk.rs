@@ -23,7 +23,7 @@ pub(super) type Change = fn(MembershipChange) -> MembershipChange;
 pub(super) struct Disk {
     pub(super) raft: Raft,
     /// The state in which the disk has stopped writing. A restart returns to it.
-    pub(super) stalled: Option<std::rc::Rc<Disk>>,
+    pub(super) stalled: Option<std::rc::Rc<Self>>,
 }
 
 impl Disk {

@@ -127,7 +127,9 @@ impl Admission {
 
     /// Whether both nodes have the id of a cluster. Then `is_foreign` replaces rule 6.
     fn is_named(&self, peer: NodeId) -> bool {
-        self.cluster_of(peer).and(self.members.cluster()).is_some()
+        self.cluster_of(peer)
+            .and_then(|_| self.members.cluster())
+            .is_some()
     }
 
     /// Whether `peer` has no tags, or belongs to a cluster without an id.
