@@ -251,3 +251,31 @@ async fn a_node_of_another_cluster_with_a_later_epoch_changes_nothing() {
         stop([stranger, one, two]).await;
     }
 }
+
+#[tokio::test]
+async fn the_backup_of_a_sole_voter_does_not_vote_after_the_cluster_has_grown() {
+    let cluster = Cluster::new();
+    let open = || cluster.open_with(Config::new(NodeId(1), [NodeId(1)]));
+    let path = cluster.directory(1).join(DATABASE);
+    let one = open().await;
+    create(&one, "before").await;
+    stop([one]).await;
+    let backup = fs::read(&path).unwrap();
+
+    let (one, four, five) = (open().await, cluster.open(4).await, cluster.open(5).await);
+    change(&one, [1, 4, 5]).await;
+    stop([four]).await;
+    create(&five, "met").await;
+    let four = cluster.open(4).await;
+    create(&four, "back").await;
+    stop([five]).await;
+    create(&one, "owner").await;
+    stop([one, four]).await;
+
+    fs::write(&path, backup).unwrap();
+    fs::remove_file(cluster.directory(1).join("disk")).unwrap();
+    let (five, _one) = (cluster.open(5).await, open().await);
+    for _ in 0..20 {
+        assert_no_second_owner(&five).await;
+    }
+}
