@@ -11,6 +11,9 @@ use quorate_test_kit::{block_for, block_until, eventually};
 use super::backup::{backup, cluster_in, restore};
 use super::processes::{self, Cluster, Node, put, quorate, voters};
 
+/// For tests that kill a founder at once. Otherwise the last founder may not have its seat yet.
+const SEAT_ALL: [&str; 2] = ["--found", "all"];
+
 impl Cluster {
     /// Runs `quorate members` at a node.
     pub(super) fn members(&self, id: u64, arguments: &[&str]) -> Output {
@@ -161,7 +164,7 @@ async fn a_founder_can_restart_with_join_in_place_of_its_peers() {
 async fn a_restored_copy_begins_a_cluster_of_its_own() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
     put(&[&one, &two, &three], "1").await;
     one.has_applied("1").await;
     for mut node in [two, three, one] {
@@ -178,7 +181,7 @@ async fn a_restored_copy_begins_a_cluster_of_its_own() {
 async fn a_cluster_from_a_backup_ignores_old_nodes_that_start_later() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
     put(&[&one, &two, &three], "old").await;
     let file = cluster.dir.path().join("backup.jsonl");
     backup(one.http.address(), &file);
@@ -201,7 +204,7 @@ async fn a_cluster_from_a_backup_ignores_old_nodes_that_start_later() {
 async fn old_nodes_cannot_end_a_restored_node_with_their_name() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
     put(&[&one, &two, &three], "old").await;
     let file = cluster.dir.path().join("backup.jsonl");
     backup(one.http.address(), &file);
@@ -227,7 +230,7 @@ async fn old_nodes_cannot_end_a_restored_node_with_their_name() {
 async fn a_lost_node_is_replaced() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
     put(&[&one, &two, &three], "1").await;
     drop(two);
     let four = cluster.join(4, 1);
@@ -244,7 +247,7 @@ async fn a_lost_node_is_replaced() {
 async fn a_removal_that_would_stop_the_cluster_is_refused() {
     let cluster = Cluster::steady();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
     put(&[&one, &two, &three], "1").await;
     drop(three);
     block_until("that only node 3 is silent", || {
@@ -263,7 +266,7 @@ async fn a_removal_that_would_stop_the_cluster_is_refused() {
 async fn the_last_node_recovers_a_cluster_without_a_majority() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
     put(&[&one, &two, &three], "1").await;
     three.has_applied("1").await;
     drop((one, two));
@@ -290,7 +293,7 @@ async fn a_recovery_does_not_repeat_the_tokens_of_the_lost_members() {
     }
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
     put(&[&one, &two, &three], "1").await;
     three.has_applied("1").await;
     drop(three);
@@ -358,7 +361,7 @@ async fn adding_a_node_of_another_cluster_ends_nobody() {
 async fn a_founder_can_move_but_its_copy_cannot_run_beside_it() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, mut three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    let [one, two, mut three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
     block_until("an id", || {
         cluster.members_after(3, &[]).cluster_id.is_some()
     });
@@ -392,7 +395,13 @@ async fn a_founder_can_move_but_its_copy_cannot_run_beside_it() {
 async fn a_replacement_waits_for_the_new_node() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let nodes = ids.map(|id| cluster.start_founder(id, &ids, &["--request-timeout-ms", "60000"]));
+    let nodes = ids.map(|id| {
+        cluster.start_founder(
+            id,
+            &ids,
+            &[SEAT_ALL, ["--request-timeout-ms", "60000"]].concat(),
+        )
+    });
     put(&nodes.each_ref(), "2").await;
     let mut replace = quorate(&[
         "members",
@@ -485,7 +494,7 @@ async fn nodes_with_other_peers_are_refused() {
 async fn a_node_that_lost_its_disk_is_refused() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
-    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &[]));
+    let [one, two, three] = ids.map(|id| cluster.start_founder(id, &ids, &SEAT_ALL));
     put(&[&one, &two, &three], "1").await;
     // A write needs only two nodes. The others can miss a disk only if they have met it.
     three.has_applied("1").await;
