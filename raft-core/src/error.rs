@@ -256,10 +256,10 @@ pub enum ChangeError {
     )]
     CanNotLead { id: NodeId },
     /// A new voter is more than [`Config::max_promotion_lag`](crate::Config::max_promotion_lag)
-    /// entries behind.
+    /// entries behind. Or the new quorum needs a voter that has never run.
     #[error(
         "{id} holds entries up to {matched} of {last}; let it catch up as a learner, or set \
-         `MembershipChange::even_if_behind`"
+         `MembershipChange::even_if_behind`. If it votes already, start it or remove it first"
     )]
     NotCaughtUp {
         id: NodeId,

@@ -1,7 +1,6 @@
 //! Membership changes (Raft §6; thesis §4).
 
 use alloc::collections::BTreeMap;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, NodeId};
@@ -99,12 +98,20 @@ impl Raft {
             // A joint membership contains the old and the new members.
             return Err(ChangeError::Invalid(MembershipError::TooMany));
         }
-        let seats = self.with_records(&membership, change.addresses());
-        if let Some(id) = seats.needed_open_seat(self.config.id) {
+        let next = self.with_records(&membership, change.addresses());
+        // A witness cannot be seated as a learner first.
+        let is_expected =
+            |id| !current.is_voter(id) && (next.is_witness(id) || !change.needs_caught_up_voters());
+        if let Some(id) = next.needed_open_seat(self.config.id, is_expected) {
             let (matched, last) = (Index::ZERO, self.log.last().index);
             return Err(ChangeError::NotCaughtUp { id, matched, last });
         }
-        Ok(self.append_membership(&membership, change.addresses()))
+        let is_open = |&id| next.is_voter(id) && is_expected(id) && !self.counts_in(&next, id);
+        if next.members().iter().any(is_open) {
+            // Only a leader can seat the new voters, so give them time.
+            self.quorum_check_at = self.now + self.config.election_timeout;
+        }
+        Ok(self.append_membership(next))
     }
 
     /// Leaves a joint membership: only the new voters remain.
@@ -121,7 +128,7 @@ impl Raft {
         // `may_change` has checked that the joint entry is committed. From then on the old voters
         // cannot decide alone, so the new ones may (§6).
         let left = self.membership().left();
-        Ok(self.append_membership(&left, &BTreeMap::new()))
+        Ok(self.append_membership(self.with_records(&left, &BTreeMap::new())))
     }
 
     /// Replaces the members **without a quorum**, and without any check. Prefer
@@ -258,12 +265,7 @@ impl Raft {
         Ok(())
     }
 
-    fn append_membership(
-        &mut self,
-        membership: &Membership,
-        addresses: &BTreeMap<NodeId, (String, String)>,
-    ) -> Position {
-        let membership = self.with_records(membership, addresses);
+    fn append_membership(&mut self, membership: Membership) -> Position {
         let position = self.append_own(Payload::Membership(membership));
         self.report_role();
         position

@@ -1,4 +1,4 @@
-//! The address book of a transport. It alone decides where a peer is dialled.
+//! The address book of a transport: the one place in a driver that chooses the address of a peer.
 //!
 //! Logs and snapshots hold old addresses, and all groups of a host share one connection to a peer.
 //! So only the peer itself can replace an address that answers. All others are candidates, which

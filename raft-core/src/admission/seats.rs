@@ -34,8 +34,12 @@ impl Membership {
 
     /// A voter with an open seat, if no leader can be elected until such a seat is bound. A lone
     /// seat helps only on the `leader`, because another member may never get this membership.
-    pub(crate) fn needed_open_seat(&self, leader: NodeId) -> Option<NodeId> {
-        let is_seated = |id| self.cluster().is_none() || self.seat(id).is_some();
+    pub(crate) fn needed_open_seat(
+        &self,
+        leader: NodeId,
+        is_expected: impl Fn(NodeId) -> bool,
+    ) -> Option<NodeId> {
+        let is_seated = |id| self.cluster().is_none() || self.seat(id).is_some() || is_expected(id);
         let mut all = self.members().iter().copied();
         let can_elect = (self.is_quorum(is_seated) || self.lone_seat() == Some(leader))
             && all.clone().any(|id| is_seated(id) && self.can_lead(id));

@@ -162,8 +162,8 @@ impl MembershipChange {
     /// Accepts new voters that have not caught up.
     ///
     /// Until they have, the cluster tolerates fewer failures than its size suggests, or none. With
-    /// [identities](crate::admission), a new voter counts once a leader has seated it. The change is
-    /// refused if no leader could be elected until then: add such a member as a learner first.
+    /// [identities](crate::admission), a new voter counts once a leader has seated it. If the new
+    /// quorum needs it, start it first: a cluster that loses its leader earlier needs a recovery.
     #[must_use]
     pub const fn even_if_behind(mut self) -> Self {
         self.even_if_behind = true;

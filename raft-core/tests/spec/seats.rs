@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    Conflict, DiskRecord, Founding, Message, ProposeError, ReadError, Rejection, Role,
+    ChangeError, Conflict, DiskRecord, Founding, Message, ProposeError, ReadError, Rejection, Role,
 };
 
 use super::admission::{conflicts, leader, others, rejection, three};
@@ -273,4 +273,47 @@ fn one_voter_adds_four_that_start_at_different_times() {
     (3..=5).for_each(|id| cluster.boot(id, Disk::default()));
     cluster.run(TIMEOUT * 8);
     assert_eq!(cluster.members(5), "voters n1 n2 n3 n4 n5");
+}
+
+#[test]
+fn running_newcomers_replace_all_voters_in_one_change() {
+    let mut cluster = three();
+    (4..=6).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster
+        .change(leader(&cluster), |change| {
+            (1..=3)
+                .fold(change, |it, id| it.remove(NodeId(id)).voter(NodeId(id + 3)))
+                .even_if_behind()
+        })
+        .unwrap();
+    cluster.run(TIMEOUT * 8);
+    assert_eq!(cluster.members(leader(&cluster)), "voters n4 n5 n6");
+}
+
+#[test]
+fn a_running_witness_replaces_two_voters_in_one_change() {
+    let mut cluster = three();
+    let leader = leader(&cluster);
+    let [first, second] = others(leader).map(NodeId);
+    cluster.boot(4, Disk::default());
+    cluster
+        .change(leader, |it| {
+            it.remove(first).remove(second).witness(NodeId(4))
+        })
+        .unwrap();
+    cluster.run(TIMEOUT * 4);
+    let members = cluster.raft(leader).membership().members();
+    assert_eq!(members, [leader, 4].map(NodeId));
+}
+
+#[test]
+fn a_leader_does_not_leave_the_cluster_to_a_founder_that_has_never_run() {
+    let mut cluster = Cluster::with_identities(3, |_| {});
+    (1..=2).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 15);
+    let leader = leader(&cluster);
+    assert!(matches!(
+        cluster.change(leader, |change| change.remove(NodeId(leader))),
+        Err(ChangeError::NotCaughtUp { id: NodeId(3), .. })
+    ));
 }
