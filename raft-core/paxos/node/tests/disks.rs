@@ -264,6 +264,7 @@ async fn the_backup_of_a_sole_voter_does_not_vote_after_the_cluster_has_grown() 
 
     let (one, four, five) = (open().await, cluster.open(4).await, cluster.open(5).await);
     change(&one, [1, 4, 5]).await;
+    assert!(exists(&four, "before").await && exists(&five, "before").await);
     stop([four]).await;
     create(&five, "met").await;
     let four = cluster.open(4).await;
@@ -277,5 +278,30 @@ async fn the_backup_of_a_sole_voter_does_not_vote_after_the_cluster_has_grown() 
     let (five, _one) = (cluster.open(5).await, open().await);
     for _ in 0..20 {
         assert_no_second_owner(&five).await;
+    }
+}
+
+#[tokio::test]
+async fn a_joiner_recognises_the_older_copy_of_a_member_that_it_has_never_met() {
+    let cluster = Cluster::new();
+    stop(cluster.found().await).await;
+    let copy = cluster.directory(9);
+    copy_directory(&cluster.directory(1), &copy);
+    let (one, two) = (cluster.open(1).await, cluster.open(2).await);
+    create(&one, "met by 2").await;
+    stop([two]).await;
+    let three = cluster.open(3).await;
+    create(&one, "met by 3").await;
+    stop([one]).await;
+
+    let (two, four) = (cluster.open(2).await, cluster.open(4).await);
+    change(&two, [1, 2, 4]).await;
+    create(&four, "joined").await;
+    stop([two, three, four]).await;
+    choose_owner(&cluster).await;
+    copy_directory(&copy, &cluster.directory(1));
+    let (four, _one) = (cluster.open(4).await, cluster.open(1).await);
+    for _ in 0..20 {
+        assert_no_second_owner(&four).await;
     }
 }

@@ -377,7 +377,7 @@ impl Admission {
         {
             if known.node == self.id {
                 self.hear_of_itself(from, known);
-            } else if self.is_news(known) {
+            } else if self.is_news(known) || self.lacks_life(known) {
                 self.remember(*known);
             }
         }
@@ -434,6 +434,12 @@ impl Admission {
     fn is_news(&self, heard: &KnownDisk) -> bool {
         let known = self.disks.known.get(&heard.node);
         heard.joined > known.map_or(0, |known| known.joined)
+    }
+
+    /// Whether this node knows the disk only from its seat, which names no incarnation.
+    fn lacks_life(&self, heard: &KnownDisk) -> bool {
+        let seat = KnownDisk::new(heard.node, heard.joined, heard.disk, Incarnation(0));
+        *heard != seat && self.disks.known.get(&heard.node) == Some(&seat)
     }
 
     fn remember(&mut self, known: KnownDisk) {
