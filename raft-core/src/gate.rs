@@ -385,7 +385,6 @@ impl Gate {
         }
     }
 
-    #[inline]
     /// Drops the waiting messages for a node, except greetings.
     pub(crate) fn drop_answers_to(&mut self, to: NodeId) {
         let stays =
@@ -395,6 +394,7 @@ impl Gate {
         self.acks.retain_mut(|ack| ack.to != to);
     }
 
+    #[inline]
     pub(crate) fn has_transmit(&self) -> bool {
         let gated = self.gated.front().map(|(after, _)| after);
         let ack = self.acks.front().map(|ack| &ack.after);

@@ -284,6 +284,16 @@ impl Raft {
             any!(ReadReply(reply)) => self.handle_read_reply(from, reply),
             any!(Heartbeat(heartbeat)) => self.handle_heartbeat(from, heartbeat),
             any!(HeartbeatReply(reply)) => self.handle_heartbeat_reply(from, reply),
+            other => self.handle_other_message(from, other),
+        }
+        self.report_role();
+    }
+
+    /// Most of these own memory. In one `match` with the others, each would cost all of them a
+    /// drop flag.
+    #[inline(never)]
+    fn handle_other_message(&mut self, from: NodeId, message: Message) {
+        match message {
             any!(SnapshotChunk(chunk)) => self.handle_snapshot_chunk(from, *chunk),
             any!(SnapshotReply(reply)) => self.handle_snapshot_reply(from, reply),
             any!(ProposeRequest(request)) => self.handle_propose_request(from, request),
@@ -296,9 +306,8 @@ impl Raft {
             }
             any!(Survey(survey)) => self.handle_survey(from, survey),
             any!(SurveyReply(reply)) => self.handle_survey_reply(from, *reply),
-            any!(Transfer(_)) | any!(Digest(_)) => self.counters.0.dropped_messages += 1,
+            _ => self.counters.0.dropped_messages += 1,
         }
-        self.report_role();
     }
 
     /// Runs every action that is due. You may call it early, late or twice.

@@ -124,7 +124,10 @@ impl Raft {
         let committable = self.held_in_two_zones(with_witnesses.unwrap_or_default());
         // If the witnesses alone are a quorum, a member that can lead must hold the entry first.
         let own = members.can_lead(me).then_some(durable);
-        let heirs = self.peers.iter().filter(|peer| members.can_lead(peer.id));
+        let heirs = self
+            .peers
+            .iter()
+            .filter(|peer| peer.counts && members.can_lead(peer.id));
         let held = heirs.map(|peer| peer.matched).chain(own).max();
         committable.min(held.unwrap_or_default())
     }

@@ -52,7 +52,7 @@ impl Raft {
             return Err(TransferError::CanNotLead { to });
         }
         let peer = self.peers.iter().find(|peer| peer.id == to);
-        if !peer.is_some_and(|peer| self.is_active(peer)) {
+        if !peer.is_some_and(|peer| peer.counts && self.is_active(peer)) {
             return Err(TransferError::Silent { to });
         }
         self.begin_transfer(to);
@@ -123,6 +123,7 @@ impl Raft {
         }
     }
 
+    #[inline(never)]
     fn advance_this(&mut self, transfer: Transfer) {
         if self.now >= transfer.until {
             if self.is_retiring() {

@@ -18,7 +18,8 @@
 //!
 //! So Raft runs on pairs of an id and a disk, and a new disk is a new member to it. Only an
 //! operator's [`recover`](Raft::recover) or [`force_membership`](Raft::force_membership), and
-//! clusters without an id (`legacy.rs`), go beyond these rules.
+//! clusters without an id (`legacy.rs`), go beyond these rules. Those are clusters of earlier
+//! releases, and a sole founder with a given state until its first commit.
 //!
 //! Everything else is advice. It decides how soon the right disk is seated, and whether a wrong one
 //! is told to stop. Wrong advice can stop a member, but loses no entry:

@@ -317,3 +317,43 @@ fn a_leader_does_not_leave_the_cluster_to_a_founder_that_has_never_run() {
         Err(ChangeError::NotCaughtUp { id: NodeId(3), .. })
     ));
 }
+
+#[test]
+fn two_late_founders_do_not_wait_for_each_other() {
+    let mut cluster = Cluster::with_identities(5, |_| {});
+    (3..=5).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 15);
+    (1..=2).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 3);
+    (4..=5).for_each(|id| cluster.crash(id));
+    cluster.run(TIMEOUT * 6);
+    cluster.propose(leader(&cluster), "a");
+    cluster.run(HEARTBEAT);
+    assert_eq!([cluster.applied(1), cluster.applied(2)], [["a"]; 2]);
+}
+
+/// After a restart, it does not know that the earlier voter's removal is committed.
+#[test]
+fn a_witness_with_the_id_of_an_earlier_voter_never_stands() {
+    let mut bare = Cluster::new(3);
+    bare.elect(1);
+    for mut cluster in [bare, three()] {
+        let leader = leader(&cluster);
+        let [member, _] = others(leader);
+        cluster.crash(member);
+        cluster
+            .change(leader, |it| it.remove(NodeId(member)))
+            .unwrap();
+        cluster.run(HEARTBEAT);
+        cluster
+            .change(leader, |it| it.witness(NodeId(member)))
+            .unwrap();
+        cluster.boot(member, Disk::default());
+        cluster.run(TIMEOUT * 2);
+        cluster.restart(member);
+        cluster.isolate(member);
+        cluster.run(TIMEOUT * 4);
+        assert!(cluster.raft(member).membership().is_witness(NodeId(member)));
+        assert_eq!(cluster.raft(member).role(), Role::Follower);
+    }
+}
