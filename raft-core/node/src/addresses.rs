@@ -5,6 +5,7 @@
 //! are tried in turn while the peer is silent.
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
@@ -15,6 +16,10 @@ const MAX_CANDIDATES: usize = 6;
 /// Each round through the candidates gives an address more time, up to this factor. A handshake can
 /// take longer than an election timeout.
 const MAX_SLOWDOWN: usize = 4;
+
+/// From the second round on, the best candidate gets at least this time. A transport may try
+/// addresses of its own, but only after attempts that have timed out.
+const TIME_FOR_BEST: Duration = Duration::from_secs(8);
 
 /// Where an address comes from, the most reliable source first.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -32,6 +37,8 @@ pub(crate) enum Clue<'a> {
     Address(Source, &'a str),
     /// A message was refused, or a greeting awaits its answer.
     Silence,
+    /// The transport has a connection, perhaps to another process with that id.
+    Connection,
     Answer,
 }
 
@@ -44,6 +51,9 @@ pub(crate) struct AddressBook {
 #[derive(Default)]
 struct Entry {
     current: String,
+    dialled_at: Instant,
+    /// When the peer last told its address.
+    told_at: Instant,
     /// By source, and then the newest first.
     candidates: Vec<(Source, String)>,
     /// The first and the last sign that `current` is silent.
@@ -60,23 +70,30 @@ impl AddressBook {
         }
     }
 
-    /// Returns the address to connect to, if it changes.
+    /// Returns the address to connect to, if it changes or has been silent.
     pub(crate) fn note(&mut self, peer: NodeId, clue: Clue<'_>, now: Instant) -> Option<&str> {
         let entry = match clue {
             Clue::Address(_, "") => return None,
             Clue::Address(..) => self.peers.entry(peer).or_default(),
-            Clue::Silence | Clue::Answer => self.peers.get_mut(&peer)?,
+            _ => self.peers.get_mut(&peer)?,
         };
         let next = match clue {
-            Clue::Address(source, address) => entry.offer(source, address),
+            Clue::Address(source, address) => {
+                let has_returned = source == Source::Peer && entry.hear(self.patience, now);
+                let is_next = entry.offer(source, address) || has_returned;
+                (is_next && address != entry.current).then(|| address.to_owned())
+            }
             Clue::Silence => entry.wait(self.patience, now),
+            Clue::Connection => {
+                entry.silence = None;
+                None
+            }
             Clue::Answer => {
                 (entry.silence, entry.failures) = (None, 0);
                 None
             }
         };
-        entry.current = next.filter(|next| *next != entry.current)?;
-        entry.silence = None;
+        (entry.current, entry.dialled_at, entry.silence) = (next?, now, None);
         Some(&entry.current)
     }
 
@@ -86,14 +103,19 @@ impl AddressBook {
 }
 
 impl Entry {
-    /// Adds a candidate, and returns it if it must be tried at once.
-    fn offer(&mut self, source: Source, address: &str) -> Option<String> {
+    /// Notes a greeting, and returns whether to go back to its address. Not every greeting may do
+    /// that: a peer keeps telling its address even if only another one works from here.
+    fn hear(&mut self, patience: Duration, now: Instant) -> bool {
+        let was_away = now.since(mem::replace(&mut self.told_at, now)) >= patience;
+        let is_astray = self.silence.is_none() && now.since(self.dialled_at) >= patience;
+        (was_away || is_astray) && mem::take(&mut self.failures) > 0
+    }
+
+    /// Adds a candidate, and returns whether it must be tried at once.
+    fn offer(&mut self, source: Source, address: &str) -> bool {
         let is_known = |(rank, known): &(Source, String)| known == address && *rank <= source;
         if self.candidates.iter().any(is_known) {
-            // A peer repeats its address even if only another one works from here.
-            let has_returned = source == Source::Peer && self.failures > self.candidates.len();
-            self.failures *= usize::from(!has_returned);
-            return has_returned.then(|| address.to_owned());
+            return false;
         }
         self.candidates.retain(|(_, known)| known != address);
         for (rank, _) in self.candidates.iter_mut().filter(|it| it.0 == source) {
@@ -106,7 +128,7 @@ impl Entry {
         if source == Source::Peer {
             self.failures = 0;
         }
-        (source == Source::Peer || is_free).then(|| address.to_owned())
+        source == Source::Peer || is_free
     }
 
     /// Returns the next candidate if the current address has been silent for too long.
@@ -115,7 +137,11 @@ impl Entry {
         let since = goes_on.map_or(now, |(since, _)| since);
         self.silence = Some((since, now));
         let slowdown = MAX_SLOWDOWN.min(1 + self.failures / self.candidates.len());
-        if now.since(since) < patience.saturating_mul(slowdown as u32) {
+        let mut limit = patience.saturating_mul(slowdown as u32);
+        if slowdown > 1 && self.candidates[0].1 == self.current {
+            limit = limit.max(TIME_FOR_BEST);
+        }
+        if now.since(since) < limit {
             return None;
         }
         (self.silence, self.failures) = (None, self.failures + 1);
@@ -171,7 +197,8 @@ mod tests {
     fn a_silent_peer_is_tried_at_each_candidate_ever_more_slowly() {
         let mut book = Book::with(&[(Peer, "told"), (Hearsay, "logged"), (Settings, "set")]);
         assert_eq!(book.silent_for(9), ["set", "logged", "told"]);
-        assert_eq!(book.silent_for(9), ["set"]);
+        assert!(book.silent_for(8).is_empty());
+        assert_eq!(book.silent_for(6), ["set", "logged"]);
         assert_eq!(book.note(Clue::Address(Hearsay, "new")).unwrap(), "new");
     }
 
@@ -188,14 +215,37 @@ mod tests {
     #[test]
     fn a_peer_that_returns_is_dialled_at_once() {
         let mut book = Book::with(&[(Peer, "told"), (Hearsay, "logged")]);
-        assert_eq!(book.silent_for(11), ["logged", "told", "logged"]);
+        assert_eq!(book.silent_for(3), ["logged"]);
         assert_eq!(book.note(Clue::Address(Peer, "told")).unwrap(), "told");
     }
 
     #[test]
     fn a_told_address_that_does_not_work_from_here_gives_way() {
         let mut book = Book::with(&[(Peer, "private"), (Settings, "public")]);
-        assert_eq!(book.silent_for(3), ["public"]);
-        assert_eq!(book.note(Clue::Address(Peer, "private")), None);
+        let mut dialled = Vec::new();
+        for _ in 0..5 {
+            dialled.extend(book.silent_for(1));
+            assert_eq!(book.note(Clue::Address(Peer, "private")), None);
+        }
+        assert_eq!(dialled, ["public"]);
+    }
+
+    #[test]
+    fn another_process_at_an_old_address_does_not_keep_the_connection() {
+        let mut book = Book::with(&[(Peer, "told"), (Hearsay, "old")]);
+        let mut dialled = Vec::new();
+        for _ in 0..8 {
+            book.1 += 1;
+            let clue = dialled.first().map_or(Clue::Silence, |_| Clue::Connection);
+            dialled.extend(book.note(clue));
+            dialled.extend(book.note(Clue::Address(Peer, "told")));
+        }
+        assert_eq!(dialled, ["old", "told"]);
+    }
+
+    /// The program may have removed the peer from its transport.
+    #[test]
+    fn the_only_address_is_dialled_again() {
+        assert_eq!(Book::with(&[(Peer, "told")]).silent_for(3), ["told"]);
     }
 }

@@ -45,6 +45,8 @@ pub(crate) struct Arrived<S: Replicated> {
 
 struct State<S: Replicated> {
     arrived: Arrived<S>,
+    /// The number of commands without a permit.
+    posted: usize,
     /// A turn is certain to come, so the task need not be told.
     is_woken: bool,
     takes_commands: bool,
@@ -60,6 +62,7 @@ impl<S: Replicated> Inbox<S> {
         Arc::new(Self {
             state: Mutex::new(State {
                 arrived: Arrived::default(),
+                posted: 0,
                 is_woken: true,
                 takes_commands: true,
                 takes_reports: true,
@@ -81,8 +84,10 @@ impl<S: Replicated> Inbox<S> {
         let mut state = lock(&self.state);
         state.is_woken = false;
         let arrived = mem::take(&mut state.arrived);
+        let posted = mem::take(&mut state.posted);
         drop(state);
-        self.permits.add_permits(arrived.commands.len());
+        self.permits
+            .add_permits(arrived.commands.len().saturating_sub(posted));
         arrived
     }
 
@@ -114,8 +119,12 @@ impl<S: Replicated> Inbox<S> {
 
     /// Adds a rare command without an answer, even if the inbox is full.
     pub(crate) fn post(&self, command: Command<S>) {
-        self.permits.forget_permits(1);
-        let _ = self.push(command);
+        let mut state = lock(&self.state);
+        if state.takes_commands {
+            state.arrived.commands.push(command);
+            state.posted += 1;
+            self.wake_with(state);
+        }
     }
 
     fn push(&self, command: Command<S>) -> Result<(), Stopped> {

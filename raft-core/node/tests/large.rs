@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::Config;
+use quorate_raft_core::{Config, MembershipChange};
 use quorate_raft_node::{Index, Node, NodeOptions, NodeStatus, RestoreError, StateMachine};
-use quorate_test_kit::{soon, until};
+use quorate_test_kit::{eventually, soon, until};
 
 use crate::common::{AnyState, Cluster, LATE_OFFERS, alone};
 
@@ -247,4 +247,36 @@ async fn a_member_begins_no_transfer_from_a_former_leader() {
     assert_eq!(cluster.tricks.chunks[away].load(Ordering::Relaxed), many);
     cluster.mend(next);
     catches_up(&cluster, away).await;
+}
+
+#[tokio::test]
+async fn a_witness_gets_no_snapshot_that_was_meant_for_an_earlier_member() {
+    let (mut cluster, leader, away) = with_one_behind().await;
+    cluster.tricks.chunks[away].store(1, Ordering::Relaxed);
+    cluster.start_node(away);
+    let has_begun = || cluster.tricks.chunks[away].load(Ordering::Relaxed) == 0;
+    until("the first chunk", has_begun).await;
+    let (id, leader) = (cluster.node(away).id(), cluster.node(leader).clone());
+    cluster.stop_node(away).await;
+    fs::remove_dir_all(cluster.log_dir(away)).unwrap();
+    for step in [MembershipChange::remove, MembershipChange::witness] {
+        let change = async || {
+            leader
+                .change_membership(step(leader.change(), id))
+                .await
+                .ok()
+        };
+        eventually("the change", change).await;
+    }
+    let many = 1_000_000;
+    cluster.tricks.chunks[away].store(many, Ordering::Relaxed);
+    cluster.start_node(away);
+    let last = cluster.propose("last").await.position.index;
+    until("the witness", || {
+        cluster.node(away).status().raft.commit >= last
+    })
+    .await;
+    // Its own snapshot has one chunk, and others may have been on their way.
+    let arrived = many - cluster.tricks.chunks[away].load(Ordering::Relaxed);
+    assert!(arrived <= 1 + WINDOW, "{arrived} chunks");
 }

@@ -114,8 +114,10 @@ impl Switch {
         let (to, is_beat) = (transmit.to, matches!(transmit.message, Parcel::Beats(_)));
         let sent = self.send_or_queue(transmit);
         match sent {
-            Err(Refused::Unreachable(_)) => self.note(to, Clue::Silence, now),
-            Ok(()) if is_beat => self.note(to, Clue::Answer, now),
+            Err(Refused::Unreachable(_) | Refused::UnknownPeer(_)) => {
+                self.note(to, Clue::Silence, now)
+            }
+            Ok(()) if is_beat => self.note(to, Clue::Connection, now),
             _ => {}
         }
         sent
