@@ -1,6 +1,7 @@
 //! Asking the addresses in the settings who runs there. That needs no leader, so it tells an empty
 //! founder whether its cluster exists, and a member where the others have moved.
 
+use std::future::pending;
 use std::time::Duration;
 
 use quorate_raft_node::{DiskState, Founding, NodeId, ReadLevel};
@@ -46,6 +47,11 @@ impl Card {
         }
     }
 
+    /// An address can lead to the member that asks.
+    fn has_no_cluster(&self, asker: NodeId) -> bool {
+        self.is_empty || self.id == Some(asker) && self.clusters.is_empty()
+    }
+
     async fn at(link: &Link, address: &str) -> Option<Self> {
         let ask = |ask| link.ask(address, Topic::Commands, &ask, PATIENCE);
         let reply = match ask(Ask::Card).await {
@@ -88,13 +94,7 @@ pub(crate) async fn await_cluster(local: &Local, settings: &Settings) {
     while is_new() {
         for address in &others {
             match Card::at(&local.link, address).await {
-                // An address can lead to this member itself.
-                Some(card)
-                    if card.is_empty
-                        || card.id == Some(settings.id) && card.clusters.is_empty() =>
-                {
-                    silent.retain(|other| other != address)
-                }
+                Some(card) if card.has_no_cluster(settings.id) => silent.retain(|it| it != address),
                 Some(_) => return allow(Founding::Never),
                 None => {}
             }
@@ -123,6 +123,22 @@ pub(crate) async fn await_cluster(local: &Local, settings: &Settings) {
             ));
         }
     }
+}
+
+/// Returns if all addresses, and this founder, have no cluster: the one that it has found is gone.
+pub(crate) async fn await_no_cluster(local: &Local, settings: &Settings) {
+    while settings.is_founder() && is_empty(&local.roster.status()) {
+        local.link.env.sleep(4 * PAUSE).await;
+        let mut are_empty = true;
+        for address in &settings.contacts() {
+            let card = Card::at(&local.link, address).await;
+            are_empty &= card.is_some_and(|card| card.has_no_cluster(settings.id));
+        }
+        if are_empty {
+            return;
+        }
+    }
+    pending().await
 }
 
 /// While the member knows no leader, tells its node which members run at `addresses`.

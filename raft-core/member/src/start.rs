@@ -12,7 +12,7 @@ use quorate_raft_node::{
 
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::{Boxed, Calls, Link};
-use crate::discovery::{await_cluster, find_members};
+use crate::discovery::{await_cluster, await_no_cluster, find_members};
 use crate::entry::SessionLimits;
 use crate::local::Local;
 use crate::member::answerer;
@@ -65,16 +65,20 @@ fn take_part(
     Box::pin(async move {
         local.suggest_addresses(&settings.founders);
         let join = async {
-            if settings.is_founder() {
-                if !settings.may_join() {
-                    return;
-                }
-                await_cluster(&local, &settings).await;
-            }
             let itself = settings.replaces_itself.then_some(settings.id);
-            if let Ok(address) = settings.address() {
-                let replaces = settings.replaces.or(itself);
-                local.roster.join(&address, version, replaces, &gate).await;
+            let replaces = settings.replaces.or(itself);
+            while !settings.is_founder() || settings.may_join() {
+                if settings.is_founder() {
+                    await_cluster(&local, &settings).await;
+                }
+                let Ok(address) = settings.address() else {
+                    return;
+                };
+                tokio::select! {
+                    biased;
+                    () = local.roster.join(&address, version, replaces, &gate) => return,
+                    () = await_no_cluster(&local, &settings) => {}
+                }
             }
         };
         tokio::join!(join, find_members(&local, &settings.join));

@@ -93,7 +93,9 @@ impl Cluster {
     async fn found<A: Stored>(&self) -> Vec<Member<A>> {
         let mut members = Vec::new();
         for id in 1..=self.founders {
-            members.push(self.start(id).await);
+            let mut settings = self.settings(id);
+            settings.founding = quorate_raft::Founding::All;
+            members.push(Member::start(settings).await.unwrap());
         }
         members
     }

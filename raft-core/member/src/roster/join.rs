@@ -75,7 +75,7 @@ impl Roster {
         replaces: Option<NodeId>,
         gate: &Gate,
     ) -> Result<(), Error> {
-        let (id, members) = (self.id(), &node.raft.membership);
+        let (id, raft, members) = (self.id(), &node.raft, &node.raft.membership);
         let own = node.disk.map(|(disk, _)| disk);
         // While this member catches up, its log can name an earlier voter with the same id.
         let is_mine = members.contact(id).is_some_and(|told| told.disk == own);
@@ -114,7 +114,7 @@ impl Roster {
             let mut statuses = self.node.subscribe();
             let met = async { drop(statuses.wait_for(|node| node.raft.leader.is_some()).await) };
             let _ = self.link.env.timeout(TURN, met).await;
-        } else if node.raft.last.index == Index::ZERO && node.raft.leader.is_none() {
+        } else if raft.is_admitted && raft.last.index == Index::ZERO && raft.leader.is_none() {
             // It knows no member to greet, and may have restarted at another address.
             let address = address.to_owned();
             self.ask(&MemberChange::Move { id, address, disk }, deadline)

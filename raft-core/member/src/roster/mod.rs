@@ -101,7 +101,10 @@ impl Roster {
     ///
     /// `add` is an id and its `host:port`. That member gets the log as a learner, and votes when it
     /// has applied it. `remove` leaves in the same step, so a replacement never changes the number
-    /// of voters. It is refused if both vote already. To leave the cluster, remove your own id.
+    /// of voters. To leave the cluster, remove your own id.
+    ///
+    /// If both vote already, the call is refused. The exception is a member that has joined by
+    /// itself, unless the call would remove one of three working voters.
     ///
     /// A member that starts with `join` or `replaces` in its settings makes this call itself. So
     /// start a replacement with `replaces`: with `join` alone, it becomes a further voter. In a

@@ -145,13 +145,19 @@ impl Roster {
                         other => return other,
                     }
                 }
-                let plan = |raft: &Status| add(raft, id, address, disk, replaces);
+                let plan = |raft: &Status| {
+                    self.check_replacement(raft, id, replaces)?;
+                    add(raft, id, address, disk, replaces)
+                };
                 self.follow(deadline, plan).await
             }
             MemberChange::Promote { id, disk, replaces } => {
-                let plan = |raft: &Status| match self.too_old(raft, id) {
-                    Some(obstacle) => Ok(Next::Wait(obstacle)),
-                    None => promote(raft, id, disk, replaces),
+                let plan = |raft: &Status| {
+                    self.check_replacement(raft, id, replaces.filter(|_| disk.is_none()))?;
+                    match self.too_old(raft, id) {
+                        Some(obstacle) => Ok(Next::Wait(obstacle)),
+                        None => promote(raft, id, disk, replaces),
+                    }
                 };
                 self.follow(deadline, plan).await
             }
@@ -170,6 +176,17 @@ impl Roster {
             }
             MemberChange::Remove(id) => self.follow(deadline, |raft| steps::remove(raft, id)).await,
         }
+    }
+
+    /// Outside of groups, a member with `join` in its settings gets its vote by itself.
+    fn check_replacement(
+        &self,
+        raft: &Status,
+        id: NodeId,
+        old: Option<NodeId>,
+    ) -> Result<(), Obstacle> {
+        let check = |old| steps::check_replacement(raft, id, old, self.link.group.is_none());
+        old.filter(|old| *old != id).map_or(Ok(()), check)
     }
 
     /// A learner of 0.1.0 asks for its vote before it has applied the log. A host of groups checks
@@ -267,7 +284,6 @@ fn add(
     // A typing error must not leave a learner behind.
     if let Some(old) = replaces.filter(|old| *old != id) {
         still_member(members, old)?;
-        steps::check_replacement(members, id, old)?;
     }
     let recorded = members.contact(id).map(|contact| &contact.address);
     match recorded.filter(|recorded| !recorded.is_empty()) {
@@ -296,10 +312,6 @@ fn promote(
         Some(disk) if is_taken(raft, id, disk) => Ok(Next::Wait(Obstacle::NotAdded(id))),
         // The replacement is complete. By now, `replaces` may name a new member.
         Some(_) if members.is_voter(id) => Ok(Next::Done),
-        _ => {
-            let replaced = replaces.filter(|old| *old != id);
-            replaced.map_or(Ok(()), |old| steps::check_replacement(members, id, old))?;
-            steps::promote(raft, id, replaced)
-        }
+        _ => steps::promote(raft, id, replaces.filter(|old| *old != id)),
     }
 }

@@ -215,13 +215,7 @@ pub fn promote(raft: &Status, id: NodeId, replaced: Option<NodeId>) -> Result<Ne
     if members.is_voter(id) && leaves.is_none() {
         return Ok(Next::Done);
     }
-    // With `promote_learners`, a node that has joined can vote before its replacement is requested.
-    // A founder is never such a newcomer.
-    if let Some(old) = leaves
-        && members.contact(id).is_some_and(|told| !told.has_joined)
-    {
-        check_replacement(members, id, old)?;
-    }
+    leaves.map_or(Ok(()), |old| check_replacement(raft, id, old, true))?;
     if let Some(behind) = behind(raft, id) {
         return Ok(Next::Wait(behind));
     }
@@ -243,12 +237,20 @@ pub fn remove(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
 
 /// Fails if putting `id` in the place of `old` would only remove a voter. In a joint membership,
 /// that replacement may be under way.
+///
+/// If a newcomer `votes_unasked`, it can do so before the replacement is requested. A founder is no
+/// such newcomer, and neither is the third of three working voters.
 pub(super) fn check_replacement(
-    members: &Membership,
+    raft: &Status,
     id: NodeId,
     old: NodeId,
+    votes_unasked: bool,
 ) -> Result<(), Obstacle> {
-    if members.is_voter(id) && members.is_voter(old) && !members.is_joint() {
+    let members = &raft.membership;
+    let may_be_new = votes_unasked
+        && members.contact(id).is_none_or(|told| told.has_joined)
+        && (members.voters().members().len() != 3 || !answers(raft, old));
+    if members.is_voter(id) && members.is_voter(old) && !members.is_joint() && !may_be_new {
         return Err(Obstacle::BothVote { id, old });
     }
     Ok(())
@@ -268,7 +270,7 @@ pub(super) fn still_member(members: &Membership, id: NodeId) -> Result<bool, Obs
 }
 
 /// Whether the leader has heard from a member within an election timeout.
-pub(super) fn answers(raft: &Status, id: NodeId) -> bool {
+pub fn answers(raft: &Status, id: NodeId) -> bool {
     id == raft.id || raft.peers.iter().any(|peer| peer.id == id && peer.active)
 }
 

@@ -21,10 +21,7 @@ impl Cluster {
 
     /// Founds the cluster with all seats bound, and with the sum 100 on every member.
     async fn found_all(&self) -> Vec<Member<Counter>> {
-        let mut members = Vec::new();
-        for id in 1..=self.founders {
-            members.push(self.start_with(id, |it| it.founding = Founding::All).await);
-        }
+        let members = self.found().await;
         members[0].write(Command::Add(100)).await.unwrap();
         for member in &members {
             assert_eq!(sum(member).await, 100);
@@ -267,4 +264,31 @@ async fn a_member_joins_from_a_snapshot_that_has_an_old_address() {
         second.status().counters.snapshots_restored > 0
     })
     .await;
+}
+
+#[tokio::test]
+async fn founders_that_are_wiped_one_after_the_other_found_again() {
+    let cluster = Cluster::of(2);
+    let old = cluster.found_all().await;
+    let start = |id, timeout| {
+        cluster.start_with(id, move |it| {
+            (it.founding, it.replaces_itself, it.timeout) = (Founding::All, true, timeout);
+        })
+    };
+    cluster.wipe(&old[0]).await;
+    let first = start(1, SHORT).await;
+    fails_with("recover", async || first.ready().await).await;
+    cluster.wipe(&old[1]).await;
+    assert_eq!(sum(&start(2, PATIENCE).await).await, 0);
+}
+
+#[tokio::test]
+async fn a_member_that_has_joined_by_itself_can_still_replace_another() {
+    let cluster = Cluster::of(3);
+    let members = cluster.found_all().await;
+    let (new, address) = (join(&cluster, 4, 1, None).await, cluster.address(4));
+    await_voters(&new, &[1, 2, 3, 4]).await;
+    let replace = |old| members[0].change(Some((NodeId(4), &address)), Some(NodeId(old)));
+    replace(2).await.unwrap();
+    await_voters(&new, &[1, 3, 4]).await;
 }

@@ -123,7 +123,7 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
 fn evict(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
     if !raft.membership.is_voter(id) && !has_disk(&raft.membership, id) {
         Ok(Next::Done)
-    } else if id == raft.id || raft.peers.iter().any(|peer| peer.id == id && peer.active) {
+    } else if steps::answers(raft, id) {
         Ok(Next::Wait(Obstacle::Answers(id)))
     } else {
         // A refusal would end the new node, but the silent voters may come back.
@@ -207,8 +207,7 @@ fn change_failed(failed: ChangeFailed) -> Failure {
         ChangeFailed::Refused(ChangeError::AddressNotRecorded { id, member }) => Failure::new(
             ProblemKind::NotApplied,
             format!(
-                "node {} cannot join yet: node {1} has never reached the leader, or runs a version without `quorate members`. Start or \
-                 upgrade node {1}, or remove it",
+                "node {} cannot join yet: node {1} runs a version without `quorate members`. Upgrade or remove node {1}",
                 id.0, member.0
             ),
         ),

@@ -85,14 +85,25 @@ impl Server {
         let current_env = || System::current().map_err(|source| ServeError::Start { source });
         let env = current_env()?;
         let mut joined = BTreeMap::new();
-        if let Some(request) = settings.request_to_join(&*env)?
+        let request = settings.request_to_join(&*env)?;
+        if let Some(request) = &request
             && (settings.options.peers.is_empty() || cluster_exists(&settings, listener()?).await?)
         {
-            joined = join(&settings, &request).await?;
+            joined = join(&settings, request).await?;
             settings.node.raft.founders = Membership::default();
         }
         let faults = settings.options.allow_faults.then(FaultSwitch::default);
         let mut prepared = settings.clone().open(env)?;
+        if request.is_none()
+            && prepared.may_still_join()
+            && cluster_exists(&settings, listener()?).await?
+        {
+            // If this disk has a seat from the founding, the cluster may need it to elect a leader.
+            let answer = join(&settings, &settings.as_member()).await;
+            joined = answer
+                .inspect_err(|error| tracing::warn!("{error}"))
+                .unwrap_or_default();
+        }
         let incarnation = prepared.identity.incarnation;
         let tcp_options = tcp_options(&mut prepared, joined, raft)?;
         refuse_copy(&prepared, &tcp_options).await?;

@@ -9,7 +9,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Config, Contact, HardState, Membership, Persist, Recovered, Term};
+use quorate_raft_core::{
+    Config, Contact, DiskRecord, DiskState, HardState, Membership, Persist, Recovered, Term,
+};
 use quorate_raft_log::files::{FileSystem, Kind};
 use quorate_raft_log::{ClaimError, Log, LogOptions, OpenError, Opened, WriteError};
 use quorate_raft_node::env::Env;
@@ -90,17 +92,20 @@ impl Settings {
     /// node a learner. Unless the node founds the cluster, the request must succeed before
     /// [`open`](Self::open).
     pub(crate) fn request_to_join(&self, env: &dyn Env) -> Result<Option<AddMember>, ServeError> {
-        let Self { options, own, .. } = self;
         if self.hints.joined_through.is_empty() {
             return Ok(None);
         }
-        let identity = Identity::find(&**env.files(), &options.data, &options.cluster)?;
-        let request = AddMember {
+        let identity = Identity::find(&**env.files(), &self.options.data, &self.options.cluster)?;
+        Ok(identity.is_none().then(|| self.as_member()))
+    }
+
+    pub(super) fn as_member(&self) -> AddMember {
+        let Self { options, own, .. } = self;
+        AddMember {
             id: options.id.0,
             address: own.raft.clone(),
             http: (!own.http.is_empty()).then(|| own.http.clone()),
-        };
-        Ok(identity.is_none().then_some(request))
+        }
     }
 
     /// Opens the data directory, and counts the start in it.
@@ -121,6 +126,17 @@ impl Settings {
             opened,
             identity,
         })
+    }
+}
+
+impl Prepared {
+    /// Whether a founder has started here before without taking part, and may replace itself.
+    pub(super) fn may_still_join(&mut self) -> bool {
+        let is_new = |record: DiskRecord| record.state == DiskState::New;
+        self.settings.replaces_itself
+            && !self.settings.options.peers.is_empty()
+            && self.opened.recovered.memberships.is_empty()
+            && self.log.disk_record().is_ok_and(is_new)
     }
 }
 

@@ -309,7 +309,7 @@ async fn a_recovery_does_not_repeat_the_tokens_of_the_lost_members() {
 async fn a_recovery_keeps_the_writes_of_every_survivor() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3, 4, 5];
-    let start = |id| cluster.start_founder(id, &ids, &[]);
+    let start = |id| cluster.start_founder(id, &ids, &SEAT_ALL);
     let [one, two, three, four, five] = ids.map(start);
     put(&[&one, &two, &three, &four, &five], "1").await;
     let recover = ["recover", "--accept-data-loss"];

@@ -139,3 +139,18 @@ async fn a_member_that_answers_is_not_replaced() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_founder_that_was_refused_replaces_itself_at_its_next_start() {
+    let cluster = Cluster::new();
+    let mut pods = start(&cluster, &[0, 1, 2]);
+    put(&Vec::from_iter(&pods), "kept").await;
+    all_vote_and_have_the_data(&pods).await;
+    pods[0].process.kill();
+    fs::remove_dir_all(cluster.data(0)).unwrap();
+    let mut refused = pod(&cluster, 0);
+    refused.env_remove("QUORATE_REPLACES_ITSELF");
+    assert_eq!(Node::start(refused).fails().0, Some(7));
+    pods[0] = Node::start(pod(&cluster, 0));
+    all_vote_and_have_the_data(&pods).await;
+}

@@ -268,11 +268,10 @@ async fn a_wrong_number_neither_shrinks_nor_stops_the_cluster() {
         .grow_to_three(&["--request-timeout-ms", "5000"])
         .await;
     put(&Vec::from_iter(&nodes), "1").await;
-    let replaced = nodes[0]
-        .http
-        .post("/v1/members/1", r#"{"replaces":2}"#)
-        .await;
-    replaced.problem(ProblemKind::MembershipConflict);
+    for voter in ["/v1/members/1", "/v1/members/3"] {
+        let replaced = nodes[0].http.post(voter, r#"{"replaces":2}"#).await;
+        replaced.problem(ProblemKind::MembershipConflict);
+    }
     // The leader has heard from node 3 a moment ago.
     nodes[2].process.signal(quorate_test_kit::Signal::STOP);
     let removed = nodes[0]
