@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use bytes::{BufMut, Bytes};
 use quorate_clocks::{Incarnation, Instant, NodeId};
 use quorate_raft_core::{
-    Cause, Config, Conflict, Entries, Event, Fate, Founding, Index, Membership, Message, Payload,
-    Persist, Position, ProposeTicket, Raft, ReadTicket, Rejection, Role, Snapshot,
+    Cause, Config, Conflict, Entries, Event, Fate, Index, Membership, Message, Payload, Persist,
+    Position, ProposeTicket, Raft, ReadTicket, Rejection, Role, Snapshot,
 };
 use quorate_sim::{Codec, Damage, Life, Process, World};
 use quorate_transport::{Expected, FRAME_HEADER_BYTES, Hello, LaneGroup, Wire};
@@ -449,15 +449,6 @@ impl Process for Cluster {
             Event::Remember { record, number } => {
                 if let Some(identities) = &mut self.identities {
                     identities.remember(machine, *record, number, now);
-                    // Only a sole founder, or a quorum that needs no more, can found again.
-                    let is_exempt = self.config.founders.members().len() == 1
-                        || self.config.founding == Founding::Auto && !self.config.strict_founding;
-                    if identities.founded_again.contains(&id)
-                        && (!is_exempt || identities.lost.is_empty())
-                    {
-                        self.record
-                            .fail(format!("second cluster: {id} has founded one"));
-                    }
                 }
             }
             Event::Rejected(cause) => self.rejected(id, &cause),

@@ -1,7 +1,7 @@
 //! Lost disks, the slips of an operator, and the supervisor of the processes.
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::Raft;
+use quorate_raft_core::{Founding, Raft};
 use quorate_sim::{Knob, World};
 
 use crate::cluster::Cluster;
@@ -71,6 +71,18 @@ fn swap_disks(world: &mut World<Cluster>, at: usize) -> Option<()> {
 /// one that has lost its disk, as a supervisor does.
 pub(crate) fn supervise(world: &mut World<Cluster>, turn: u64) -> Option<()> {
     for id in core::mem::take(&mut world.process_mut().identities.as_mut()?.founded_again) {
+        let Cluster {
+            config,
+            identities,
+            record,
+            ..
+        } = world.process_mut();
+        // Only a sole founder, or a quorum that needs no more, can found again.
+        let is_exempt = config.founders.members().len() == 1
+            || config.founding == Founding::Auto && !config.strict_founding;
+        if !is_exempt || identities.as_ref()?.lost.is_empty() {
+            record.fail(format!("second cluster: {id} has founded one"));
+        }
         lose_disk(world, id, true);
         world.restart(id);
     }

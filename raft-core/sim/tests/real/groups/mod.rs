@@ -64,7 +64,7 @@ struct Operator<'a, 'b> {
 struct Child {
     id: GroupId,
     hosts: Vec<NodeId>,
-    /// The volume of the first host. On another one, `create` would be a second founding.
+    /// The volume of the first host. The guide says to cancel the split if it is lost.
     volume: Option<usize>,
 }
 
@@ -183,7 +183,9 @@ impl Operator<'_, '_> {
     }
 
     fn create(&mut self, child: Child, first: Range) -> Result<bool, Failure> {
-        let Some(host) = self.host(child.hosts[0]) else {
+        let any = self.hands.pick(&child.hosts);
+        let with_copy = self.host(any).filter(|host| host.get(child.id).is_some());
+        let Some(host) = with_copy.or_else(|| self.host(child.hosts[0])) else {
             return Ok(false);
         };
         let id = host.id();
