@@ -30,6 +30,12 @@ pub struct Config {
     pub election_timeout: Duration,
     /// The time between heartbeats of an idle leader. Default: 100 ms.
     pub heartbeat_interval: Duration,
+    /// A leader hands over if an entry has been on another voter's disk for this time, and is not
+    /// on its own. If that disk was slow, too, it waits four times that delay longer. Each such
+    /// hand-over doubles the time, up to a minute, until ten minutes pass without one.
+    ///
+    /// A node gives its state machine five times as long. Zero turns both off. Default: 1.5 s.
+    pub stall_timeout: Duration,
     /// When this member founds a cluster, if it is a founder on an empty disk and has an
     /// [`Identity`](crate::Identity). Default: [`Founding::Auto`].
     pub founding: Founding,
@@ -112,7 +118,7 @@ pub struct Config {
 }
 
 crate::saved::saved!(struct Config {
-    id, founders, election_timeout, heartbeat_interval, founding, strict_founding, waits_for_seat, election_delay, leases, clock_drift_ppm, zones, log_regression, max_command_bytes, max_append_bytes, max_appends_in_flight, max_bytes_in_flight, max_uncommitted_bytes, window_bytes, max_committed_bytes, max_reads, max_outbox, max_promotion_lag, max_snapshot_bytes, snapshot_chunk_bytes
+    id, founders, election_timeout, heartbeat_interval, stall_timeout, founding, strict_founding, waits_for_seat, election_delay, leases, clock_drift_ppm, zones, log_regression, max_command_bytes, max_append_bytes, max_appends_in_flight, max_bytes_in_flight, max_uncommitted_bytes, window_bytes, max_committed_bytes, max_reads, max_outbox, max_promotion_lag, max_snapshot_bytes, snapshot_chunk_bytes
 });
 
 /// What a member does if its disk has lost entries that it had acknowledged.
@@ -200,6 +206,7 @@ impl Config {
             founders,
             election_timeout: Duration::from_millis(500),
             heartbeat_interval: Duration::from_millis(100),
+            stall_timeout: Duration::from_millis(1_500),
             founding: Founding::Auto,
             strict_founding: false,
             waits_for_seat: false,

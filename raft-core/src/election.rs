@@ -185,6 +185,7 @@ impl Raft {
         self.peers.clear();
         self.follow_members();
         self.begin_admitting();
+        self.disk_watch.begin_term();
         self.quorum_check_at = self.now + self.config.election_timeout;
         self.heartbeat_at = self.now + self.config.heartbeat_interval;
         self.reads.start_term();

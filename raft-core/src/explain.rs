@@ -122,6 +122,10 @@ pub enum Commitment {
         /// Voters that are not known to hold the next entry.
         missing: Vec<NodeId>,
     },
+    /// This member's disk takes longer than [`Config::stall_timeout`](crate::Config::stall_timeout).
+    DiskStalls,
+    /// This member's state machine does not finish its work. Only a driver knows that.
+    StateMachineStalls,
 }
 
 /// The state of a follower, as its leader sees it.
@@ -239,6 +243,9 @@ impl Raft {
 
     fn explain_commit(&self) -> Commitment {
         let (commit, last) = (self.commit, self.log.last().index);
+        if self.has_stalled_disk() {
+            return Commitment::DiskStalls;
+        }
         if commit == last {
             return Commitment::Complete { last };
         }

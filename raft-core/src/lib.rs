@@ -129,6 +129,7 @@ mod relay;
 mod replication;
 mod saved;
 mod snapshot;
+mod stall;
 mod tagged;
 mod transfer;
 mod uncompared;

@@ -377,6 +377,8 @@ pub struct SurveyReply {
     pub(crate) has_state: bool,
     /// Whether the vote that the survey asks for is durable.
     pub(crate) has_voted: bool,
+    /// Whether the log lacks entries that it has had.
+    pub(crate) has_lost: bool,
 }
 
 crate::saved::saved!(struct Survey {
@@ -384,7 +386,7 @@ crate::saved::saved!(struct Survey {
 });
 
 crate::saved::saved!(struct SurveyReply {
-    to, term, leader, membership, last, commit, holds_committed, is_admitted, is_witness, has_state, has_voted
+    to, term, leader, membership, last, commit, holds_committed, is_admitted, is_witness, has_state, has_voted, has_lost
 });
 
 /// What a leader tells a node about its membership.

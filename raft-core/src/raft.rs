@@ -13,7 +13,7 @@
 //! | log compaction and snapshots (§7) | `snapshot` |
 //! | linearizable reads (§8, thesis §6.4) | `reads`, `forward` |
 //! | proposals on members that do not lead | `relay` |
-//! | leadership transfer (thesis §3.10) | `transfer` |
+//! | leadership transfer (thesis §3.10), also when the disk hangs | `transfer`, `stall` |
 //! | who counts, and the recovery of a lost quorum | `admission` |
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -32,6 +32,7 @@ use crate::progress::{Mode, Progress};
 use crate::propose::Proposals;
 use crate::reads::Reads;
 use crate::snapshot::Incoming;
+use crate::stall::DiskWatch;
 use crate::tagged::any;
 use crate::transfer::Transfer;
 use crate::uncompared::Uncompared;
@@ -109,6 +110,7 @@ pub struct Raft {
     /// The latest end of any [`LeasePermit`](crate::LeasePermit) that this member gave.
     pub(crate) permits_until: Instant,
     pub(crate) transfer: Option<Transfer>,
+    pub(crate) disk_watch: DiskWatch,
     /// Reads for which this follower asks the leader.
     pub(crate) forwarded: Forwarded,
     pub(crate) proposals: Proposals,
@@ -147,7 +149,7 @@ pub struct Raft {
 }
 
 crate::saved::saved!(struct Raft {
-    config, others, random, now, hard_state, hard_state_gate, log, gate, commit, applied, role, leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at, quorum_check_at, reads, permits_until, transfer, forwarded, proposals, marks, incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, standing_changed, cause, admission, is_paused, counters, lent, next_peer
+    config, others, random, now, hard_state, hard_state_gate, log, gate, commit, applied, role, leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at, quorum_check_at, reads, permits_until, transfer, disk_watch, forwarded, proposals, marks, incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, standing_changed, cause, admission, is_paused, counters, lent, next_peer
 });
 
 impl Raft {
@@ -232,6 +234,7 @@ impl Raft {
             quorum_check_at: now,
             permits_until: Instant::ORIGIN,
             transfer: None,
+            disk_watch: DiskWatch::default(),
             forwarded: Forwarded::new(seed),
             proposals: Proposals::default(),
             marks: Marks::default(),
@@ -346,6 +349,9 @@ impl Raft {
         self.gate.written(receipt);
         if self.restoring.is_some() {
             self.restore_if_durable();
+        }
+        if self.lost.index != Index::ZERO {
+            self.notice_healing();
         }
         match self.role {
             Role::Candidate => self.count_own_vote(),

@@ -129,6 +129,9 @@ impl Raft {
 
     #[inline(never)]
     fn send_wanted_round(&mut self) {
+        if self.gate.durable_index() < self.log.last().index {
+            self.watch_disk();
+        }
         self.reads.wanted = false;
         self.reads.round += 1;
         self.counters.0.rounds += 1;

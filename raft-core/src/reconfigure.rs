@@ -173,7 +173,7 @@ impl Raft {
         let position = self.append_forced(self.with_forced_records(&membership, None));
         self.leader_heard = None;
         // The operator has accepted the loss.
-        self.lost = Position::ZERO;
+        self.forget_loss();
         self.admit_by_force(position.index);
         self.no_vote_until = self.now;
         self.election_at = self.now;

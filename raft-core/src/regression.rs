@@ -36,7 +36,9 @@ impl Raft {
     }
 
     pub(crate) fn is_halted(&self) -> bool {
-        self.lost != Position::ZERO && self.config.log_regression == LogRegression::Halt
+        self.lost != Position::ZERO
+            && self.config.log_regression == LogRegression::Halt
+            && !self.is_healing()
     }
 
     /// The log position that a candidate needs for this member's vote (§5.4.1). Entries that the

@@ -66,6 +66,9 @@ pub struct Status {
     /// same founders. This cluster was then probably founded on lost disks. The leader refuses
     /// commands and reads until that node stops, or is removed from the members.
     pub paused_by: Option<NodeId>,
+    /// The last entry that this member's disk has lost, until it has healed. Meanwhile it does not
+    /// stand, and votes only for a log that reaches this entry.
+    pub lost: Option<Position>,
 }
 
 /// A leader's view of another member.
@@ -174,6 +177,7 @@ impl Raft {
             dropped_messages: self.counters().dropped_messages,
             cluster: self.adopted().map(|lineage| lineage.id),
             previous_cluster: self.adopted().and_then(|lineage| lineage.previous),
+            lost: (self.log.last() < self.lost).then_some(self.lost),
             paused_by: self.is_paused.then(|| self.paused_by()).flatten(),
         }
     }

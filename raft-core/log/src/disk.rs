@@ -14,7 +14,7 @@ use crate::format::UNFINISHED_SUFFIX;
 /// A directory of the file system, locked for this process.
 #[derive(Debug)]
 pub(crate) struct LockedDirectory {
-    files: Arc<dyn FileSystem>,
+    pub(crate) files: Arc<dyn FileSystem>,
     path: PathBuf,
     _lock: Box<dyn fmt::Debug + Send + Sync>,
 }

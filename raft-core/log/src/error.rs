@@ -116,6 +116,23 @@ pub enum OpenError {
     },
 }
 
+impl OpenError {
+    /// Whether files of the log are damaged or missing, so that another attempt cannot help.
+    pub fn is_damage(&self) -> bool {
+        self.damage().is_some()
+    }
+
+    /// The damage, without advice.
+    pub(crate) fn damage(&self) -> Option<String> {
+        match self {
+            Self::Corrupt { path, what, .. } | Self::SnapshotMissing { path, what, .. } => {
+                Some(format!("{}: {what}", path.display()))
+            }
+            _ => None,
+        }
+    }
+}
+
 /// An error of the methods of [`Log`](crate::Log) that write.
 ///
 /// ```
@@ -266,6 +283,11 @@ pub enum ReadError {
 pub struct StoreError(Box<dyn Error + Send + Sync>);
 
 impl StoreError {
+    #[doc(hidden)]
+    pub fn io_kind(&self) -> Option<io::ErrorKind> {
+        self.0.downcast_ref().map(io::Error::kind)
+    }
+
     /// The cause, which is an [`Error`](trait@Error).
     pub fn into_inner(self) -> Box<dyn Error + Send + Sync> {
         self.0

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | 8 | `QRTLOG\r\n` |
 //! | 4 | format version |
-//! | 4 | flags; bit 0: the file was reused |
+//! | 4 | flags; bit 0: the file was reused; bit 1: the directory has a file [`end`](crate::end) |
 //! | 8 | number of the segment, as in the name |
 //! | 8 | random salt |
 //! | 8 | sequence number of the first record |
@@ -65,6 +65,8 @@ pub(crate) struct SegmentHeader {
     pub(crate) first_sequence: u64,
     /// Whether the file was another segment before.
     pub(crate) recycled: bool,
+    /// Whether the loss of the file `end` is damage.
+    pub(crate) has_end: bool,
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -79,7 +81,7 @@ impl SegmentHeader {
         let mut out = &mut header[..];
         out.put_slice(SEGMENT_MAGIC);
         out.put_u32_le(VERSION);
-        out.put_u32_le(u32::from(self.recycled));
+        out.put_u32_le(u32::from(self.recycled) | u32::from(self.has_end) << 1);
         out.put_u64_le(self.number);
         out.put_u64_le(self.salt);
         out.put_u64_le(self.first_sequence);
@@ -104,6 +106,7 @@ impl SegmentHeader {
         let flags = fields.get_u32_le();
         Ok(Self {
             recycled: flags & 1 == 1,
+            has_end: flags & 2 == 2,
             number: fields.get_u64_le(),
             salt: fields.get_u64_le(),
             first_sequence: fields.get_u64_le(),
@@ -202,6 +205,7 @@ mod tests {
             salt: 0x1234_5678_9abc_def0,
             first_sequence: 99,
             recycled: true,
+            has_end: true,
         };
         let bytes = segment.encode();
         assert_eq!(SegmentHeader::decode(&bytes), Ok(segment));

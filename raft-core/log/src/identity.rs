@@ -18,7 +18,7 @@ use quorate_raft_core::{DiskId, DiskRecord, Membership};
 use crate::owner::{Owner, founders};
 use crate::{ClaimError, LogStore, StoreError};
 
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
 const OWNER: u8 = 1;
 const DISK: u8 = 2;
 
@@ -79,10 +79,10 @@ impl Identity {
 
 /// The oldest version of an [`Identity`], and of the file `disk`, that can contain the record.
 pub(crate) fn version_for(record: Option<&DiskRecord>) -> u8 {
-    if record.is_some_and(|record| record.cluster().is_some()) {
-        2
-    } else {
-        1
+    match record {
+        Some(record) if record.lost().is_some() => 3,
+        Some(record) if record.cluster().is_some() => 2,
+        _ => 1,
     }
 }
 
@@ -145,6 +145,14 @@ impl dyn LogStore {
     pub fn remember(&mut self, record: &DiskRecord) -> Result<(), StoreError> {
         self.write_record(record)?;
         self.sync()
+    }
+
+    /// See [`DiskRecord::lost`].
+    #[doc(hidden)]
+    pub fn lost(&mut self) -> Result<Option<quorate_raft_core::Position>, StoreError> {
+        Ok(Identity::decode(&self.identity()?)?
+            .disk
+            .and_then(|record| record.lost()))
     }
 
     /// Like `remember`, but durable only after the next [`sync`](LogStore::sync).

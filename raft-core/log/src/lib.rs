@@ -44,6 +44,8 @@
 //! | read entries for a slow follower | [`Log::entries`] |
 //! | save a small snapshot | [`Log::save_snapshot`] |
 //! | save a large snapshot without blocking the log | [`Log::snapshot_writer`], [`Log::save_prepared`] |
+//! | let the other members repair a damaged log | [`Log::repair`] in place of `open`, and [`Log::tend`] each second |
+//! | keep the intact part of the only member's log | [`Log::salvage`] |
 //! | remove old entries | [`Log::purge`] |
 //! | refuse to start a member on another member's directory | [`Log::claim`] |
 //! | let the other members notice a lost disk | [`Log::disk_record`], [`Log::remember`] |
@@ -55,11 +57,12 @@
 //! # Guarantees
 //!
 //! * After a crash, each [`Persist`](quorate_raft_core::Persist) is there completely or not at all.
-//! * [`Log::sync`] uses one write and one `fdatasync` for everything written since the last call.
+//! * [`Log::sync`] uses one `fdatasync` for everything written since the last call, and a second
+//!   one for a new term or vote.
 //! * After a failed write or sync, the log refuses all calls until it is opened again. The
 //!   operating system may have dropped the data, and could report success for a second sync.
-//! * [`Log::open`] removes a torn end, which was never acknowledged. It refuses a log with damage
-//!   before the end, names the file and the byte, and changes nothing.
+//! * [`Log::open`] removes a torn end, which was never acknowledged. It refuses a damaged log,
+//!   names the file and the byte, and changes nothing. The file `end` tells the two apart.
 //! * [`Log::purge`] never removes entries that the newest durable snapshot does not contain.
 //!
 //! # Another storage engine
@@ -70,8 +73,9 @@
 //!
 //! # Limits
 //!
-//! * Damage that reaches from a record to the end of the log can look like a torn end (Alagappan
-//!   and others, *Protocol-Aware Recovery for Consensus-Based Storage*, TOS 2018).
+//! * After a power failure, damage to what was synced since the last [`Log::tend`] can look like a
+//!   torn end (Alagappan and others, *Protocol-Aware Recovery for Consensus-Based Storage*, TOS
+//!   2018). So can damage to what version 0.1.0 has written, until this version opens the log.
 //! * [`Log::open`] reads the whole log.
 //! * One process can open a directory at a time.
 //! * On Windows, a crash of the machine can undo the newest changes of file names, so use it for
@@ -85,6 +89,8 @@
 //! | `owner` | the member's id and the founders of its cluster |
 //! | `disk` | a random id of the disk, whether the member may vote on it, the disks of the other members, and in version 2 the id of the cluster |
 //! | `segment-<number>.log` | records; the numbers have no gaps |
+//! | `end` | how far the segments were durable |
+//! | `damaged-<number>/` | the files that a repair has replaced; delete it when the member has healed |
 //! | `spare-<number>.log` | a purged segment to be reused; at most four, which can be deleted at any time |
 //! | `snapshot-<index>-<term>.snapshot` | a snapshot; only the newest is kept |
 //! | `*.tmp` | unfinished; removed when the log is opened |
@@ -99,7 +105,8 @@
 //!
 //! | file | version | difference |
 //! |---|---|---|
-//! | segments, snapshots, `disk` | 1 | |
+//! | segments, snapshots, `disk`, `end` | 1 | version 0.1.0 ignores `end` |
+//! | `disk` | 3 | only from a repair until the member has healed; version 0.1.0 refuses it |
 //! | `owner` | 1 | written before there was a file `disk` |
 //! | `owner` | 2 | the directory has a file `disk`; version 1 becomes version 2 at the next start |
 //! | snapshot of a [`SharedLog`] | 1 | no group has metadata |
@@ -111,9 +118,11 @@
 // This crate does I/O on files.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
+mod aside;
 pub mod contract;
 mod directories;
 mod disk;
+mod end;
 mod error;
 #[doc(hidden)]
 pub mod files;
@@ -130,7 +139,9 @@ mod read;
 mod record;
 mod recovered;
 mod recovery;
+mod repair;
 mod replay;
+mod salvage;
 mod scan;
 mod segment;
 mod shared;
@@ -143,12 +154,15 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use aside::set_aside;
 pub use error::{OpenError, ReadError, StoreError, WriteError};
 pub use log::{Log, Opened};
 pub use memory::{MemoryDisk, MemoryLog};
 pub use options::LogOptions;
 pub use owner::ClaimError;
 pub use prepared::{PreparedSnapshot, SnapshotFile, SnapshotWriter};
+pub use repair::Repair;
 pub use shared::{GroupInUse, GroupLog, RemoveError, SharedLog};
 pub use stats::LogStats;
 pub use store::LogStore;

@@ -11,6 +11,7 @@ use quorate_raft_core::{DiskRecord, HardState, Index, Persist, Position, Recover
 
 use crate::directories;
 use crate::disk::LockedDirectory;
+use crate::end::{self, End, EndFile};
 use crate::files::{FileSystem, System};
 use crate::format::{UNFINISHED_SUFFIX, segment_name, spare_name};
 use crate::index::{LogIndex, SPAN_BYTES, follow};
@@ -21,8 +22,8 @@ use crate::recovery::recover;
 use crate::segment::{Active, MAX_SPARES, Opening, Segment, ZERO_STEP_BYTES, begin};
 use crate::snapshot::{self, Origin};
 use crate::{
-    LogOptions, LogStats, OpenError, PreparedSnapshot, ReadError, SnapshotFile, SnapshotWriter,
-    WriteError,
+    LogOptions, LogStats, OpenError, PreparedSnapshot, ReadError, Repair, SnapshotFile,
+    SnapshotWriter, WriteError,
 };
 
 /// A larger buffer is freed after a sync.
@@ -35,6 +36,13 @@ const KEPT_BUFFER_BYTES: usize = 4 << 20;
 ///
 /// The [crate docs](crate) have an example.
 pub struct Log {
+    /// Before `disk`, because it is synced when it is dropped.
+    pub(crate) end: EndFile,
+    /// Whether the active segment says that there is a file `end`. Older versions do not.
+    has_end: bool,
+    /// Whether the buffer has a term or a vote.
+    has_promise: bool,
+    pub(crate) repaired: Option<Repair>,
     pub(crate) disk: Arc<LockedDirectory>,
     snapshot_writer: SnapshotWriter,
     pub(crate) options: LogOptions,
@@ -85,8 +93,8 @@ impl Log {
     /// Opens the log in `directory` and locks it. Creates the directory and its parents if they do
     /// not exist.
     ///
-    /// Reads and checks the whole log. A torn end is removed and reported. Damage before the end is
-    /// an error, and leaves the files unchanged.
+    /// Reads and checks the whole log. A torn end is removed and reported. Damage is an error, and
+    /// leaves the files unchanged: see [`repair`](Self::repair).
     pub fn open(directory: &Path, options: LogOptions) -> Result<(Self, Opened), OpenError> {
         Self::open_in(Arc::new(System), directory, options)
     }
@@ -108,12 +116,27 @@ impl Log {
         options: LogOptions,
         span_bytes: u64,
     ) -> Result<(Self, Opened), OpenError> {
+        Self::open_locked(Self::lock(files, directory, &options)?, options, span_bytes)
+    }
+
+    pub(crate) fn lock(
+        files: Arc<dyn FileSystem>,
+        directory: &Path,
+        options: &LogOptions,
+    ) -> Result<Arc<LockedDirectory>, OpenError> {
         if options.must_exist && directories::is_bare(&*files, directory) {
             // Check this before the directory and its lock file are created.
             let path = directory.to_path_buf();
             return Err(OpenError::Missing { path });
         }
-        let disk = Arc::new(LockedDirectory::lock(files, directory)?);
+        LockedDirectory::lock(files, directory).map(Arc::new)
+    }
+
+    pub(crate) fn open_locked(
+        disk: Arc<LockedDirectory>,
+        options: LogOptions,
+        span_bytes: u64,
+    ) -> Result<(Self, Opened), OpenError> {
         let options = options.bounded();
         let recovery = recover(&disk, &options, options.scaled(span_bytes))?;
         let snapshot = recovery.snapshot.as_ref().map(|found| found.position);
@@ -129,6 +152,10 @@ impl Log {
             damaged_snapshots: recovery.damaged_snapshots,
         };
         let log = Self {
+            end: recovery.end,
+            has_end: recovery.has_end,
+            has_promise: false,
+            repaired: None,
             snapshot_writer: SnapshotWriter::new(Arc::clone(&disk)),
             disk,
             options,
@@ -176,7 +203,8 @@ impl Log {
         }
         // A segment ends only between two batches. So all segments but the last are durable, and
         // recovery treats any bad record in them as damage.
-        if self.buffer.is_empty() && self.segment().end >= self.options.segment_bytes {
+        let is_due = self.segment().end >= self.options.segment_bytes || !self.has_end;
+        if self.buffer.is_empty() && is_due {
             self.begin_segment()?;
         }
         if let Some(taken) = &persist.snapshot {
@@ -195,12 +223,13 @@ impl Log {
         self.sequence = self.sequence.saturating_add(1);
         self.hard_state = persist.hard_state.unwrap_or(self.hard_state);
         self.index.append(&persist.entries, segment.number, offset);
+        self.has_promise |= persist.hard_state.is_some();
         self.stats.records += 1;
         Ok(())
     }
 
-    /// Makes all writes since the last call durable, with one write to the file and one
-    /// `fdatasync`.
+    /// Makes all writes since the last call durable, with one `fdatasync`. A new term or vote takes
+    /// a second one.
     ///
     /// After an error, the log refuses all further calls: the operating system may have dropped the
     /// data, and could report success for a second sync.
@@ -230,6 +259,7 @@ impl Log {
         self.done("write", &name, written)?;
         let synced = self.active.file.sync();
         self.done("sync", &name, synced)?;
+        self.note_end()?;
         // The batch is durable. Only now may the member send the votes and acknowledgements that
         // depend on it (Raft figure 2), and may the next batch begin.
         self.stats.syncs += 1;
@@ -248,6 +278,18 @@ impl Log {
             self.remove_old_snapshots(taken)?;
         }
         Ok(())
+    }
+
+    fn note_end(&mut self) -> Result<(), WriteError> {
+        let mut noted = self.end.write(End {
+            sequence: self.sequence,
+            last: self.index.last(),
+            term: self.hard_state.term,
+        });
+        if std::mem::take(&mut self.has_promise) {
+            noted = noted.and_then(|()| self.end.sync());
+        }
+        self.done("write", end::FILE.name, noted)
     }
 
     /// Saves a snapshot that this member has taken, and syncs all earlier writes.
@@ -489,7 +531,7 @@ impl Log {
         let begun = begin(&self.disk, opening, spare.as_deref());
         let (segment, active) = self.done("begin", &segment_name(opening.number), begun)?;
         self.segments.push_back(segment);
-        self.active = active;
+        (self.active, self.has_end) = (active, true);
         self.sequence = self.sequence.saturating_add(1);
         self.batch = self.sequence;
         Ok(())

@@ -6,7 +6,8 @@
 //! file, it counts as a lost disk.
 //!
 //! Version 2 has the id of the cluster. A record without one is written as version 1, so that older
-//! programs can open the directory until all members are upgraded.
+//! programs can open the directory until all members are upgraded. Version 3 has the position of a
+//! loss, which older programs must not overlook.
 
 use quorate_raft_core::{DiskRecord, Position};
 
@@ -19,7 +20,7 @@ use crate::{Log, WriteError};
 pub(crate) const FILE: SmallFile = SmallFile {
     name: "disk",
     magic: *b"QRTDISK\n",
-    version: 2,
+    version: 3,
 };
 
 pub(crate) fn read(disk: &LockedDirectory) -> Result<DiskRecord, BadFile> {
@@ -31,6 +32,11 @@ pub(crate) fn read(disk: &LockedDirectory) -> Result<DiskRecord, BadFile> {
     } else {
         Err(BadFile::Damaged("bytes follow the record".to_owned()))
     }
+}
+
+pub(crate) fn write(disk: &LockedDirectory, record: &DiskRecord) -> std::io::Result<()> {
+    let version = version_for(Some(record)).into();
+    SmallFile { version, ..FILE }.write(disk, |out| record.encode(out))
 }
 
 impl Log {
@@ -63,8 +69,7 @@ impl Log {
     /// If the disk fails.
     pub fn remember(&mut self, record: &DiskRecord) -> Result<(), WriteError> {
         self.check_health()?;
-        let version = version_for(Some(record)).into();
-        let written = SmallFile { version, ..FILE }.write(&self.disk, |out| record.encode(out));
+        let written = write(&self.disk, record);
         self.done("write", FILE.name, written)?;
         self.disk_record = Some(record.clone());
         Ok(())

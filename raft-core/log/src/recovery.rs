@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use quorate_raft_core::{DiskRecord, Entries, HardState, Index, Position, Snapshot};
 
 use crate::disk::LockedDirectory;
+use crate::end::{self, End, EndFile};
 use crate::files::OpenFile;
 use crate::format::{
     BadSegment, SEGMENT_HEADER_BYTES, SEGMENT_PREFIX, SegmentHeader, UNFINISHED_SUFFIX, VERSION,
@@ -20,7 +21,7 @@ use crate::scan::{Found, Scanner};
 use crate::segment::{Active, MAX_SPARES, Opening, Segment, begin};
 use crate::small_file::{BadFile, SmallFile};
 use crate::snapshot::{self, BadSnapshot, Origin};
-use crate::{LogOptions, OpenError, directories, own_disk};
+use crate::{LogOptions, OpenError, aside, directories, own_disk};
 
 #[derive(Debug)]
 pub(crate) struct Recovery {
@@ -34,6 +35,9 @@ pub(crate) struct Recovery {
     pub(crate) sequence: u64,
     pub(crate) segments: VecDeque<Segment>,
     pub(crate) active: Active,
+    pub(crate) end: EndFile,
+    /// Whether the last segment says that there is a file `end`.
+    pub(crate) has_end: bool,
     pub(crate) spares: Vec<String>,
     pub(crate) snapshot: Option<Snapshot>,
     pub(crate) snapshots: Vec<Position>,
@@ -56,6 +60,10 @@ pub(crate) fn recover(
         .names()
         .map_err(reader.failed("list the directory", ""))?;
     // Phase 1 only reads. If it finds damage, the files stay as they are, for the operator.
+    if names.iter().any(|name| name == aside::UNFINISHED) {
+        let what = "a part of a damaged log was moved there";
+        return Err(reader.corrupt(aside::UNFINISHED, 0, what, Index::ZERO));
+    }
     let headers = reader.segment_headers(&names)?;
     let mut replay = Replay::new(options.tail_bytes, span_bytes);
     let mut segments = VecDeque::new();
@@ -76,6 +84,7 @@ pub(crate) fn recover(
     let intact = replay.index.last().index;
     let owner = reader.small_file(&names, owner::FILE, Owner::read, intact)?;
     let disk_record = reader.small_file(&names, own_disk::FILE, own_disk::read, intact)?;
+    reader.check_end(&names, &headers, &replay, last.segment)?;
     // Phase 2 repairs the end of the log, and removes leftovers. Each step can be repeated, so a
     // crash during this phase is harmless.
     let (file, room, end) = (last.file, last.room, last.segment.end);
@@ -86,7 +95,13 @@ pub(crate) fn recover(
         .and_then(|()| file.sync())
         .map_err(reader.failed("rewrite the end of", &name))?;
     let mut spares: Vec<_> = names.iter().filter(|name| is_spare(name)).collect();
-    let excess = spares.split_off(spares.len().min(MAX_SPARES));
+    let free = disk.files.free_bytes(&disk.path(""));
+    let is_full = free.is_ok_and(|bytes| bytes < options.scaled(ROOM_TO_START));
+    let excess = spares.split_off(if is_full {
+        0
+    } else {
+        spares.len().min(MAX_SPARES)
+    });
     let unfinished = names.iter().filter(|name| is_unfinished(name));
     let obsolete = snapshots.obsolete.iter().map(|&old| snapshot::name(old));
     let removed: Vec<String> = excess
@@ -110,6 +125,12 @@ pub(crate) fn recover(
         sync_names()?;
     }
     Ok(Recovery {
+        end: reader.save_end(End {
+            sequence: replay.sequence,
+            last: replay.index.last(),
+            term: replay.hard_state.term,
+        })?,
+        has_end: headers.last().is_some_and(|header| header.has_end),
         owner,
         disk_record,
         hard_state: replay.hard_state,
@@ -133,11 +154,15 @@ pub(crate) fn is_unfinished(name: &str) -> bool {
         snapshot::PREFIX,
         owner::FILE.name,
         own_disk::FILE.name,
+        end::FILE.name,
     ];
     name.ends_with(UNFINISHED_SUFFIX) && prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
 const PIECE_BYTES: usize = 64 << 10;
+
+/// With less free space, spare files give way to the small files that each start writes.
+const ROOM_TO_START: u64 = 1 << 20;
 
 /// Writes the last batch again.
 ///
@@ -239,8 +264,13 @@ impl Reader<'_> {
     ) -> Result<Recovery, OpenError> {
         let name = segment_name(1);
         // The first segment is durable before any of these files is written.
+        let end = self.small_file(names, end::FILE, End::read, Index::ZERO)?;
+        let is_used = end.is_some_and(|end| end != End::default());
         let rest = names.iter().find(|name| {
-            is_spare(name) || snapshot::position(name).is_some() || *name == owner::FILE.name
+            is_used && *name == end::FILE.name
+                || is_spare(name)
+                || snapshot::position(name).is_some()
+                || *name == owner::FILE.name
         });
         if let Some(rest) = rest {
             let what = format!("the directory has the file {rest}, but no segments");
@@ -261,9 +291,12 @@ impl Reader<'_> {
             hard_state: HardState::default(),
             last: Position::ZERO,
         };
+        let end = self.save_end(End::default())?;
         let (segment, active) =
             begin(self.disk, opening, None).map_err(self.failed("begin", &name))?;
         Ok(Recovery {
+            end,
+            has_end: true,
             owner: None,
             disk_record: None,
             hard_state: opening.hard_state,
@@ -278,6 +311,34 @@ impl Reader<'_> {
             torn_bytes: 0,
             damaged_snapshots: Vec::new(),
         })
+    }
+
+    fn save_end(&self, end: End) -> Result<EndFile, OpenError> {
+        EndFile::open(self.disk, end).map_err(self.failed("write", end::FILE.name))
+    }
+
+    /// Fails unless the log is as long as the file `end` says.
+    fn check_end(
+        &self,
+        names: &[String],
+        headers: &[SegmentHeader],
+        replay: &Replay,
+        last: Segment,
+    ) -> Result<(), OpenError> {
+        let intact = replay.intact();
+        match self.small_file(names, end::FILE, End::read, intact)? {
+            Some(end) if end.sequence > replay.sequence => {
+                let what = format!(
+                    "the log ends here, but later records were durable, with entries up to {}",
+                    end.last
+                );
+                Err(self.corrupt(&segment_name(last.number), last.end, what, intact))
+            }
+            None if headers.iter().any(|header| header.has_end) => {
+                Err(self.corrupt(end::FILE.name, 0, "the file is missing", intact))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Reads a small file, if it exists.
@@ -441,8 +502,7 @@ impl Reader<'_> {
             end = end.max(at.saturating_add(found.record_len()));
             from = at + 1;
         }
-        // Nothing proves damage, so the end counts as torn. Damage in the last batch looks the
-        // same. Only the leader can then notice that acknowledged entries are missing.
+        // Nothing proves damage, except perhaps the file `end`.
         if header.recycled {
             // A reused file is not filled with zeros, so count only the bytes of known records.
             Ok(end.min(scanner.len()) - offset)

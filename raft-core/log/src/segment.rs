@@ -67,6 +67,7 @@ pub(crate) fn begin(
         salt,
         first_sequence: opening.sequence,
         recycled: spare.is_some(),
+        has_end: true,
     };
     let draft = Draft {
         hard_state: Some(opening.hard_state),

@@ -17,6 +17,9 @@ use crate::disk::LockedDirectory;
 /// Maximum size of a file. Even 1,024 members in nested groups need less.
 const MAX_BYTES: u64 = 1 << 20;
 
+/// The size of a file without content.
+pub(crate) const FRAME_BYTES: usize = 16;
+
 /// The name and the kind of a file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SmallFile {
@@ -49,10 +52,17 @@ impl SmallFile {
 
     /// Returns the version and the content.
     pub(crate) fn read(self, disk: &LockedDirectory) -> Result<(u32, Bytes), BadFile> {
-        let file = disk.open(self.name).map_err(BadFile::Io)?;
-        let len = file.size().map_err(BadFile::Io)?;
-        let mut bytes = vec![0; usize::try_from(len.min(MAX_BYTES)).unwrap_or(0)];
-        file.read_exact_at(&mut bytes, 0).map_err(BadFile::Io)?;
+        self.check(&self.bytes(disk).map_err(BadFile::Io)?)
+    }
+
+    pub(crate) fn bytes(self, disk: &LockedDirectory) -> io::Result<Vec<u8>> {
+        let file = disk.open(self.name)?;
+        let mut bytes = vec![0; usize::try_from(file.size()?.min(MAX_BYTES)).unwrap_or(0)];
+        file.read_exact_at(&mut bytes, 0)?;
+        Ok(bytes)
+    }
+
+    pub(crate) fn check(self, bytes: &[u8]) -> Result<(u32, Bytes), BadFile> {
         let damaged = BadFile::Damaged;
         let mut version = bytes
             .strip_prefix(&self.magic)

@@ -115,6 +115,12 @@ pub trait LogStore: Send + 'static {
         PathBuf::from("the log")
     }
 
+    /// See [`Log::tend`].
+    #[doc(hidden)]
+    fn tend(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Random bits for the id of a new disk. A store on a simulated disk takes them from its seed.
     #[doc(hidden)]
     fn random_for_disk_id(&self) -> u64 {
@@ -188,6 +194,10 @@ impl LogStore for Log {
 
     fn sync(&mut self) -> Result<(), StoreError> {
         Ok(Self::sync(self)?)
+    }
+
+    fn tend(&mut self) -> Result<(), StoreError> {
+        Ok(Self::tend(self)?)
     }
 
     fn max_record_bytes(&self) -> usize {

@@ -132,7 +132,7 @@ pub use member::Member;
 pub use quorate_raft_node::{
     ClusterId, Config, Contact, Counters, Fault, FlightRecorder, Founding, GroupId, Histogram,
     Index, Membership, NodeId, NodeOptions, NodeStatus, Pace, Position, ReadAt, ReadLevel,
-    Recovery, Rejection, Rest, Role, Status, StoreError, Term, Times,
+    Recovery, Rejection, Rest, Role, Stall, Status, StoreError, Term, Times,
 };
 #[cfg(feature = "tls-no-provider")]
 pub use quorate_tcp::TlsOptions;

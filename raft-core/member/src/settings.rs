@@ -74,6 +74,9 @@ pub struct Settings {
     /// Whether a member with an empty directory takes the place that its id has or had. The cluster
     /// refuses that while the old disk answers. Unlike `replaces`, which overrides it, this may be
     /// set from the first start on. The default is false.
+    ///
+    /// A damaged log that cannot be repaired then moves to a folder `damaged-<number>`, and the
+    /// member starts empty, unless it is the only founder.
     pub replaces_itself: bool,
     /// Certificates for members and clients, which are read at the start. Without TLS, every
     /// process that reaches the port can read and change the state.
@@ -296,6 +299,12 @@ impl Settings {
                 ))
             }),
         }
+    }
+
+    /// Whether a member that cannot repair its log starts empty. A sole founder would found again.
+    pub(crate) fn sets_damage_aside(&self) -> bool {
+        self.replaces_itself
+            && (self.founders.len() > 1 || !self.is_founder() && !self.contacts().is_empty())
     }
 
     /// Completes the options of a node whose application has this version.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use quorate_raft_log::files::Kind;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{
-    Config, Durable, Founding, Log, LogOptions, LogStore, Membership, Message, Node, NodeOptions,
-    Transport,
+    Config, Durable, Founding, Log, LogOptions, LogRegression, LogStore, Membership, Message, Node,
+    NodeOptions, OpenError, Opened, Transport,
 };
 
 use crate::any_node::{AnyNode, on_node};
@@ -197,7 +197,7 @@ fn open(
     {
         return Err(nobody_to_ask());
     }
-    let opened = Log::open_in(Arc::clone(env.files()), data, log);
+    let opened = open_log(settings, &*env, log, version);
     let (mut log, opened) = opened.map_err(|error| Error::of_start(error.into()))?;
     if is_lost && log.identity().is_ok_and(|identity| identity.is_empty()) {
         return Err(nobody_to_ask());
@@ -247,4 +247,27 @@ fn open(
         }
     };
     node.map_err(Error::of_start)
+}
+
+fn open_log(
+    settings: &Settings,
+    env: &dyn Env,
+    log: LogOptions,
+    version: u32,
+) -> Result<(Log, Opened), OpenError> {
+    let (data, files) = (&settings.data, || Arc::clone(env.files()));
+    let mut options = NodeOptions::new(Config::joining(settings.id));
+    if settings.fill(&mut options, version).is_err()
+        || options.raft.log_regression == LogRegression::Halt
+    {
+        return Log::open_in(files(), data, log);
+    }
+    match Log::repair_in(files(), data, log.clone()) {
+        Err(error) if error.is_damage() && settings.sets_damage_aside() => {
+            let kept_in = quorate_raft_log::set_aside(files(), data)?;
+            tracing::warn!(id = settings.id.0, %error, kept_in = %kept_in.display(), "the log was damaged, so the member starts empty. Check the disk");
+            Log::open_in(files(), data, log)
+        }
+        opened => opened,
+    }
 }

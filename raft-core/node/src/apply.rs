@@ -31,6 +31,8 @@ pub(crate) enum ApplyJob<S: Replicated> {
     /// Copy the state for a follower.
     Copy,
     Read(Read<S::View>),
+    /// Fail the reads that wait for entries.
+    FailReads(crate::ReadFailed),
 }
 
 pub(crate) struct Read<V> {
@@ -126,6 +128,11 @@ impl<S: Replicated> Apply<S> {
                 self.report_saved(what, begin);
             }
             ApplyJob::Read(read) => self.take_read(read),
+            ApplyJob::FailReads(error) => {
+                while let Some((_, read)) = self.waiting.pop_first() {
+                    read.work.fail(error.clone());
+                }
+            }
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use quorate_raft_core::{Config, DiskState, Identity, Position, Raft, Recovered};
+use quorate_raft_core::{Config, DiskState, Identity, Index, Position, Raft, Recovered};
 use quorate_raft_log::{LogStore, Opened};
 use tokio::sync::Semaphore;
 
@@ -71,11 +71,17 @@ pub(crate) fn assemble<S: Replicated>(
     }
     // Every worker that uses the folder keeps the log open, and with it the lock of the directory.
     let log = Arc::new(Mutex::new(log));
-    let folder = folder.locked_by(Arc::clone(&log) as _);
+    let mut folder = folder.locked_by(Arc::clone(&log) as _);
     let (standing, with_state) = Standing::at_start(snapshot);
     let state = state.start(&folder, with_state.as_ref())?;
     drop(with_state);
-    let applied = state.applied().max(newest);
+    folder.distrust();
+    let (mut applied, mut ahead) = (state.applied().max(newest), Index::ZERO);
+    if !holds(&recovered, applied) && lock(&log).lost().map_err(StartError::Store)? >= Some(applied)
+    {
+        // The log gets these entries again, and the state skips them.
+        (applied, ahead) = (newest, applied.index);
+    }
     if !holds(&recovered, applied) {
         let last = recovered.last;
         return Err(StartError::State {
@@ -127,6 +133,7 @@ pub(crate) fn assemble<S: Replicated>(
         seed,
         snapshot: newest.index,
         applied: applied.index,
+        ahead,
         standing,
     };
     Ok(Assembled {

@@ -49,6 +49,7 @@ pub(crate) enum DiskJob {
     },
     /// Call [`LogStore::free_space`] once.
     FreeSpace,
+    Tend,
     /// The last job of a member.
     Close,
 }
@@ -94,6 +95,7 @@ pub(crate) enum DiskReport {
         bytes: u64,
     },
     Purged,
+    Tended,
     Freed {
         has_more: bool,
     },
@@ -210,6 +212,10 @@ impl Disk {
                 let has_more = log.store.free_space();
                 let has_more = has_more.map_err(Fault::of_log("remove old entries"))?;
                 Ok(DiskReport::Freed { has_more })
+            }),
+            DiskJob::Tend => self.after_sync(slot, |log| {
+                log.store.tend().map_err(Fault::of_log("check its files"))?;
+                Ok(DiskReport::Tended)
             }),
             DiskJob::Close => self.close(slot),
         }

@@ -286,7 +286,8 @@ pub use quorate_raft_core::{
 };
 /// For [`Node::start`] on a log with your own settings, and for [`Node::open_with_store`].
 pub use quorate_raft_log::{
-    ClaimError, GroupInUse, Log, LogOptions, LogStore, MemoryLog, OpenError, Opened, StoreError,
+    ClaimError, GroupInUse, Log, LogOptions, LogStore, MemoryLog, OpenError, Opened, Repair,
+    StoreError,
 };
 /// [`Memory`] connects members in one process.
 pub use quorate_transport::{Memory, Transport};
@@ -295,5 +296,5 @@ pub use recorder::FlightRecorder;
 pub use replicated::Replicated;
 pub use snapshots::Pace;
 #[doc(hidden)]
-pub use snapshots::found_log;
-pub use status::{Counters, NodeStatus, Times};
+pub use snapshots::{found_log, restore_snapshot};
+pub use status::{Counters, NodeStatus, Stall, Times};

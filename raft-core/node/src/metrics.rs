@@ -4,12 +4,27 @@ use metrics::{Unit, counter, gauge, histogram, labels};
 use quorate_raft_core::Role;
 use tokio::sync::watch;
 
-use crate::{Histogram, NodeStatus};
+use crate::{Histogram, NodeStatus, Stall};
 
 /// The name of a metric, its description, and its value.
 type Metric<T> = (&'static str, &'static str, fn(&NodeStatus) -> T);
 
-const GAUGES: [Metric<u64>; 11] = [
+const GAUGES: [Metric<u64>; 14] = [
+    (
+        "quorate_disk_stalled",
+        "1 while the disk stalls, otherwise 0.",
+        |node| u64::from(node.stall == Some(Stall::Disk)),
+    ),
+    (
+        "quorate_state_machine_stalled",
+        "1 while the state machine stalls, otherwise 0.",
+        |node| u64::from(node.stall == Some(Stall::StateMachine)),
+    ),
+    (
+        "quorate_healing",
+        "1 while the log lacks entries that its disk has lost, otherwise 0.",
+        |node| u64::from(node.raft.lost.is_some()),
+    ),
     ("quorate_term", "Raft term.", |node| node.raft.term.0),
     (
         "quorate_is_leader",

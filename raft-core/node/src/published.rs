@@ -50,6 +50,7 @@ impl Published {
             state_versions: Vec::new(),
             counters: Counters::default(),
             times: Times::default(),
+            stall: None,
             stopped: false,
             disk: raft.disk_record().map(|own| (own.disk, own.state)),
         };
@@ -159,6 +160,11 @@ impl Published {
     pub(crate) fn take_batches(&self) -> (usize, Index) {
         let mut state = lock(&self.state);
         (mem::take(&mut state.batches), state.status.applied)
+    }
+
+    /// The number of finished batches that the driver has not taken.
+    pub(crate) fn batches(&self) -> usize {
+        lock(&self.state).batches
     }
 
     /// Sets whether the next batch wakes the driver. With subscribers it does, unless the driver

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::Message;
-use quorate_raft_log::{Log, LogOptions, LogStore, Opened};
+use quorate_raft_core::{LogRegression, Message};
+use quorate_raft_log::{Log, LogOptions, LogStore, OpenError, Opened, Repair};
 use quorate_transport::Transport;
 
 use crate::alone::Alone;
@@ -36,6 +36,9 @@ impl<S: Replicated> Node<S> {
     /// is not mounted, the other members end the node with
     /// [`Fault::Rejected`](crate::Fault::Rejected). A single member has nobody who knows that: see
     /// [`reopen`](Self::reopen).
+    ///
+    /// A member with peers [repairs](Log::repair) a damaged log or snapshot from them, unless it has
+    /// [`LogRegression::Halt`].
     pub fn open<T>(
         directory: &Path,
         options: impl Into<NodeOptions>,
@@ -45,8 +48,9 @@ impl<S: Replicated> Node<S> {
     where
         T: Transport<Message = Message> + Send + 'static,
     {
-        let (log, opened) = Log::open(directory, LogOptions::default())?;
-        Self::start(options.into(), log, opened, transport, state)
+        let options = options.into();
+        let (log, opened) = open_log(directory, LogOptions::default(), &options)?;
+        Self::start(options, log, opened, transport, state)
     }
 
     /// Like [`open`](Self::open), but refuses a directory without a log.
@@ -98,12 +102,13 @@ impl<S: Replicated> Node<S> {
             must_exist: true,
             ..LogOptions::default()
         };
-        let (log, opened) = Log::open(directory, log)?;
-        Self::start(options.into(), log, opened, transport, state)
+        let options = options.into();
+        let (log, opened) = open_log(directory, log, &options)?;
+        Self::start(options, log, opened, transport, state)
     }
 
-    /// Starts a member with the result of [`Log::open`]. Call it inside a tokio runtime with time
-    /// enabled.
+    /// Starts a member with the result of [`Log::repair`] or [`Log::open`]. Call it inside a tokio
+    /// runtime with time enabled.
     ///
     /// `state` is the state before the first command. The node restores the snapshot of the log
     /// into it, and applies the committed commands after the snapshot again. A torn end of the log
@@ -127,8 +132,8 @@ impl<S: Replicated> Node<S> {
     pub fn start_in<T>(
         env: Arc<dyn Env>,
         options: NodeOptions,
-        log: Log,
-        opened: Opened,
+        mut log: Log,
+        mut opened: Opened,
         transport: T,
         state: S,
     ) -> Result<Self, StartError>
@@ -136,7 +141,15 @@ impl<S: Replicated> Node<S> {
         T: Transport<Message = Message> + Send + 'static,
     {
         warn_of_losses(options.raft.id, &log, &opened);
-        let folder = Folder::in_directory(env, &log.directory());
+        log.founders(options.raft.id, &options.raft.founders)?;
+        let mut folder = Folder::in_directory(env, &log.directory());
+        if may_repair(&options)
+            && let Some(damage) = folder.find_damage(opened.snapshot.as_ref())
+            && let Some(repaired) = log.give_up_snapshot(damage)?
+        {
+            opened = repaired;
+            warn_of_repair(options.raft.id, log.repaired());
+        }
         begin(options, Box::new(log), opened, folder, transport, state)
     }
 
@@ -206,10 +219,42 @@ where
     Ok(node)
 }
 
+pub(crate) fn may_repair(options: &NodeOptions) -> bool {
+    options.raft.log_regression != LogRegression::Halt
+}
+
+fn open_log(
+    directory: &Path,
+    log: LogOptions,
+    options: &NodeOptions,
+) -> Result<(Log, Opened), OpenError> {
+    let open = if may_repair(options) {
+        Log::repair
+    } else {
+        Log::open
+    };
+    open(directory, log)
+}
+
+pub(crate) fn warn_of_repair(id: NodeId, repair: Option<&Repair>) {
+    if let Some(Repair {
+        damage,
+        kept_in,
+        intact,
+        lost,
+        ..
+    }) = repair
+    {
+        tracing::warn!(
+            id = id.0, damage, kept_in = %kept_in.display(), %intact, %lost,
+            "the log was damaged, and now ends at `intact`. Other members send the entries up to `lost` again. Check the disk"
+        );
+    }
+}
+
 fn warn_of_losses(id: NodeId, log: &Log, opened: &Opened) {
+    warn_of_repair(id, log.repaired());
     if opened.torn_bytes > 0 {
-        // A crash usually leaves an unfinished write. But damage at the very end of the log looks
-        // the same, and only the operator can tell.
         tracing::warn!(
             id = id.0,
             file = %log.last_file().display(),

@@ -42,6 +42,9 @@ pub struct NodeStatus {
     /// that has told it since the leader was elected. A member that is not listed may have version
     /// 0, or does not answer.
     pub state_versions: Vec<(NodeId, u32)>,
+    /// What has not finished a job within [`Config::stall_timeout`](crate::Config::stall_timeout).
+    /// Send no requests to such a node.
+    pub stall: Option<Stall>,
     /// Counters since the start.
     pub counters: Counters,
     /// Durations since the start.
@@ -51,6 +54,18 @@ pub struct NodeStatus {
     /// This member's disk, and whether it is admitted.
     #[doc(hidden)]
     pub disk: Option<(DiskId, DiskState)>,
+}
+
+/// A part of a node that hangs, or is very slow.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Stall {
+    /// The log does not finish a write or a read.
+    #[error("the disk stalls")]
+    Disk,
+    /// Committed entries wait, and the state machine applies none.
+    #[error("the state machine stalls")]
+    StateMachine,
 }
 
 /// Counters of a node since it started.

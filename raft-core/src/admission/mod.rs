@@ -91,7 +91,7 @@ pub(crate) use self::summary::Summarized;
 use self::verdict::PendingVerdict;
 use crate::membership::Records;
 use crate::progress::Progress;
-use crate::{Cause, DiskId, Event, Index, Raft, Rejection, Role, Term};
+use crate::{Cause, DiskId, Event, Index, Position, Raft, Rejection, Role, Term};
 
 /// What a member tells the others about itself: its disk and its addresses.
 ///
@@ -223,6 +223,7 @@ impl Raft {
         let random = self.random.next_u64();
         let starts = copies::next_start(record.starts.get(&me), random ^ record.disk.0 as u64);
         record.starts.insert(me, starts);
+        self.lost = record.lost.unwrap_or_default();
         self.admission = Summarized::new(AdmissionState {
             record,
             address,
@@ -245,6 +246,7 @@ impl Raft {
             recovery: None,
         });
         self.remember();
+        self.notice_healing();
         self.adopt_committed();
         self.continue_founding();
     }
@@ -283,6 +285,32 @@ impl Raft {
     /// The record of this member's disk, with what it has learned since the start.
     pub fn disk_record(&self) -> Option<&DiskRecord> {
         self.admission.as_ref().map(|own| &own.record)
+    }
+
+    /// Forgets the loss in the disk's record once the durable log reaches it.
+    #[cold]
+    pub(crate) fn notice_healing(&mut self) {
+        let durable = self.log.position_at(self.gate.durable_index());
+        if self.is_healing() && self.restoring.is_none() && durable >= Some(self.lost) {
+            self.forget_loss();
+        }
+    }
+
+    pub(crate) fn is_healing(&self) -> bool {
+        self.disk_record()
+            .is_some_and(|record| record.lost.is_some())
+    }
+
+    pub(crate) fn forget_loss(&mut self) {
+        self.lost = Position::ZERO;
+        if self
+            .admission
+            .as_mut()
+            .and_then(|own| own.record.lost.take())
+            .is_some()
+        {
+            self.remember();
+        }
     }
 
     pub(crate) fn rejection(&self) -> Option<&Rejection> {

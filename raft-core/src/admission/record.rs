@@ -10,7 +10,7 @@ use quorate_transport::WireError;
 use super::{Disks, Starts};
 use crate::membership::{Lineage, Records};
 use crate::wire::{decode_membership, encode_membership, invalid, put_lineage, take_lineage};
-use crate::{ClusterId, Contact, DiskId, Index, Membership};
+use crate::{ClusterId, Contact, DiskId, Index, Membership, Position, Term};
 
 /// Maximum number of members whose starts fit into a record.
 pub(super) const MAX_STARTS: usize = Records::MAX_REMOVED / 2;
@@ -46,10 +46,11 @@ pub struct DiskRecord {
     pub(super) backs: Option<(NodeId, DiskId)>,
     /// The starts of this member and of the others.
     pub(super) starts: BTreeMap<NodeId, Starts>,
+    pub(super) lost: Option<Position>,
 }
 
 crate::saved::saved!(struct DiskRecord {
-    disk, state, founders, others, lineage, backs, starts
+    disk, state, founders, others, lineage, backs, starts, lost
 });
 
 /// Whether a member may vote and acknowledge entries on its disk.
@@ -77,6 +78,7 @@ const ADMITTED: u8 = 1;
 const REMOVED: u8 = 2;
 /// Added to the state.
 const HAS_CLUSTER: u8 = 128;
+const HAS_LOST: u8 = 64;
 
 impl DiskRecord {
     /// The record of a new disk. `disk` must be random.
@@ -89,6 +91,7 @@ impl DiskRecord {
             lineage: None,
             backs: None,
             starts: BTreeMap::new(),
+            lost: None,
         }
     }
 
@@ -106,6 +109,23 @@ impl DiskRecord {
         self.lineage.map(|lineage| lineage.id)
     }
 
+    /// The last entry that the log had before it was damaged, until the member has healed.
+    pub const fn lost(&self) -> Option<Position> {
+        self.lost
+    }
+
+    /// Notes that the log has lost entries up to `last`. Save the record before you shorten the
+    /// log, and start the member in a term above all that it has known.
+    pub fn note_loss(&mut self, last: Position) {
+        self.lost = self.lost.max((last.index > Index::ZERO).then_some(last));
+    }
+
+    /// Whether another member can send lost entries again.
+    #[doc(hidden)]
+    pub fn has_peers(&self) -> bool {
+        !self.others.is_empty() || self.lost.is_some()
+    }
+
     pub(super) fn charter(&self) -> Option<&Membership> {
         self.founders.cluster().map(|_| &self.founders)
     }
@@ -113,7 +133,8 @@ impl DiskRecord {
     /// Appends the record to `out`: the disk 16, the state 1 and 8, the founders as on the wire,
     /// the number of other disks 4, then the id 8 and the disk 16 of each. With a
     /// [`cluster`](Self::cluster), 128 is added to the state, and the cluster follows as in a
-    /// membership.
+    /// membership. With a [`lost`](Self::lost) entry, 64 is added, and its term 8 and index 8 come
+    /// last.
     ///
     /// The records of the founders carry what earlier releases must be able to skip. Without a
     /// cluster, their only contact is the backed founder. Their list of removed members holds pairs
@@ -125,7 +146,9 @@ impl DiskRecord {
             DiskState::Admitted { since } => (ADMITTED, since),
             DiskState::Removed => (REMOVED, Index::ZERO),
         };
-        out.put_u8(state | self.lineage.map_or(0, |_| HAS_CLUSTER));
+        out.put_u8(
+            state | self.lineage.map_or(0, |_| HAS_CLUSTER) | self.lost.map_or(0, |_| HAS_LOST),
+        );
         out.put_u64_le(since.0);
         let mut records = self.founders.records().clone();
         if let Some((id, disk)) = self.backs {
@@ -142,6 +165,10 @@ impl DiskRecord {
         if let Some(lineage) = self.lineage {
             put_lineage(lineage, out);
         }
+        if let Some(lost) = self.lost {
+            out.put_u64_le(lost.term.0);
+            out.put_u64_le(lost.index.0);
+        }
     }
 
     /// Takes a record off the front of `bytes`.
@@ -157,8 +184,8 @@ impl DiskRecord {
         let disk = DiskId(bytes.try_get_u128_le().map_err(truncated)?);
         let state = bytes.try_get_u8().map_err(truncated)?;
         let since = Index(bytes.try_get_u64_le().map_err(truncated)?);
-        let has_cluster = state & HAS_CLUSTER != 0;
-        let state = match state & !HAS_CLUSTER {
+        let (has_cluster, has_lost) = (state & HAS_CLUSTER != 0, state & HAS_LOST != 0);
+        let state = match state & !(HAS_CLUSTER | HAS_LOST) {
             NEW => DiskState::New,
             ADMITTED => DiskState::Admitted { since },
             REMOVED => DiskState::Removed,
@@ -180,6 +207,11 @@ impl DiskRecord {
         }
         let mut rest = Reader::new(bytes);
         let lineage = has_cluster.then(|| take_lineage(&mut rest)).transpose()?;
+        let mut lost = None;
+        if has_lost {
+            let (term, index) = (Term(rest.u64()?), Index(rest.u64()?));
+            lost = Some(Position { term, index });
+        }
         let taken = rest.position();
         bytes.advance(taken);
         Ok(Self {
@@ -188,6 +220,7 @@ impl DiskRecord {
             founders: founders.with_records(records),
             others,
             lineage,
+            lost,
             backs: backed.and_then(|(id, contact)| Some((id, contact.disk?))),
             starts: starts.chunks_exact(2).map(|it| (it[0], it[1].0)).collect(),
         })

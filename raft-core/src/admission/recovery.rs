@@ -13,6 +13,7 @@ use super::introduce::Purpose;
 use super::peers::{Link, Peer};
 use super::survivors::Survivors;
 use crate::membership::sorted;
+use crate::tagged::Tag;
 use crate::{
     Cause, Event, HardState, Membership, MembershipError, Message, Payload, Position, Raft,
     RecoverError, Survey, SurveyReply, Term,
@@ -303,6 +304,9 @@ impl Raft {
                 || self.log.holds(to.committed),
             is_admitted: self.is_admitted(),
             is_witness,
+            // Versions without tags cannot read this.
+            has_lost: self.log.last() < self.lost
+                && (candidate == id || self.tag_of(candidate) != Tag::NONE),
             has_state: was_added && !is_witness && is_whole,
             has_voted: self.has_vote_for(candidate, to)
                 && self.gate.is_durable(self.hard_state_gate),
@@ -349,7 +353,7 @@ impl Raft {
         }
         let position = self.append_own(Payload::Membership(members));
         // The operator has accepted the loss.
-        self.lost = Position::ZERO;
+        self.forget_loss();
         self.admit_by_force(position.index);
         // Lead only after the log names the new members, so that they are the quorum that commits
         // the entry. Each new voter has voted in this term.

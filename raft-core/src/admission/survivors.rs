@@ -51,7 +51,8 @@ impl Survivors<'_> {
         if let Some(leader) = self.all().find_map(|(_, reply)| reply.leader) {
             return Err(RecoverError::HasLeader { leader });
         }
-        // Play an ordinary election for each survivor, with the rule of §5.4.1.
+        // Play an ordinary election for each survivor, with the rule of §5.4.1. If a damaged member
+        // could vote for one, the survey has left time for that.
         let would_win = |(id, candidate): (NodeId, &SurveyReply)| {
             let seats = &candidate.membership;
             let counts = |voter| {
@@ -61,12 +62,15 @@ impl Survivors<'_> {
             let would_vote = |voter| {
                 counts(voter)
                     && self.all().any(|(id, reply)| {
-                        id == voter && reply.is_admitted && reply.last <= candidate.last
+                        id == voter
+                            && reply.is_admitted
+                            && !reply.has_lost
+                            && reply.last <= candidate.last
                     })
             };
             let stands =
                 candidate.is_admitted && candidate.has_state && candidate.membership.can_lead(id);
-            stands && counts(id) && seats.is_quorum(would_vote)
+            stands && !candidate.has_lost && counts(id) && seats.is_quorum(would_vote)
         };
         if self.all().any(would_win) {
             return Err(RecoverError::HasQuorum);

@@ -328,6 +328,7 @@ impl Member {
         raft.no_vote_until = NOON;
         raft.election_at = NOON + ELECTION_TIMEOUT;
         raft.heartbeat_at = NOON;
+        raft.disk_watch = crate::stall::DiskWatch::default();
         raft.quorum_check_at = NOON;
         raft.load_again_at = NOON;
         // The next leadership resets these.

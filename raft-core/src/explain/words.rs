@@ -64,7 +64,8 @@ impl fmt::Display for Explanation {
                 is_halted: false,
             } => write!(
                 f,
-                "no leader is known, and {id} cannot lead: its disk lost acknowledged entries up to {held}"
+                "no leader is known, and {id} cannot lead: its disk lost acknowledged entries up to {held}; start a \
+                 member that has them, or if none has, recover the cluster"
             )?,
             Leadership::NotAdmitted { unaware } => {
                 write!(f, "{id} runs on a new disk, and does not vote yet")?;
@@ -119,6 +120,12 @@ fn list(f: &mut fmt::Formatter<'_>, title: &str, ids: &[NodeId]) -> fmt::Result 
 impl fmt::Display for Commitment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::DiskStalls => {
+                f.write_str("this node's disk stalls, so it applies nothing; check the disk")
+            }
+            Self::StateMachineStalls => {
+                f.write_str("this node's state machine stalls, so it applies nothing")
+            }
             Self::Complete { last } => write!(f, "all entries are committed, up to {last}"),
             Self::WaitsForLeader { commit, last } => write!(
                 f,

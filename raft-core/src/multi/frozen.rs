@@ -127,6 +127,7 @@ impl Raft {
         let relayed = self.proposals.relayed.take();
         self.proposals = Proposals::resume(self.leadership_start(), relayed);
         self.lost = Position::ZERO;
+        self.disk_watch = crate::stall::DiskWatch::default();
         self.load_again_at = self.now;
         // `wake` sets these.
         self.election_at = self.now;
@@ -208,6 +209,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         reads,
         permits_until,
         transfer: _,
+        disk_watch: _,
         forwarded,
         proposals,
         marks,

@@ -3,7 +3,7 @@
 //! | message | bytes |
 //! |---|---|
 //! | survey | number 8, the committed position 16, the term of the vote or zero 8 |
-//! | its reply | the survey 32, term 8, last position 16, committed position 16, five flags 1 each, the leader as a flag 1 and 8, the membership |
+//! | its reply | the survey 32, term 8, last position 16, committed position 16, five flags 1 each, the leader as a flag 1 and 8, the membership. In version 4, a byte 2 before the flags says that the log has lost entries |
 
 use bytes::{BufMut, BytesMut};
 use quorate_clocks::NodeId;
@@ -30,8 +30,14 @@ pub(super) fn take_survey(from: &mut Reader<'_>) -> Result<Survey, WireError> {
     })
 }
 
+const HAS_LOST: u8 = 2;
+
 pub(super) fn reply_len(reply: &SurveyReply) -> usize {
-    SURVEY_BYTES + 46 + reply.leader.map_or(0, |_| 8) + membership_len(&reply.membership)
+    usize::from(reply.has_lost)
+        + SURVEY_BYTES
+        + 46
+        + reply.leader.map_or(0, |_| 8)
+        + membership_len(&reply.membership)
 }
 
 pub(super) fn put_reply(reply: &SurveyReply, out: &mut BytesMut) {
@@ -39,6 +45,9 @@ pub(super) fn put_reply(reply: &SurveyReply, out: &mut BytesMut) {
     out.put_u64_le(reply.term.0);
     put_position(reply.last, out);
     put_position(reply.commit, out);
+    if reply.has_lost {
+        out.put_u8(HAS_LOST);
+    }
     let SurveyReply {
         holds_committed,
         is_admitted,
@@ -69,6 +78,7 @@ pub(super) fn take_reply(from: &mut Reader<'_>) -> Result<SurveyReply, WireError
         term: Term(from.u64()?),
         last: take_position(from)?,
         commit: take_position(from)?,
+        has_lost: from.rest().starts_with(&[HAS_LOST]) && from.u8().is_ok(),
         holds_committed: take_flag(from)?,
         is_admitted: take_flag(from)?,
         is_witness: take_flag(from)?,

@@ -62,6 +62,8 @@ impl RedbLog {
             drop(Database::create(&new)?);
             fs::rename(&new, &path)?;
         }
+        // After a failed sync, restart the machine before you open the file again: Linux keeps the
+        // lost pages in its cache.
         let mut builder = Builder::new();
         let database = builder.set_check_integrity_on_open(true).open(&path)?;
         // A crash can lose a new file if its directory is not synced, and redb syncs only the file.

@@ -1,24 +1,24 @@
 //! The part of a shared log that belongs to one group.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
-use quorate_raft_core::{Entry, HardState, Index, Persist, Snapshot};
+use quorate_raft_core::{Entry, HardState, Index, Persist, Position, Snapshot};
 
 use super::compaction::Compaction;
 use super::content::{Content, Place};
 use super::frame::Frame;
 use super::preloaded::Preloaded;
 use super::slots::Key;
-use super::{Back, Shared};
+use super::{Back, Shared, SharedLog};
 use crate::identity::Identity;
 use crate::owner::Owner;
 use crate::sync::MutexGuard;
-use crate::{LogStore, StoreError};
+use crate::{LogStore, Repair, StoreError};
 
 /// The log of one group in a [`SharedLog`](super::SharedLog).
 #[derive(Debug)]
@@ -105,6 +105,45 @@ impl GroupLog {
 
     fn push(&mut self, frame: &Frame) {
         self.written = self.shared.front().push(self.group, Some(self.key), frame);
+    }
+}
+
+impl SharedLog {
+    /// Like [`Log::give_up_snapshot`](crate::Log::give_up_snapshot), for a group whose log ends at
+    /// `last`. Its `folder` moves aside. After a crash, the group can be missing.
+    #[doc(hidden)]
+    pub fn give_up_snapshot(
+        &self,
+        group: GroupId,
+        last: Position,
+        folder: &Path,
+        damage: String,
+    ) -> Result<Option<Repair>, StoreError> {
+        let (mut log, disk) = (self.group(group)?, &self.0.disk);
+        let mut identity = Identity::decode(&log.identity()?)?;
+        let Some(record) = identity.disk.as_mut().filter(|record| record.has_peers()) else {
+            return Ok(None);
+        };
+        record.note_loss(last);
+        let term = log.hard_state()?.term.next();
+        let frame = Frame {
+            hard_state: Some(HardState { term, vote: None }),
+            identity: Some(identity.encode()),
+            metadata: Some(self.metadata(group)).filter(|metadata| !metadata.is_empty()),
+            ..Frame::default()
+        };
+        drop(log);
+        let name = folder.strip_prefix(disk.path(""))?.display().to_string();
+        let kept_in = disk.keep(disk.files.kind(folder)?.map(|_| name).as_slice())?;
+        self.remove(group)?;
+        self.group(group)?.push(&frame);
+        self.sync()?;
+        Ok(Some(Repair {
+            damage,
+            kept_in,
+            intact: Position::ZERO,
+            lost: last,
+        }))
     }
 }
 
@@ -218,6 +257,10 @@ impl LogStore for GroupLog {
         // The first sync follows the recovery, which is the only reader of the preloaded frames.
         self.preloaded = Preloaded::default();
         self.shared.sync(self.written)
+    }
+
+    fn tend(&mut self) -> Result<(), StoreError> {
+        Ok(self.shared.back().log.tend()?)
     }
 
     fn max_record_bytes(&self) -> usize {

@@ -57,6 +57,7 @@ impl<A: Stored> Groups<A> {
         }
         let mut options = HostOptions::new(settings.id);
         settings.fill(&mut options.groups, A::VERSION)?;
+        options.sets_damage_aside = settings.sets_damage_aside();
         let port = tcp::bind(&settings).await?;
         blocking(move || Self::open_on(port, options, settings)).await
     }

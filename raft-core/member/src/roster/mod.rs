@@ -71,19 +71,22 @@ impl Roster {
     /// Waits until this member has applied all that was committed before the call. Fails with
     /// [`Error::NotDone`] at the timeout.
     ///
-    /// A member that joins can be ready shortly before it votes.
+    /// A member that joins can be ready shortly before it votes. One that
+    /// [stalls](NodeStatus::stall) is not ready.
     pub async fn ready(&self) -> Result<(), Error> {
         let (env, timeout) = (&*self.link.env, self.link.timeout);
         let deadline = env.now().saturating_add(timeout);
         let attempts = async {
             loop {
                 let limit = deadline.since(env.now()).max(PAUSE);
-                let Err(why) = catch_up(&*self.node, env, limit).await else {
-                    return Ok(());
+                let why = match (catch_up(&*self.node, env, limit).await, self.status().stall) {
+                    (Ok(()), None) => return Ok(()),
+                    (Ok(()), Some(stall)) => stall.to_string(),
+                    (Err(why), _) => why.to_string(),
                 };
                 env.sleep(PAUSE).await;
                 if env.now() >= deadline {
-                    let why = self.hindrance().unwrap_or_else(|| why.to_string());
+                    let why = self.hindrance().unwrap_or(why);
                     let why = format!("the member is not ready after {timeout:.1?}: {why}");
                     return Err(Error::NotDone(why));
                 }
@@ -232,6 +235,14 @@ impl Roster {
             return Some(format!(
                 "the cluster is paused, because its founder {founder} runs in another cluster, which may have the real data. Stop the \
                  wrong cluster, or remove {founder}"
+            ));
+        }
+        if let Some(stall) = node.stall {
+            return Some(format!("{stall} on {id}"));
+        }
+        if let Some(lost) = node.raft.lost.filter(|_| node.raft.leader.is_none()) {
+            return Some(format!(
+                "the disk of {id} has lost entries up to {lost}. Start a member that has them, or if none has, call `recover`"
             ));
         }
         let delay = lock(&self.delay);

@@ -42,6 +42,8 @@ impl Counts {
         }
         // Without the check, redb trusts a file that was closed in order, and a changed bit can
         // make this member differ from the others. The check reads the whole file.
+        // After a failed sync, restart the machine before you open the file again: Linux keeps the
+        // lost pages in its cache.
         let mut builder = Builder::new();
         Ok(Self(builder.set_check_integrity_on_open(true).open(path)?))
     }

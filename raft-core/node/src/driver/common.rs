@@ -26,6 +26,9 @@ pub(crate) struct Common {
     pub(super) disk_jobs: Vec<(Slot, DiskJob)>,
     /// The time of the last warning about a message that the transport always refuses.
     pub(super) warned_at: Option<Instant>,
+    pub(super) tend_at: Instant,
+    /// The stall timeout, in the form that costs each turn least.
+    pub(super) stall_nanos: u64,
 }
 
 impl Common {
@@ -33,8 +36,11 @@ impl Common {
         let mailbox = Arc::<Mailbox>::default();
         let sends = Pace::new_in(Arc::clone(&pools.env), SENT_BYTES_PER_SECOND);
         let disk = Disk::new(Arc::clone(&pools.env), sends, Arc::clone(&mailbox) as _);
+        let nanos = u64::try_from(options.raft.stall_timeout.as_nanos()).ok();
         Self {
             disk: Worker::start(disk, &pools.disk, Arc::clone(&mailbox) as _),
+            tend_at: pools.env.now() + super::TEND_EVERY,
+            stall_nanos: nanos.filter(|nanos| *nanos > 0).unwrap_or(u64::MAX),
             limits: *pools.env.limits(),
             pools,
             options,

@@ -3,7 +3,8 @@
 //! Each member tells the leader the digest of its state at the same indexes. The digests are not in
 //! the log, so a member that was down does not repeat a comparison.
 //!
-//! A digest of index 0 only tells the version of a member's state machine.
+//! A digest of index 0 tells the version of a member's state machine, and its last applied entry in
+//! place of the digest. A follower answers such a digest with its own.
 
 use std::collections::VecDeque;
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -108,7 +109,7 @@ impl<S: Replicated> Driver<'_, S> {
         if self.raft.role() != Role::Leader {
             self.member.digests().ahead.clear();
             self.member.digests().diverged.clear();
-            self.send_digest(own);
+            self.send_digest(self.raft.leader(), own);
             return;
         }
         for (from, theirs) in std::mem::take(&mut self.member.digests().ahead) {
@@ -127,24 +128,24 @@ impl<S: Replicated> Driver<'_, S> {
         if told_at.is_some_and(|at| self.now.since(at) < TELL_VERSION_EVERY) {
             return;
         }
-        let version = StateDigest {
-            index: Index::ZERO,
-            version,
-            digest: 0,
-        };
-        if self.send_digest(version) {
+        if self.raft.leader().is_some_and(|to| self.tell_version(to)) {
             self.member.digests().told_version_at = Some(self.now);
         }
     }
 
-    /// Returns whether the leader can be reached. A lost digest is not resent, because the next one
+    pub(super) fn tell_version(&mut self, to: NodeId) -> bool {
+        let version = StateDigest {
+            index: Index::ZERO,
+            version: self.common.options.state_version,
+            digest: self.member.apply.applied.0,
+        };
+        self.send_digest(Some(to), version)
+    }
+
+    /// Returns whether the member can be reached. A lost digest is not resent, because the next one
     /// shows the same difference.
-    fn send_digest(&mut self, digest: StateDigest) -> bool {
-        let Some(to) = self
-            .raft
-            .leader()
-            .filter(|leader| self.raft.reaches(*leader))
-        else {
+    fn send_digest(&mut self, to: Option<NodeId>, digest: StateDigest) -> bool {
+        let Some(to) = to.filter(|to| self.raft.reaches(*to)) else {
             return false;
         };
         let (lane, message) = (Lane::Urgent, self.raft.seal(to, Message::Digest(digest)));
@@ -158,10 +159,15 @@ impl<S: Replicated> Driver<'_, S> {
 
     pub(super) fn handle_digest(&mut self, from: NodeId, theirs: StateDigest) {
         if self.raft.role() != Role::Leader {
+            if theirs.index == Index::ZERO && self.raft.leader() == Some(from) {
+                self.tell_version(from);
+            }
             return;
         }
         self.member.digests().versions.insert(from, theirs.version);
-        if theirs.index != Index::ZERO {
+        if theirs.index == Index::ZERO {
+            self.compare_applied(from, Index(theirs.digest));
+        } else {
             self.compare_digest(from, theirs);
         }
     }

@@ -27,8 +27,9 @@ impl<S: Replicated> Driver<'_, S> {
             stop.stage = Stage::Running;
             self.connect_members(&self.raft.membership().clone());
         }
-        self.publish_role(Cause::TimeoutOrHeartbeat);
         self.take_batches();
+        self.note_idle_workers();
+        self.publish_role(Cause::TimeoutOrHeartbeat);
         self.take_reports(arrived.reports);
         for input in inputs {
             match input {
@@ -38,6 +39,7 @@ impl<S: Replicated> Driver<'_, S> {
             }
         }
         if is_running {
+            self.watch_workers();
             self.take_commands(arrived.commands);
             if arrived.wants_shutdown {
                 self.leave();
@@ -74,6 +76,7 @@ impl<S: Replicated> Driver<'_, S> {
         if batches > 0 {
             debug_assert!(applied <= self.raft.commit());
             self.member.apply.note_done(batches, applied);
+            self.member.stalls.apply_at = self.now;
             self.snapshot_when_due();
         }
     }
@@ -155,7 +158,7 @@ impl<S: Replicated> Driver<'_, S> {
                     self.offer(peer, Source::Settings, &address)
                 }
                 Command::Explain { reply } => {
-                    let _ = reply.send(self.raft.explain(self.now));
+                    let _ = reply.send(self.explain());
                 }
                 Command::Recording { reply } => {
                     let _ = reply.send(self.raft.recording());
@@ -169,6 +172,7 @@ impl<S: Replicated> Driver<'_, S> {
 
     fn take_disk_report(&mut self, report: DiskReport) {
         self.member.disk.note(&report);
+        self.member.stalls.disk_at = self.now;
         match report {
             DiskReport::Written {
                 receipt,
@@ -207,6 +211,7 @@ impl<S: Replicated> Driver<'_, S> {
                 self.transfers().clean(position.index);
                 self.compact_behind(position.index);
             }
+            DiskReport::Tended => self.member.stalls.is_tending = false,
             DiskReport::Purged => self.purge_next(),
             DiskReport::Freed { has_more } => {
                 if has_more {
@@ -226,6 +231,7 @@ impl<S: Replicated> Driver<'_, S> {
         match report {
             ApplyReport::Restored { position } => {
                 self.member.apply.note_done(1, position.index);
+                self.member.stalls.apply_at = self.now;
                 // The leader's snapshot is durable and unpacked, so all older files can go.
                 self.member.counters.snapshots_restored += 1;
                 self.transfers().clean(position.index);

@@ -43,6 +43,7 @@ impl DiskJobs {
             | DiskReport::NoRoom
             | DiskReport::Saved { .. }
             | DiskReport::Purged
+            | DiskReport::Tended
             | DiskReport::Remembered { .. } => self.others.close(1),
             DiskReport::Failed(_) | DiskReport::Closed => {}
         }
@@ -69,6 +70,7 @@ impl<S: Replicated> Driver<'_, S> {
             DiskJob::FreeSpace => disk.frees.0 += 1,
             DiskJob::Load(_)
             | DiskJob::Save(_)
+            | DiskJob::Tend
             | DiskJob::Remember { .. }
             | DiskJob::Purge { .. } => {
                 disk.others.0 += 1;
@@ -102,14 +104,17 @@ pub(super) struct ApplyJobs<S: Replicated> {
     batches: Open,
     /// The last entry that the state contains, as far as the driver knows.
     pub(super) applied: Index,
+    /// The last entry of a durable state that is ahead of its repaired log, or zero.
+    pub(super) ahead: Index,
 }
 
 impl<S: Replicated> ApplyJobs<S> {
-    pub(super) fn new(worker: Worker<ApplyJob<S>>, applied: Index) -> Self {
+    pub(super) fn new(worker: Worker<ApplyJob<S>>, applied: Index, ahead: Index) -> Self {
         Self {
             worker,
             batches: Open::default(),
             applied,
+            ahead,
         }
     }
 

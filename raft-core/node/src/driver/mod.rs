@@ -25,6 +25,7 @@ mod recovery;
 mod removed;
 mod sizes;
 mod snapshots;
+mod stalls;
 mod transfers;
 mod uncommitted;
 mod witness;
@@ -53,6 +54,8 @@ use proposals::Proposals;
 use publish::Publisher;
 use reads::Reads;
 use snapshots::{Snapshots, Step};
+use stalls::Stalls;
+pub(crate) use stalls::TEND_EVERY;
 use transfers::Transfers;
 pub(crate) use witness::Standing;
 
@@ -107,6 +110,9 @@ pub(crate) trait AnyMember: Send {
 
     fn has_failed(&self) -> bool;
 
+    /// Whether the member needs a turn now and then, to notice a stall or its end.
+    fn may_stall(&self) -> bool;
+
     /// Tells the handles that the member has stopped.
     fn end(self: Box<Self>);
 }
@@ -127,6 +133,7 @@ pub(crate) struct Member<S: Replicated> {
     digests: Option<Box<Digests>>,
     counters: Counters,
     publisher: Publisher,
+    stalls: Stalls,
     stop: Stop,
 }
 
@@ -140,6 +147,7 @@ pub(crate) struct Parts<S: Replicated> {
     pub(crate) snapshot: Index,
     /// The last entry that the state contains.
     pub(crate) applied: Index,
+    pub(crate) ahead: Index,
     pub(crate) standing: Standing,
 }
 
@@ -160,7 +168,7 @@ impl<S: Replicated> Member<S> {
             id: raft.config().id,
             inbox: OwnInbox(parts.inbox),
             disk: DiskJobs::default(),
-            apply: ApplyJobs::new(parts.apply, parts.applied),
+            apply: ApplyJobs::new(parts.apply, parts.applied, parts.ahead),
             standing: parts.standing,
             proposals: Proposals::default(),
             reads: Reads::default(),
@@ -170,6 +178,7 @@ impl<S: Replicated> Member<S> {
             digests: None,
             counters: Counters::default(),
             publisher: Publisher::new(raft, now),
+            stalls: Stalls::new(now),
             stop: Stop::default(),
         });
         // Before the first local read, which does not pass the driver.
@@ -220,6 +229,10 @@ impl<S: Replicated> AnyMember for Member<S> {
 
     fn has_failed(&self) -> bool {
         self.stop.has_failed()
+    }
+
+    fn may_stall(&self) -> bool {
+        self.waits_for_workers()
     }
 
     fn end(self: Box<Self>) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
-use quorate_raft_core::{Entries, Event, Fate, LogRegression, Membership, Message};
+use quorate_raft_core::{Entries, Event, Fate, Index, LogRegression, Membership, Message};
 use quorate_transport::{Lane, Refused};
 
 use super::Driver;
@@ -122,6 +122,7 @@ impl<S: Replicated> Driver<'_, S> {
             Event::Committed { entries } => self.apply_entries(entries),
             Event::Restore { snapshot } => {
                 self.settle_covered_changes(&snapshot);
+                self.member.apply.ahead = Index::ZERO;
                 self.restore(snapshot);
             }
             Event::Load {
@@ -203,12 +204,22 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    fn apply_entries(&mut self, entries: Entries) {
+    fn apply_entries(&mut self, mut entries: Entries) {
         self.settle_changes(&entries);
         let member = &mut *self.member;
         for entry in &entries {
             let bytes = ENTRY_HEADER_BYTES + entry.payload.len();
             (member.snapshots.sizes).note(entry.position.index, bytes as u64);
+        }
+        if member.apply.ahead > Index::ZERO {
+            let new = entries
+                .iter()
+                .filter(|it| it.position.index > member.apply.ahead);
+            entries = new.map(|entry| entry.to_owned()).collect();
+            if entries.is_empty() {
+                return;
+            }
+            member.apply.ahead = Index::ZERO;
         }
         let callers = member.proposals.placed.take_for(&entries);
         if member.state_gets(self.raft, &entries) {

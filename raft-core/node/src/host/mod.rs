@@ -20,7 +20,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft, Parcel};
-use quorate_raft_core::{Membership, Snapshot};
+use quorate_raft_core::{Membership, Position, Snapshot};
 use quorate_raft_log::{GroupLog, LogStore, SharedLog, StoreError};
 use quorate_transport::Transport;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -30,6 +30,7 @@ use crate::assemble::{Origin, assemble};
 use crate::driver::Common;
 use crate::env::{Env, System};
 use crate::snapshots::{SaveJob, save_first};
+use crate::start::{may_repair, warn_of_repair};
 use crate::work::{Pools, Threads};
 use crate::{Node, NodeOptions, RemoveFailed, Replicated, StartError};
 use folders::Folders;
@@ -107,9 +108,19 @@ impl Host {
         config.max_groups = u32::MAX;
         config.max_beats = config.max_beats.min(carried_bytes / BEAT_BYTES);
         let cores = MultiRaft::new(config, groups.seed ^ env.files().random(), env.now())?;
-        let log = SharedLog::open_in(Arc::clone(env.files()), directory, options.log)?;
-        let folders =
-            Folders::open(Arc::clone(&env), directory, &log).map_err(StartError::Store)?;
+        let open = || {
+            let log = SharedLog::open_in(Arc::clone(env.files()), directory, options.log.clone())?;
+            let folders = Folders::open(Arc::clone(&env), directory, &log);
+            Ok((log, folders.map_err(StartError::Store)?))
+        };
+        let (log, folders) = match open() {
+            Err(error) if is_damage(&error) && options.sets_damage_aside => {
+                let kept_in = quorate_raft_log::set_aside(Arc::clone(env.files()), directory)?;
+                tracing::warn!(id = id.0, %error, kept_in = %kept_in.display(), "the log was damaged, so the host starts empty. Check the disk");
+                open()?
+            }
+            opened => opened?,
+        };
         let threads = Threads {
             has_disk: true,
             apply: options.apply_threads,
@@ -329,7 +340,7 @@ impl Open {
     ) -> Result<Node<S>, StartError> {
         let group = log.id();
         let mut log: Box<dyn LogStore> = Box::new(log);
-        let folder = self.folders.of(group).map_err(StartError::Store)?;
+        let mut folder = self.folders.of(group).map_err(StartError::Store)?;
         // A crash just after the tombstone leaves the member complete. It may start, so also check
         // that its log is empty.
         if !founders.members().is_empty()
@@ -339,12 +350,30 @@ impl Open {
             let (id, directory) = (self.options.raft.id, log.location());
             return Err(StartError::Removed { id, directory });
         }
+        let mut opened = log.recover().map_err(StartError::Store)?;
+        if may_repair(&self.options)
+            && let Some(damage) = folder.find_damage(opened.snapshot.as_ref())
+        {
+            drop(log);
+            let (old, place) = (&opened.recovered, folder.path().with_file_name(""));
+            let last = Position {
+                index: old.last,
+                ..*old.runs.last().unwrap_or(&old.start)
+            };
+            let repair = self.log.give_up_snapshot(group, last, &place, damage);
+            warn_of_repair(
+                self.options.raft.id,
+                repair.map_err(StartError::Store)?.as_ref(),
+            );
+            log = Box::new(self.log.group(group)?);
+            opened = log.recover().map_err(StartError::Store)?;
+        }
         let mut config = self.options.raft.clone();
         config.founders = founders;
         let origin = Origin {
             options: &self.options,
             config,
-            opened: log.recover().map_err(StartError::Store)?,
+            opened,
             log,
             folder,
             max_message_bytes: self.carried_bytes,
@@ -359,6 +388,14 @@ impl Open {
         let sent = self.requests.send(start);
         sent.map_err(|_| StartError::HostStopped)?;
         Ok(Node::new(parts.handle))
+    }
+}
+
+fn is_damage(error: &StartError) -> bool {
+    match error {
+        StartError::Log(error) => error.is_damage(),
+        StartError::Store(error) => error.io_kind() == Some(std::io::ErrorKind::InvalidData),
+        _ => false,
     }
 }
 

@@ -45,6 +45,10 @@ pub struct HostOptions {
     /// [`Node::transfer_leadership`](crate::Node::transfer_leadership) or
     /// [`Config::election_delay`]. The default is `true`.
     pub spread_leaders: bool,
+    /// Whether a host whose log is damaged moves all its files to a folder `damaged-<number>`, and
+    /// opens without groups, as on a new disk. Then replace its member in each group. The default
+    /// is `false`, which refuses to open.
+    pub sets_damage_aside: bool,
 }
 
 impl HostOptions {
@@ -59,6 +63,7 @@ impl HostOptions {
             log: LogOptions::default(),
             apply_threads: 8,
             spread_leaders: true,
+            sets_damage_aside: false,
         }
     }
 

@@ -16,7 +16,7 @@ use tracing::Span;
 use super::spread::{Spread, hasten_first_election};
 use super::switch::{Port, Switch};
 use crate::disk::{OpenLog, Slot};
-use crate::driver::{AnyMember, Common, Input, Next};
+use crate::driver::{AnyMember, Common, Input, Next, TEND_EVERY};
 use crate::env::Timer;
 
 /// Maximum number of messages in one round, so that they do not delay other inputs.
@@ -54,6 +54,7 @@ pub(super) struct Task {
     /// When the drivers need a turn. The cores have their own timers.
     deadlines: TimingWheel<Slot>,
     spread: Option<Spread>,
+    look_at: Instant,
 }
 
 struct Group {
@@ -108,6 +109,7 @@ impl Task {
             slots: Vec::new(),
             work: Work::default(),
             deadlines: TimingWheel::new(),
+            look_at: Instant::ORIGIN,
         }
     }
 
@@ -147,6 +149,7 @@ impl Task {
             self.deadlines.next(),
             self.spread.as_ref().and_then(Spread::due),
             self.switch.due(now),
+            Some(self.look_at),
         ]);
         if timer.is_due(cx) || has_more {
             cx.waker().wake_by_ref();
@@ -240,6 +243,22 @@ impl Task {
             if let Some(group) = &mut self.groups[slot.index()] {
                 group.deadline = None;
                 self.work.add(slot, None);
+            }
+        }
+        if now >= self.look_at {
+            self.look_at = now + TEND_EVERY / 2;
+            // Any group tends the shared log in its turn.
+            let mut is_first = true;
+            for (slot, group) in (0..).map(Slot).zip(&self.groups) {
+                if let Some(Group {
+                    member,
+                    stopping: None,
+                    ..
+                }) = group
+                    && (mem::take(&mut is_first) || member.may_stall())
+                {
+                    self.work.add(slot, None);
+                }
             }
         }
         if let Some(spread) = &mut self.spread {

@@ -96,7 +96,12 @@ impl Tombstones {
         };
         let is_newer = bytes.starts_with(&HEADER[..8]) && bytes.get(8) > HEADER.get(8);
         if is_newer || bytes.len() > (whole + 2) * RECORD_BYTES {
-            return Err(io::Error::other(
+            return Err(io::Error::new(
+                if is_newer {
+                    ErrorKind::Unsupported
+                } else {
+                    ErrorKind::InvalidData
+                },
                 "a newer version has written it, or it is damaged. Start that version, or replace the members of this host",
             ));
         }

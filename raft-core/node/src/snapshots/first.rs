@@ -13,8 +13,8 @@ use quorate_raft_log::{Log, StoreError};
 
 use super::save::save;
 use super::{Folder, Pace, SaveJob, SaveWhat};
-use crate::Frozen;
 use crate::env::System;
+use crate::{Frozen, RestoreError, StateMachine};
 
 /// Begins an empty log for the only founder `id`, durably. Its snapshot has `state`, and an index
 /// above `last`.
@@ -38,6 +38,15 @@ pub fn found_log(log: &mut Log, id: NodeId, last: Index, state: Frozen) -> Resul
         ..Persist::default()
     })?;
     Ok(log.sync()?)
+}
+
+/// Restores a snapshot of this log without a node.
+pub fn restore_snapshot(
+    log: &Log,
+    snapshot: &Snapshot,
+    state: &mut impl StateMachine,
+) -> Result<(), RestoreError> {
+    Folder::in_directory(System::without_runtime(), &log.directory()).restore(state, snapshot)
 }
 
 pub(crate) const fn first_after(last: Index) -> Position {

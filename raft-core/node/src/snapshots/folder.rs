@@ -29,6 +29,8 @@ pub struct Folder {
     path: Arc<Path>,
     /// The state and a transfer to a follower can need the same received snapshot at the same time.
     unpacking: Arc<Mutex<()>>,
+    /// The snapshot whose files this start has checked already.
+    checked: Option<Position>,
     _lock: Option<Arc<dyn Send + Sync>>,
 }
 
@@ -52,6 +54,7 @@ impl Folder {
             env,
             path: log.join("snapshots").into(),
             unpacking: Arc::default(),
+            checked: None,
             _lock: None,
         }
     }
@@ -72,6 +75,29 @@ impl Folder {
 
     pub(crate) fn files(&self) -> &(dyn FileSystem + 'static) {
         &**self.env.files()
+    }
+
+    /// Says what is wrong with the files of the newest snapshot, if they are damaged or missing. If
+    /// they are intact, they are not checked again until [`distrust`](Self::distrust).
+    pub(crate) fn find_damage(&mut self, newest: Option<&Snapshot>) -> Option<String> {
+        let position = newest?.position;
+        let checked = match Stored::decode(&newest?.data).ok()? {
+            Stored::Files(files) if !self.exists(&self.states().join(name(position))).ok()? => {
+                self.open(FilesOf::Snapshot, position, &files).map(drop)
+            }
+            // Only its engine can judge a durable state.
+            _ => return None,
+        };
+        self.checked = checked.is_ok().then_some(position);
+        let is_damage = |kind| matches!(kind, io::ErrorKind::InvalidData | io::ErrorKind::NotFound);
+        checked
+            .err()
+            .filter(|error| is_damage(error.kind()))
+            .map(|error| error.to_string())
+    }
+
+    pub(crate) const fn distrust(&mut self) {
+        self.checked = None;
     }
 
     /// Replaces the state by a snapshot, whose files are checked first.
@@ -116,7 +142,9 @@ impl Folder {
         let open = |expected: &StateFile| {
             let path = folder.join(&expected.name);
             let file = self.files().open(&path, Mode::Read).and_then(|file| {
-                check(&*file, 0, expected)?;
+                if self.checked != Some(position) {
+                    check(&*file, 0, expected)?;
+                }
                 Ok(file)
             });
             file.map_err(about(&path))

@@ -28,8 +28,8 @@ mod stored;
 mod tests;
 mod transfer;
 
-pub use first::found_log;
 pub(crate) use first::{first_after, save_first};
+pub use first::{found_log, restore_snapshot};
 pub(crate) use folder::{FilesOf, Folder, about};
 pub use pace::Pace;
 pub(crate) use save::{Save, SaveJob, SaveReport, SaveWhat};

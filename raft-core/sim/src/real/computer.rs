@@ -122,6 +122,11 @@ impl Computer {
         lock(&self.0.shared).plan.faults
     }
 
+    pub(super) fn ailment(&self, pool: &str) -> Option<super::Ailment> {
+        let ailment = *lock(&self.0.shared).ailments.get(&self.id())?;
+        ailment.filter(|ailment| pool.contains(ailment.pools))
+    }
+
     /// Whether the faults have ended.
     pub fn is_calm(&self) -> bool {
         lock(&self.0.shared).is_calm
@@ -277,8 +282,8 @@ impl Env for Computer {
         self.0.processor.spawn(Owner::Driver, task);
     }
 
-    fn pool(&self, _: String, threads: usize) -> io::Result<Arc<dyn Schedule>> {
-        Ok(Arc::new(Threads::start(self, threads)))
+    fn pool(&self, name: String, threads: usize) -> io::Result<Arc<dyn Schedule>> {
+        Ok(Arc::new(Threads::start(self, &name, threads)))
     }
 
     /// Returns at once, and delays the next step of the worker.

@@ -35,9 +35,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 pub struct Lab<P: Program> {
     world: World<Wiring<P>>,
     outside: Computer,
-    shared: Shared,
+    pub(super) shared: Shared,
     plan: Plan,
-    random: SplitMix64,
+    pub(super) random: SplitMix64,
     /// By time and number.
     chores: BTreeMap<(Instant, u64), Chore>,
     chores_planned: u64,
@@ -203,12 +203,19 @@ impl<P: Program> Lab<P> {
     /// Cuts the power of a computer. After [`calm`](Self::calm), it stays off until
     /// [`switch_on`](Self::switch_on).
     pub fn switch_off(&mut self, id: NodeId) {
+        self.stop(id).inspect(|disk| disk.lose_power());
+    }
+
+    /// Like [`switch_off`](Self::switch_off), but the unsynced changes reach the disk.
+    pub fn kill(&mut self, id: NodeId) {
+        self.stop(id).inspect(|disk| disk.write_back());
+    }
+
+    fn stop(&mut self, id: NodeId) -> Option<&Simulated> {
         self.world.crash(id);
         let is_its = |chore: &Chore| matches!(chore, Chore::Restart(of) if *of == id);
         self.chores.retain(|_, chore| !is_its(chore));
-        if let Some(disk) = self.disk(id) {
-            disk.lose_power();
-        }
+        self.disk(id)
     }
 
     /// Lets the process die in its next operation of this kind on a path with this word, also after

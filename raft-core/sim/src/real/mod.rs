@@ -17,6 +17,7 @@
 //! Disks do not lie. Disks are exchanged, and nodes come and go, only if the program asks for that.
 //! Each step of a worker is atomic, so races between threads within a step are not found.
 
+mod bad;
 mod calls;
 mod computer;
 mod file_faults;
@@ -37,6 +38,7 @@ use quorate_raft_log::files::Simulated;
 use quorate_raft_node::env::Limits;
 use quorate_transport::Wire;
 
+pub use bad::Ailment;
 pub use calls::Ports;
 pub use computer::Computer;
 pub use lab::Lab;

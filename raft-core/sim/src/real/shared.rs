@@ -27,6 +27,7 @@ pub(super) struct LabState {
     pub(super) doomed: BTreeMap<(NodeId, Operation), Fate>,
     /// See [`Lab::set_trap`](super::Lab::set_trap).
     pub(super) traps: BTreeMap<NodeId, VecDeque<(Operation, &'static str)>>,
+    pub(super) ailments: BTreeMap<NodeId, Option<super::Ailment>>,
     /// Notes that the ladder does not have yet. `None` if none is drawn.
     pub(super) notes: Option<Vec<String>>,
     /// All messages, file operations and notes. `None` if they are not recorded.
@@ -56,6 +57,7 @@ impl LabState {
             requests: Vec::new(),
             doomed: BTreeMap::new(),
             traps: BTreeMap::new(),
+            ailments: BTreeMap::new(),
             notes: None,
             lines: None,
         }

@@ -29,7 +29,7 @@ struct Queue {
 }
 
 impl Threads {
-    pub(super) fn start(computer: &Computer, threads: usize) -> Self {
+    pub(super) fn start(computer: &Computer, pool: &str, threads: usize) -> Self {
         let queue = Arc::<Mutex<Queue>>::default();
         // Some pools are slow for a whole incarnation, and the others are not.
         let stall_ppm = [0, 1_000, 1_000, 30_000][computer.below(4) as usize];
@@ -37,6 +37,7 @@ impl Threads {
             let thread = Thread {
                 computer: computer.clone(),
                 queue: Arc::clone(&queue),
+                pool: pool.to_owned(),
                 stall_ppm,
             };
             computer
@@ -77,6 +78,7 @@ impl Drop for Threads {
 struct Thread {
     computer: Computer,
     queue: Arc<Mutex<Queue>>,
+    pool: String,
     stall_ppm: u32,
 }
 
@@ -118,7 +120,12 @@ impl Thread {
             self.computer.count("a worker stalls");
             span += self.computer.up_to(STALL);
         }
-        self.computer.sleep(span).await;
+        let ailment = || self.computer.ailment(&self.pool);
+        let factor = if ailment().is_some() { 100 } else { 1 };
+        self.computer.sleep(span * factor).await;
+        while ailment().is_some_and(|ailment| ailment.hangs) {
+            self.computer.sleep(STALL / 10).await;
+        }
     }
 }
 

@@ -37,7 +37,7 @@ use groups::groups;
 use ledger::ledgers;
 use script::Script;
 use settings::Settings;
-use slips::slips;
+use slips::{bad_machines, slips};
 use state::{Engine, InMemory, State};
 use twins::twins;
 
@@ -257,10 +257,27 @@ fn slips_lose_no_command() {
 }
 
 #[test]
+fn bad_machines_cost_no_command() {
+    let paths = [
+        "a bit flips",
+        "a block is zeroed",
+        "a file is cut",
+        "a file vanishes",
+        "a lost member is replaced",
+        "a majority is damaged",
+        "a member has lost entries",
+        "a stalled leader hands over",
+        "damage meets other faults",
+    ];
+    sweep(bad_machines, 0..bound(3, 36), &paths);
+}
+
+#[test]
 fn groups_keep_their_keys() {
     let paths = [
         "a copy is deleted",
         "a group moves",
+        "a host is damaged",
         "a lost copy is replaced",
         "a range is split",
         "a split is cancelled",
@@ -319,6 +336,7 @@ fn print_a_trace() {
         Ok("twins") => twins,
         Ok("ledgers") => ledgers,
         Ok("slips") => slips,
+        Ok("bad") => bad_machines,
         Ok("groups") => groups,
         _ => nodes,
     };

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
 use std::hash::Hash;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_clocks::{NodeId, SplitMix64};
 use quorate_raft::seam::{SessionLimits, World};
-use quorate_raft_log::files::Simulated;
+use quorate_raft_log::files::{Operation, Simulated};
 use quorate_raft_node::env::Task;
 use quorate_raft_node::{LogOptions, NodeOptions};
 use quorate_raft_sim::Plan;
-use quorate_raft_sim::real::{Computer, Lab, Network, Ports, Program, Report, lock};
+use quorate_raft_sim::real::{Ailment, Computer, Lab, Network, Ports, Program, Report, lock};
 use quorate_sim::Failure;
 use quorate_transport::Wire;
 
@@ -147,6 +148,10 @@ pub(super) trait AnyLab {
     fn pass(&mut self, millis: u64) -> Result<(), Failure>;
     fn calm(&mut self);
     fn cut_power(&mut self, id: NodeId);
+    fn afflict(&mut self, id: NodeId, ailment: Option<Ailment>);
+    fn set_trap(&mut self, id: NodeId, operation: Operation, word: &'static str);
+    /// Kills the process and damages a file. Returns its path, and whether it has vanished.
+    fn damage(&mut self, id: NodeId, may_hit: &dyn Fn(&Path) -> bool) -> Option<(PathBuf, bool)>;
     fn failure(&self, what: String) -> Failure;
 }
 
@@ -162,6 +167,21 @@ impl<P: Program> AnyLab for Lab<P> {
     fn cut_power(&mut self, id: NodeId) {
         self.switch_off(id);
         self.switch_on(id);
+    }
+
+    fn afflict(&mut self, id: NodeId, ailment: Option<Ailment>) {
+        Self::afflict(self, id, ailment);
+    }
+
+    fn set_trap(&mut self, id: NodeId, operation: Operation, word: &'static str) {
+        Self::set_trap(self, id, operation, word);
+    }
+
+    fn damage(&mut self, id: NodeId, may_hit: &dyn Fn(&Path) -> bool) -> Option<(PathBuf, bool)> {
+        self.kill(id);
+        let path = Self::damage(self, id, may_hit)?;
+        let is_gone = !self.disk(id)?.sizes().contains_key(&path);
+        Some((path, is_gone))
     }
 
     fn failure(&self, what: String) -> Failure {

@@ -164,8 +164,17 @@ impl Simulated {
     /// Kills the current process, and keeps a random part of the unsynced sectors, sizes and
     /// changes of names.
     pub fn lose_power(&self) {
+        let survival = Survival(self.state().random.below(5));
+        self.settle(survival);
+    }
+
+    /// Kills the current process, and makes its unsynced changes durable.
+    pub fn write_back(&self) {
+        self.settle(Survival(4));
+    }
+
+    fn settle(&self, survival: Survival) {
         let state = &mut *self.killed();
-        let survival = Survival(state.random.below(5));
         state.names.lose_power(|| survival.keeps(&mut state.random));
         state.used_bytes = 0;
         for (_, node) in state.names.all() {

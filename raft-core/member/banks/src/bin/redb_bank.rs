@@ -42,6 +42,8 @@ impl Stored for Bank {
             Database::create(&new)?;
             fs::rename(&new, &path)?;
         }
+        // After a failed sync, restart the machine before you open the file again: Linux keeps the
+        // lost pages in its cache.
         let mut builder = Database::builder();
         let database = builder.set_check_integrity_on_open(true).open(path)?;
         let open = database.begin_write()?;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use quorate_raft::{GroupId, Groups, Member, NodeId};
 use quorate_raft_sim::Plan;
-use quorate_raft_sim::real::{Report, lock};
+use quorate_raft_sim::real::{Ailment, Report, lock};
 use quorate_sim::Failure;
 
 use self::program::Store;
@@ -26,7 +26,10 @@ pub(super) fn groups(
     plan: &Plan,
     trace: Option<&mut Vec<String>>,
 ) -> Result<Report, Failure> {
-    let store = Arc::<Store>::default();
+    let store = Arc::new(Store {
+        replaces_itself: seed % 5 < 2,
+        ..Store::default()
+    });
     let (own, nodes) = (Arc::clone(&store), HOSTS.len() as u64);
     store.site.run(
         (seed, &Plan { nodes, ..*plan }, trace),
@@ -95,6 +98,23 @@ impl Operator<'_, '_> {
         self.repair()?;
         self.move_after_relocations()?;
         self.cut_all_power();
+        self.settle()?;
+        self.endure_bad_host()
+    }
+
+    /// All keys are written while a disk hangs. Then that host's log is damaged, and it must get
+    /// its copies again without an operator.
+    fn endure_bad_host(&mut self) -> Result<(), Failure> {
+        let (bad, pools, hangs) = (self.hands.pick(&HOSTS), "disk", true);
+        self.hands.lab.afflict(bad, Some(Ailment { pools, hangs }));
+        self.await_writes()?;
+        self.hands.lab.afflict(bad, None);
+        if self.store.replaces_itself {
+            self.hands.count("a host is damaged");
+            *lock(&self.store.damaged) = Some(bad);
+            self.hands.lab.damage(bad, &|_| true);
+            self.hands.lab.cut_power(bad);
+        }
         self.settle()
     }
 

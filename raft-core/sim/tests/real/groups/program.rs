@@ -15,6 +15,8 @@ use crate::site::{Site, TIMEOUT, crash, extend, tune};
 #[derive(Default)]
 pub(super) struct Store {
     pub(super) site: Site,
+    pub(super) replaces_itself: bool,
+    pub(super) damaged: Mutex<Option<NodeId>>,
     /// The host in the newest process of each computer.
     pub(super) hosts: Mutex<BTreeMap<NodeId, Groups<Range>>>,
     /// The keys that were written since this was cleared.
@@ -30,7 +32,7 @@ pub(super) async fn host(
     let (id, site) = (computer.id(), &store.site);
     let mut settings = Settings::new(id, "/data", site.addresses.of(id));
     settings.founders = site.addresses.table(HOSTS);
-    settings.replaces_itself = seed % 5 < 2;
+    settings.replaces_itself = store.replaces_itself;
     settings.timeout = TIMEOUT;
     settings.tune(move |options| tune(options, seed));
     let transport = site
@@ -48,6 +50,7 @@ pub(super) async fn host(
         let is_injected = computer.has_failed_io() || computer.was_full();
         match event {
             Ok(_) | Err(Error::Removed) => {}
+            Err(Error::Start(_)) if *lock(&store.damaged) == Some(id) => {}
             // The group may know this host on its other volume.
             Err(Error::Start(_) | Error::Fault(Fault::Rejected(_)))
                 if site.volumes(id) > 1 && !is_injected => {}

@@ -70,6 +70,21 @@ impl Operator<'_, '_> {
         self.until_whole(&|_| Ok(()))
     }
 
+    pub(super) fn await_writes(&mut self) -> Result<(), Failure> {
+        self.hands.lab.pass(PAUSE_MS)?;
+        lock(&self.store.written).clear();
+        for _ in 0..LOOKS {
+            self.hands.lab.pass(PAUSE_MS)?;
+            if lock(&self.store.written).len() == KEYS {
+                return Ok(());
+            }
+        }
+        Err(self
+            .hands
+            .lab
+            .failure("no progress meanwhile: a key cannot be written".to_owned()))
+    }
+
     /// Removes a lost copy, or completes a move, or adds a missing copy.
     fn repair_group(&mut self, group: GroupId) -> Result<(), Failure> {
         let Some(member) = self.member(group) else {

@@ -4,11 +4,12 @@
 //! No slip may lose a command. A second founding is another cluster, and must never mix with the
 //! first. After the [`repair`], every member must write again. No volume is ever copied.
 
+mod bad;
 mod program;
 mod record;
 mod repair;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use quorate_clocks::{NodeId, SplitMix64};
@@ -47,12 +48,37 @@ struct Setup {
     founding: Founding,
     starts: Mutex<BTreeMap<Volume, Start>>,
     groups: Vec<Mutex<Record>>,
+    /// The computers that may refuse to start, because of damage.
+    beyond_repair: Mutex<BTreeSet<NodeId>>,
+}
+
+impl Setup {
+    const fn replaces_itself(&self) -> bool {
+        self.seed % 5 < 2
+    }
 }
 
 pub(super) fn slips(
     seed: u64,
     plan: &Plan,
     trace: Option<&mut Vec<String>>,
+) -> Result<Report, Failure> {
+    operate(seed, plan, trace, |operator| operator.run())
+}
+
+pub(super) fn bad_machines(
+    seed: u64,
+    plan: &Plan,
+    trace: Option<&mut Vec<String>>,
+) -> Result<Report, Failure> {
+    operate(seed, plan, trace, |operator| operator.endure_bad_machines())
+}
+
+fn operate(
+    seed: u64,
+    plan: &Plan,
+    trace: Option<&mut Vec<String>>,
+    work: fn(&mut Operator<'_, '_>) -> Result<(), Failure>,
 ) -> Result<Report, Failure> {
     let mut random = SplitMix64::new(seed.rotate_left(32));
     let product = [Product::Node, Product::Host, Product::Member][((seed + seed / 3) % 3) as usize];
@@ -74,14 +100,14 @@ pub(super) fn slips(
             Founding::Auto
         },
         starts: Mutex::default(),
+        beyond_repair: Mutex::default(),
         groups: (0..groups).map(|_| Mutex::default()).collect(),
     });
     let script = |hands: Hands<'_>| {
-        Operator {
+        work(&mut Operator {
             hands,
             setup: &setup,
-        }
-        .run()
+        })
     };
     let (site, run, own) = (&setup.site, (seed, &plan, trace), Arc::clone(&setup));
     let new = move |computer| Process::new(computer, &own);

@@ -70,7 +70,7 @@ impl Handle {
         }
     }
 
-    async fn write(&self, command: u64) -> Option<Vec<u64>> {
+    pub(super) async fn write(&self, command: u64) -> Option<Vec<u64>> {
         match self {
             Self::Node(node) => {
                 let bytes = Bytes::copy_from_slice(&command.to_le_bytes());
@@ -149,7 +149,7 @@ impl Process {
             let world = self.setup.site.world(&self.computer);
             let options = self.options(Config::new(self.computer.id(), self.founders()));
             let files = Arc::clone(world.env.files());
-            let (log, opened) = Log::open_in(files, Path::new(DIRECTORY), world.log)?;
+            let (log, opened) = Log::repair_in(files, Path::new(DIRECTORY), world.log)?;
             let transport = self.listen(&network, &self.setup.ids);
             Node::start_in(
                 world.env,
@@ -170,7 +170,7 @@ impl Process {
         let transport = self.listen(&network, &self.setup.ids);
         let host = match Host::open_in(world.env, Path::new(DIRECTORY), options, transport) {
             Ok(host) => host,
-            Err(error) => return crash(&self.computer, &error),
+            Err(error) => return self.give_up(&error),
         };
         for group in 0..self.setup.groups.len() {
             let node = host.group(GroupId(group as u64), self.founders(), History::default());
@@ -187,7 +187,7 @@ impl Process {
         let others = setup.ids.iter().filter(|other| **other != id);
         settings.join = others.map(|other| site.addresses.of(*other)).collect();
         settings.replaces = (self.start == Start::Replaces).then_some(id);
-        settings.replaces_itself = seed % 5 < 2;
+        settings.replaces_itself = setup.replaces_itself();
         settings.timeout = TIMEOUT;
         settings.founding = setup.founding;
         settings.tune(move |options| tune(options, seed));
@@ -200,7 +200,7 @@ impl Process {
                 self.attend(0, Handle::Member(member));
             }
             Err(error @ Error::Removed) => self.refuse(0, error.to_string()),
-            Err(error) => crash(&self.computer, &error),
+            Err(error) => self.give_up(&error),
         }
     }
 
@@ -208,12 +208,18 @@ impl Process {
         match node {
             Ok(node) => self.attend(group, Handle::Node(node)),
             Err(error @ StartError::Removed { .. }) => self.refuse(group, error.to_string()),
-            Err(error) => crash(&self.computer, &error),
+            Err(error) => self.give_up(&error),
         }
     }
 
     fn attend(&self, group: usize, handle: Handle) {
         let (computer, own) = (&self.computer, self.clone());
+        if handle.status().raft.lost.is_some() {
+            computer.count(match self.setup.product {
+                super::Product::Host => "a group has lost its snapshot",
+                _ => "a member has lost entries",
+            });
+        }
         lock(&self.setup.groups[group])
             .running
             .insert(computer.id(), handle.clone());
@@ -229,6 +235,16 @@ impl Process {
         });
     }
 
+    fn is_beyond_repair(&self) -> bool {
+        lock(&self.setup.beyond_repair).contains(&self.computer.id())
+    }
+
+    fn give_up(&self, error: &dyn std::fmt::Display) {
+        if !self.is_beyond_repair() {
+            crash(&self.computer, error);
+        }
+    }
+
     /// Only a member whose id has had another volume may be refused.
     fn refuse(&self, group: usize, why: String) {
         let id = self.computer.id();
@@ -236,7 +252,7 @@ impl Process {
         self.computer
             .note(|| format!("is refused in group {group}: {why}"));
         self.check(group, |record| {
-            if self.setup.site.volumes(id) == 1 {
+            if self.setup.site.volumes(id) == 1 && !self.is_beyond_repair() {
                 return Err(format!("refused: {id} on its only volume: {why}"));
             }
             record.running.remove(&id);

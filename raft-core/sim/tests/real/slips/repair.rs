@@ -14,7 +14,7 @@ const PAUSE_MS: u64 = 400;
 
 impl Operator<'_, '_> {
     /// The leader of the first cluster.
-    fn leader(&self, group: usize) -> Option<(Handle, Status)> {
+    pub(super) fn leader(&self, group: usize) -> Option<(Handle, Status)> {
         let record = lock(&self.setup.groups[group]);
         let running = record
             .running
@@ -27,7 +27,7 @@ impl Operator<'_, '_> {
     }
 
     /// Asks the leader for a change once. A `Member` asks for its changes itself.
-    fn change(
+    pub(super) fn change(
         &mut self,
         group: usize,
         change: &dyn Fn(MembershipChange) -> MembershipChange,
@@ -211,7 +211,7 @@ impl Operator<'_, '_> {
     }
 
     /// Repeats a step until all computers have written as voters on their seated disks.
-    fn until_whole(
+    pub(super) fn until_whole(
         &mut self,
         group: usize,
         step: &dyn Fn(&mut Self, u32) -> Result<(), Failure>,
@@ -240,7 +240,7 @@ impl Operator<'_, '_> {
         Err(self.stuck("no progress", group))
     }
 
-    fn stuck(&self, kind: &str, group: usize) -> Failure {
+    pub(super) fn stuck(&self, kind: &str, group: usize) -> Failure {
         let record = lock(&self.setup.groups[group]);
         let members = self.setup.ids.iter().filter_map(|id| {
             let volume = (*id, self.setup.site.mounted(*id)?);

@@ -12,6 +12,7 @@ fn planted_bugs_are_caught() {
             Some((name, "twins")) => (name, twins as Run),
             Some((name, "ledgers")) => (name, ledgers as Run),
             Some((name, "slips")) => (name, slips as Run),
+            Some((name, "bad")) => (name, bad_machines as Run),
             Some((name, "groups")) => (name, groups as Run),
             _ => panic!("{mutant} does not end with the name of a run, such as :nodes"),
         };

@@ -1,0 +1,64 @@
+//! Damaged files are never deleted. They move to a new folder `damaged-<number>`.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::OpenError;
+use crate::directories::{LOCK, failed};
+use crate::disk::LockedDirectory;
+use crate::files::FileSystem;
+
+const PREFIX: &str = "damaged-";
+
+/// The folder while all files of a directory move there. The remaining ones must not pass for a
+/// log.
+pub(crate) const UNFINISHED: &str = "damaged-unfinished";
+
+/// Empties the directory of a log, so that its member can start on a new disk. Returns the folder
+/// that has its content.
+#[doc(hidden)]
+pub fn set_aside(files: Arc<dyn FileSystem>, directory: &Path) -> Result<PathBuf, OpenError> {
+    let disk = LockedDirectory::lock(files, directory)?;
+    let move_all = || {
+        let mut names = disk.names()?;
+        // `lost+found` belongs to the file system.
+        names.retain(|it| it != LOCK && it != "lost+found" && !it.starts_with(PREFIX));
+        disk.move_into(UNFINISHED, &names)?;
+        let folder = disk.unused_folder()?;
+        disk.rename(UNFINISHED, &folder)?;
+        disk.sync_names()?;
+        Ok(disk.path(&folder))
+    };
+    move_all().map_err(failed("set aside the files of", directory))
+}
+
+impl LockedDirectory {
+    /// Moves files to a new folder, in their order, and returns that folder.
+    pub(crate) fn keep(&self, names: &[String]) -> io::Result<PathBuf> {
+        let folder = self.unused_folder()?;
+        self.move_into(&folder, names)?;
+        Ok(self.path(&folder))
+    }
+
+    fn unused_folder(&self) -> io::Result<String> {
+        let names = self.names()?.into_iter();
+        let numbers = names.filter_map(|name| name.strip_prefix(PREFIX)?.parse::<u32>().ok());
+        Ok(format!(
+            "{PREFIX}{}",
+            numbers.max().map_or(0, u64::from) + 1
+        ))
+    }
+
+    fn move_into(&self, folder: &str, names: &[String]) -> io::Result<()> {
+        let folder = self.path(folder);
+        self.files.establish(&folder)?;
+        for from in names.iter().map(|name| self.path(name)) {
+            let to = folder.join(from.file_name().unwrap_or_default());
+            self.files.rename(&from, &to)?;
+            self.files.sync_directory(&folder)?;
+            self.files.sync_directory(&from.with_file_name(""))?;
+        }
+        Ok(())
+    }
+}

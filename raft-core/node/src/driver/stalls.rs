@@ -1,0 +1,141 @@
+//! Notices a disk or a state machine that does not finish its work.
+//!
+//! The core hands over for its disk. For the state machine, the leader asks the followers how far
+//! they have applied. So a command that hangs everywhere moves no leadership.
+
+use std::mem;
+use std::time::Duration;
+
+use quorate_clocks::{Instant, NodeId};
+use quorate_raft_core::{Commitment, Explanation, Index, Role};
+
+use super::{Driver, Member};
+use crate::apply::ApplyJob;
+use crate::disk::DiskJob;
+use crate::{ProposeFailed, ReadFailed, Replicated, Stall};
+
+/// How often a log is [tended](quorate_raft_log::Log::tend).
+pub(crate) const TEND_EVERY: Duration = Duration::from_secs(1);
+
+/// A state machine gets this many stall timeouts.
+const APPLY_PATIENCE: u32 = 5;
+
+#[derive(Default)]
+pub(super) struct Stalls {
+    /// When each worker was last idle, or last finished a job.
+    pub(super) disk_at: Instant,
+    pub(super) apply_at: Instant,
+    pub(super) found: Option<Stall>,
+    pub(super) is_tending: bool,
+    ask_at: Instant,
+}
+
+impl Stalls {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            disk_at: now,
+            apply_at: now,
+            ..Self::default()
+        }
+    }
+}
+
+impl<S: Replicated> Member<S> {
+    pub(super) fn waits_for_workers(&self) -> bool {
+        let batches = self.apply.batches();
+        self.stalls.found.is_some()
+            || !self.disk.is_idle()
+            || batches > 0 && batches > self.inbox.0.published.batches()
+    }
+}
+
+impl<S: Replicated> Driver<'_, S> {
+    /// Begins a turn, after the finished batches were counted.
+    pub(super) fn note_idle_workers(&mut self) {
+        if self.member.disk.is_idle() {
+            self.member.stalls.disk_at = self.now;
+        }
+        if self.member.apply.batches() == 0 {
+            self.member.stalls.apply_at = self.now;
+        }
+    }
+
+    pub(super) fn watch_workers(&mut self) {
+        let stalls = &mut self.member.stalls;
+        let oldest = stalls.disk_at.min(stalls.apply_at);
+        if stalls.found.is_some()
+            || self.now.as_nanos().saturating_sub(oldest.as_nanos()) >= self.common.stall_nanos
+        {
+            self.judge_workers();
+        }
+        // The groups of a host share their files, so any of them does this for all.
+        if self.now >= self.common.tend_at
+            && !mem::replace(&mut self.member.stalls.is_tending, true)
+        {
+            self.common.tend_at = self.now + TEND_EVERY;
+            self.ask_disk(DiskJob::Tend);
+        }
+    }
+
+    #[cold]
+    fn judge_workers(&mut self) {
+        let (stalls, config) = (&mut self.member.stalls, self.raft.config());
+        let applies = self.now.since(stalls.apply_at) / APPLY_PATIENCE < config.stall_timeout;
+        let found = if self.now.since(stalls.disk_at) >= config.stall_timeout {
+            Some(Stall::Disk)
+        } else {
+            (!applies).then_some(Stall::StateMachine)
+        };
+        if !applies && self.raft.role() == Role::Leader && self.now >= stalls.ask_at {
+            stalls.ask_at = self.now + config.election_timeout;
+            for &id in self.raft.membership().clone().members() {
+                self.tell_version(id);
+            }
+        }
+        if mem::replace(&mut self.member.stalls.found, found) != found {
+            let id = self.member.id.0;
+            match found {
+                Some(stall) => tracing::warn!(
+                    id,
+                    "{stall}. A leader hands over if another member does better"
+                ),
+                None => tracing::info!(id, "the stall is over"),
+            }
+            self.publish();
+        }
+    }
+
+    /// Handles a follower that has told this leader its last applied entry.
+    pub(super) fn compare_applied(&mut self, follower: NodeId, applied: Index) {
+        if self.member.stalls.found == Some(Stall::StateMachine) && applied >= self.raft.applied() {
+            // After a refusal, the leader asks again.
+            let _ = self.raft.transfer_leadership(follower, self.now);
+        }
+    }
+
+    /// Lets the callers of a former leader try elsewhere, if it could not answer them.
+    pub(super) fn release_callers_if_stalled(&mut self) {
+        if matches!(
+            self.explain().commit,
+            Commitment::DiskStalls | Commitment::StateMachineStalls
+        ) {
+            for (_, reply) in self.member.proposals.placed.take_all() {
+                let _ = reply.send(Err(ProposeFailed::Unknown));
+            }
+            let leader = self.raft.leader();
+            self.member
+                .apply
+                .ask(ApplyJob::FailReads(ReadFailed::NotLeader { leader }));
+        }
+    }
+
+    pub(super) fn explain(&self) -> Explanation {
+        let mut explanation = self.raft.explain(self.now);
+        match self.member.stalls.found {
+            Some(Stall::Disk) => explanation.commit = Commitment::DiskStalls,
+            Some(Stall::StateMachine) => explanation.commit = Commitment::StateMachineStalls,
+            None => {}
+        }
+        explanation
+    }
+}

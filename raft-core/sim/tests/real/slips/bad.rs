@@ -1,0 +1,278 @@
+//! One machine is half alive: its workers hang or crawl, or its files are damaged.
+//!
+//! No command may be lost, and the others must write *while* it stays bad. The operator only
+//! restarts processes, except after the damage that [`needs_operator`](Operator::needs_operator).
+
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate_clocks::NodeId;
+use quorate_raft_log::files::Operation;
+use quorate_raft_node::{NodeStatus, Stall};
+use quorate_raft_sim::real::{Ailment, lock};
+use quorate_sim::Failure;
+
+use super::{Operator, Product, Start, program};
+
+const LOOK_MS: u64 = 100;
+const PATIENCE_MS: u64 = 40_000;
+
+impl Operator<'_, '_> {
+    pub(super) fn endure_bad_machines(&mut self) -> Result<(), Failure> {
+        let (setup, outside) = (self.setup, self.hands.outside.clone());
+        if setup.product == Product::Member {
+            outside.spawn(program::client(outside.clone(), Arc::clone(setup)));
+        }
+        for &id in &setup.ids {
+            self.install(id, self.first_start(id));
+        }
+        if self.hands.random.below(2) == 0 {
+            self.suffer_among_other_faults()?;
+        }
+        self.hands.lab.calm();
+        self.heal()?;
+        for round in 0..3 {
+            let (leader, anybody) = (self.await_leader()?, self.hands.pick(&setup.ids));
+            let bad = self.hands.pick(&[leader, anybody]);
+            match self.hands.random.below(5) {
+                0 | 1 => self.stall(bad, round == 0)?,
+                2 | 3 => self.damage_while_others_lag(bad)?,
+                _ => self.damage_all_followers(leader)?,
+            }
+            self.heal()?;
+        }
+        Ok(())
+    }
+
+    /// Crashes, partitions and failing disks hit all computers meanwhile.
+    fn suffer_among_other_faults(&mut self) -> Result<(), Failure> {
+        let bad = self.hands.pick(&self.setup.ids);
+        for _ in 0..6 {
+            self.hands.pass_up_to(2_000)?;
+            self.grow()?;
+            let ailment = Some(self.any_ailment());
+            let ailment = self.hands.pick(&[None, None, ailment]);
+            self.hands.lab.afflict(bad, ailment);
+            // The limits: a cluster that has no spare yet, and damage together with a power
+            // failure, which may have hit a process that does not run.
+            let is_complete = |status: NodeStatus| {
+                let (members, raft) = (&status.raft.membership, &status.raft);
+                let is_seated = |id| members.contact(id).is_some_and(|it| it.disk.is_some());
+                raft.membership_index <= raft.commit
+                    && (self.setup.ids.iter()).all(|id| members.is_voter(*id) && is_seated(*id))
+            };
+            let has_spare = self
+                .groups()
+                .all(|it| self.status(it, bad).is_some_and(is_complete));
+            if has_spare
+                && self
+                    .hands
+                    .process(bad)
+                    .is_some_and(|it| !it.has_failed_io())
+            {
+                self.hands.count("damage meets other faults");
+                self.damage(bad, &|_| true);
+                self.restart(bad);
+            }
+        }
+        self.hands.lab.afflict(bad, None);
+        Ok(())
+    }
+
+    fn any_ailment(&mut self) -> Ailment {
+        Ailment {
+            pools: (self.hands).pick(&["", "disk", "disk", "apply", "snapshot", "transfer"]),
+            hangs: self.hands.random.below(4) > 0,
+        }
+    }
+
+    fn stall(&mut self, bad: NodeId, is_first: bool) -> Result<(), Failure> {
+        let (ailment, led) = (self.any_ailment(), self.await_leader()? == bad);
+        self.hands.lab.afflict(bad, Some(ailment));
+        let stall = match ailment.pools {
+            "" | "disk" => Some(Stall::Disk),
+            pools => (pools == "apply").then_some(Stall::StateMachine),
+        };
+        if ailment.hangs && stall.is_some() {
+            // Some clients write through the leader alone.
+            let handle = lock(&self.setup.groups[0]).running.get(&bad).cloned();
+            if let (Some(process), Some(handle)) = (self.hands.process(bad), handle) {
+                let command = lock(&self.setup.groups[0]).command(None);
+                process.spawn(async move { drop(handle.write(command).await) });
+            }
+            // An earlier hand-over has doubled the timeout.
+            let is_fresh = is_first
+                && self
+                    .status(0, bad)
+                    .is_some_and(|it| it.counters.elections_won == 1);
+            let limit_ms = if is_fresh && stall == Some(Stall::Disk) {
+                3_000
+            } else {
+                PATIENCE_MS
+            };
+            self.wait("no hand-over", limit_ms, &|it| {
+                it.leader(0).is_some_and(|(_, raft)| raft.id != bad)
+            })?;
+            if led {
+                self.hands.count("a stalled leader hands over");
+            }
+            self.wait("unseen stall", PATIENCE_MS, &|it| {
+                it.status(0, bad)
+                    .is_some_and(|status| status.stall == stall)
+            })?;
+        }
+        self.await_writes_without(&[bad])?;
+        self.hands.lab.afflict(bad, None);
+        Ok(())
+    }
+
+    /// The damaged computer and those that have missed its newest commands are a majority, and
+    /// start first.
+    fn damage_while_others_lag(&mut self, bad: NodeId) -> Result<(), Failure> {
+        let mut others = self.setup.ids.clone();
+        others.retain(|id| *id != bad);
+        others.rotate_left(self.hands.random.below(2) as usize);
+        let (late, current) = others.split_at(others.len() / 2);
+        late.iter().for_each(|id| self.hands.boot(*id, None));
+        self.await_writes_without(late)?;
+        current.iter().for_each(|id| self.hands.boot(*id, None));
+        for _ in 0..self.hands.pick(&[1, 1, 2]) {
+            let word = self.hands.pick(&["segment", "segment", "snapshot", ""]);
+            self.damage(bad, &|path| has(path, word));
+            if self.hands.random.below(3) == 0 {
+                self.damage(bad, &|_| true);
+            }
+            self.restart(bad);
+            self.hands.pass_up_to(100)?;
+        }
+        late.iter().for_each(|id| self.restart(*id));
+        self.hands.lab.pass(3_000)?;
+        current.iter().for_each(|id| self.restart(*id));
+        self.await_writes_without(&[bad])
+    }
+
+    fn damage_all_followers(&mut self, leader: NodeId) -> Result<(), Failure> {
+        // The limit: a host loses all its votes with any damage to its log.
+        if self.setup.product != Product::Host {
+            self.hands.count("a majority is damaged");
+            for &id in self.setup.ids.iter().filter(|id| **id != leader) {
+                self.damage(id, &|path| has(path, "segment") || has(path, "snapshot"));
+                self.restart(id);
+            }
+        }
+        Ok(())
+    }
+
+    fn damage(&mut self, id: NodeId, may_hit: &dyn Fn(&Path) -> bool) {
+        let may_hit = |path: &Path| may_hit(path) && !has(path, "damaged-");
+        if let Some((path, is_gone)) = self.hands.lab.damage(id, &may_hit) {
+            if self.needs_operator(&path, is_gone) {
+                lock(&self.setup.beyond_repair).insert(id);
+            } else if self.hands.random.below(3) == 0 {
+                let (operation, word) = self.hands.pick(&[
+                    (Operation::Rename, "damaged-"),
+                    (Operation::SyncDirectory, "damaged-"),
+                    (Operation::Write, "end"),
+                    (Operation::Sync, "segment"),
+                ]);
+                self.hands.lab.set_trap(id, operation, word);
+            }
+        }
+    }
+
+    /// The damage after which the guides say to replace the member.
+    fn needs_operator(&self, path: &Path, is_gone: bool) -> bool {
+        match self.setup.product {
+            Product::Host => !has(path, "groups"),
+            Product::Member if self.setup.replaces_itself() && self.setup.founders.len() > 1 => {
+                is_gone && path.ends_with("disk")
+            }
+            _ => path.ends_with("disk") || path.ends_with("end"),
+        }
+    }
+
+    fn restart(&mut self, id: NodeId) {
+        self.hands
+            .boot(id, self.setup.site.volumes(id).checked_sub(1));
+    }
+
+    /// Waits until every computer votes, writes, and reports no trouble.
+    fn heal(&mut self) -> Result<(), Failure> {
+        let lost = lock(&self.setup.beyond_repair).pop_first();
+        if let Some(id) = lost {
+            self.hands.boot(id, None);
+            for group in self
+                .groups()
+                .filter(|_| self.setup.product != Product::Member)
+            {
+                self.remove(group, id)?;
+            }
+            self.install(id, Start::Replaces);
+            self.hands.count("a lost member is replaced");
+        }
+        for group in self.groups() {
+            self.until_whole(group, &|_, _| Ok(()))?;
+            let is_well = |status: NodeStatus| status.raft.lost.is_none() && status.stall.is_none();
+            self.wait("not healed", PATIENCE_MS, &|it| {
+                (it.setup.ids.iter()).all(|id| it.status(group, *id).is_some_and(is_well))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn remove(&mut self, group: usize, id: NodeId) -> Result<(), Failure> {
+        for _ in 0..PATIENCE_MS / LOOK_MS {
+            self.change(group, &|change| change.remove(id))?;
+            if let Some((_, raft)) = self.leader(group)
+                && !raft.membership.contains(id)
+                && raft.membership_index <= raft.commit
+            {
+                return Ok(());
+            }
+            self.hands.lab.pass(LOOK_MS)?;
+        }
+        Err(self.stuck("no removal", group))
+    }
+
+    fn await_leader(&mut self) -> Result<NodeId, Failure> {
+        self.wait("no leader", PATIENCE_MS, &|it| it.leader(0).is_some())?;
+        Ok(self.leader(0).expect("it was just seen").1.id)
+    }
+
+    fn await_writes_without(&mut self, out: &[NodeId]) -> Result<(), Failure> {
+        let (ids, groups) = (&self.setup.ids, &self.setup.groups);
+        groups.iter().for_each(|it| lock(it).have_written.clear());
+        let has_written = |id| groups.iter().all(|it| lock(it).have_written.contains(id));
+        self.wait("no progress meanwhile", PATIENCE_MS, &|_| {
+            ids.iter().all(|id| out.contains(id) || has_written(id))
+        })
+    }
+
+    fn wait(
+        &mut self,
+        kind: &str,
+        limit_ms: u64,
+        is_done: &dyn Fn(&Self) -> bool,
+    ) -> Result<(), Failure> {
+        for _ in 0..limit_ms / LOOK_MS {
+            if is_done(self) {
+                return Ok(());
+            }
+            self.hands.lab.pass(LOOK_MS)?;
+        }
+        Err(self.stuck(kind, 0))
+    }
+
+    fn groups(&self) -> std::ops::Range<usize> {
+        0..self.setup.groups.len()
+    }
+
+    fn status(&self, group: usize, id: NodeId) -> Option<NodeStatus> {
+        self.hands.process(id)?;
+        Some(lock(&self.setup.groups[group]).running.get(&id)?.status())
+    }
+}
+
+fn has(path: &Path, word: &str) -> bool {
+    path.to_string_lossy().contains(word)
+}
