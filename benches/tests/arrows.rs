@@ -103,6 +103,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-clocks",
             "quorate-paxos",
             "quorate-transport",
+            // For the opening of a redb file.
+            "quorate-cells-redb",
             // For the seams of a driver.
             "quorate-raft-log",
             "quorate-raft-node",

@@ -7,6 +7,9 @@ use quorate_transport::{Lane, Receipt, Transmit, Write};
 
 use crate::{Message, Record};
 
+/// The limit for the values in writes that the driver has not polled, because its disk is behind.
+const MAX_WAITING_BYTES: usize = 64 << 20;
+
 /// Writes on their way to the disk, and messages on their way to the nodes.
 ///
 /// A node votes for itself by a message to itself. So its own vote waits for the disk like that of
@@ -16,6 +19,8 @@ pub(crate) struct Gate {
     id: NodeId,
     /// Writes that the driver has not polled.
     writes: VecDeque<Write<Record>>,
+    /// The size of the values in `writes`.
+    bytes: usize,
     newest: Receipt,
     polled: Receipt,
     durable: Receipt,
@@ -33,6 +38,7 @@ impl Gate {
         Self {
             id,
             writes: VecDeque::new(),
+            bytes: 0,
             newest: Receipt(0),
             polled: Receipt(0),
             durable: Receipt(0),
@@ -47,7 +53,7 @@ impl Gate {
     /// Whether the limit of writes that wait for the disk is reached. Then the node promises
     /// nothing more.
     pub(crate) const fn is_full(&self) -> bool {
-        self.newest.0 - self.durable.0 >= self.limit as u64
+        self.newest.0 - self.durable.0 >= self.limit as u64 || self.bytes >= MAX_WAITING_BYTES
     }
 
     /// Messages that were dropped because too many waited.
@@ -57,6 +63,7 @@ impl Gate {
 
     pub(crate) fn write(&mut self, what: Record) -> Receipt {
         self.newest = self.newest.next();
+        self.bytes += value_bytes(&what);
         self.writes.push_back(Write {
             receipt: self.newest,
             what,
@@ -66,6 +73,7 @@ impl Gate {
 
     pub(crate) fn poll_write(&mut self) -> Option<Write<Record>> {
         let write = self.writes.pop_front()?;
+        self.bytes -= value_bytes(&write.what);
         self.polled = write.receipt;
         Some(write)
     }
@@ -139,5 +147,12 @@ impl Gate {
 
     pub(crate) fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
         self.ready.pop_front()
+    }
+}
+
+fn value_bytes(record: &Record) -> usize {
+    match record {
+        Record::Held { change, .. } => change.value.as_deref().map_or(0, <[u8]>::len),
+        _ => 0,
     }
 }

@@ -6,12 +6,10 @@ use std::path::{Path, PathBuf, absolute};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{PoisonError, RwLock};
 
-use redb::{Builder, Database, Error};
+use redb::backends::FileBackend;
+use redb::{Database, Error};
 
-use crate::tables;
-
-/// redb's default is 1 GiB, and the check of a large file would fill it.
-const CACHE_BYTES: usize = 64 << 20;
+use crate::{checked, tables};
 
 /// After an I/O error, redb refuses all work until the file is opened again. The next user of this
 /// type does that.
@@ -30,8 +28,16 @@ impl CellFile {
         if !is_taken(&path) {
             create(&path)?;
         }
-        // Also accepts an empty file.
-        let database = builder().create(&path).map_err(explain)?;
+        // Also accepts an empty file, and a symbolic link without a target.
+        if !path.try_exists()? || path.metadata()?.len() == 0 {
+            Database::create(&path)?;
+        }
+        let database = open_checked(&path)?;
+        // Also if the file exists: this sync may have failed in the process that created it.
+        // Windows cannot open or sync a directory.
+        if cfg!(unix) {
+            File::open(path.canonicalize()?.parent().unwrap_or(&path))?.sync_all()?;
+        }
         tables::create(&database)?;
         Ok(Self {
             path,
@@ -54,35 +60,34 @@ impl CellFile {
         result.inspect_err(|_| self.has_failed.store(true, Ordering::Relaxed))
     }
 
+    /// Writes to a deleted file succeed, and are lost when it is closed.
+    pub(crate) fn check_name(&self) -> io::Result<()> {
+        if self.path.try_exists()? {
+            return Ok(());
+        }
+        let what = format!("{} was deleted or moved; put it back", self.path.display());
+        Err(io::Error::new(ErrorKind::NotFound, what))
+    }
+
     fn reopen(&self) -> Result<(), Error> {
         let database = self.database.write();
         let mut database = database.unwrap_or_else(PoisonError::into_inner);
         // Another thread may have been faster.
         if self.has_failed.load(Ordering::Relaxed) {
+            self.check_name()?;
             // Frees redb's lock on the file.
             *database = None;
-            *database = Some(builder().open(&self.path).map_err(explain)?);
+            *database = Some(open_checked(&self.path)?);
             self.has_failed.store(false, Ordering::Relaxed);
         }
         Ok(())
     }
 }
 
-/// The integrity check is needed because redb trusts a file that was closed cleanly.
-fn builder() -> Builder {
-    let mut builder = Builder::new();
-    builder.set_cache_size(CACHE_BYTES);
-    builder.set_check_integrity_on_open(true);
-    builder
-}
-
-fn explain(error: redb::DatabaseError) -> Error {
-    match error.into() {
-        Error::Corrupted(what) => Error::Corrupted(format!(
-            "the file is damaged ({what}). Check the disk, and move the file away to start without its cells"
-        )),
-        other => other,
-    }
+fn open_checked(path: &Path) -> Result<Database, Error> {
+    let file = || File::options().read(true).write(true).open(path);
+    let advice = "Check the disk, and move the file away to start without its cells";
+    checked::open(|| file().map(FileBackend::new), advice)
 }
 
 /// Unlike `Path::exists`, this counts a symbolic link without a target. A rename would replace the
@@ -108,10 +113,6 @@ fn create(path: &Path) -> Result<(), Error> {
         File::create(&unfinished)?;
         tables::create(&Database::create(&unfinished)?)?;
         fs::rename(&unfinished, path)?;
-    }
-    // Windows cannot open or sync a directory.
-    if cfg!(unix) {
-        File::open(path.parent().unwrap_or(path))?.sync_all()?;
     }
     // Once the file exists, nobody needs the lock. Another process may have removed it first.
     let _ = fs::remove_file(&lock_path);

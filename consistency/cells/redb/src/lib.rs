@@ -5,6 +5,8 @@
     reason = "writes to a file, in a thread of its own"
 )]
 
+#[doc(hidden)]
+pub mod checked;
 mod clock;
 mod file;
 mod tables;

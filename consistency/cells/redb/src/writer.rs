@@ -41,6 +41,7 @@ pub(crate) fn run(file: &CellFile, clock: Clock, mut waiting: mpsc::Receiver<Req
 fn write(file: &CellFile, clock: Clock, batch: &[Request]) -> Result<Vec<Swapped>, Failed> {
     let mut may_be_done = false;
     let written = file.with(|database| {
+        file.check_name()?;
         let transaction = database.begin_write()?;
         let mut tables = Tables::open(&transaction)?;
         let now = clock.now();

@@ -1,4 +1,5 @@
 //! Cells in a file, and files of earlier releases.
 
+mod disks;
 mod formats;
 mod redb;

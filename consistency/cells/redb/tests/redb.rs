@@ -173,8 +173,36 @@ async fn fill_the_disk() {
     assert!(matches!(write("after", 1).await, Ok(Swapped::Done { .. })));
     write("large", too_large).await.unwrap_err();
     RedbCells::open(&path).expect_err("the file is still locked");
+    #[cfg(target_os = "linux")]
+    let rewritten = written_bytes() + path.metadata().unwrap().len();
     assert!(has(b"before").await && has(b"after").await && !has(b"large").await);
+    #[cfg(target_os = "linux")]
+    assert!(written_bytes() >= rewritten, "the cache is trusted");
     RedbCells::open(&path).expect_err("the file is locked again");
+}
+
+/// How much this process has written.
+#[cfg(target_os = "linux")]
+fn written_bytes() -> u64 {
+    let counts = fs::read_to_string("/proc/self/io").unwrap();
+    let written = counts.lines().find_map(|line| line.strip_prefix("wchar: "));
+    written.unwrap().parse().unwrap()
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn writes_fail_while_the_file_has_no_name() {
+    let directory = tempfile::tempdir().unwrap();
+    let [path, away] = ["cells", "away"].map(|name| directory.path().join(name));
+    let cells = RedbCells::open(&path).unwrap();
+    let swap = Swap::new("key", None, "value");
+    fs::rename(&path, &away).unwrap();
+    for _ in 0..2 {
+        let error = format!("{:?}", cells.swap(&swap).await.unwrap_err());
+        assert!(error.contains("was deleted or moved"), "{error}");
+    }
+    fs::rename(&away, &path).unwrap();
+    assert!(matches!(cells.swap(&swap).await, Ok(Swapped::Done { .. })));
 }
 
 #[test]

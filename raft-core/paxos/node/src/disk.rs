@@ -1,16 +1,28 @@
 //! The worker that owns the store. redb has one writer at a time, and it blocks its thread.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use std::{io, iter, mem};
 
 use bytes::Bytes;
+use quorate_clocks::Instant;
 use quorate_paxos::Record;
 use quorate_raft_node::env::{Env, Run, Schedule};
 use quorate_transport::{Receipt, Write};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::admission::Disks;
 use crate::store::{Found, Store};
+
+/// The time between two runs of [`Store::check`].
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+/// The disk is stalled if the worker finishes nothing during this many intervals between checks.
+/// A pause of the whole process counts as one.
+const STALL_CHECKS: u64 = 4;
+
+/// Follows "the node".
+pub(crate) const STALLED: &str = "cannot vote: its disk has hung for 2 s or more. Check the disk";
 
 /// Asks for expired cells, beginning at a key.
 pub(crate) struct Search {
@@ -35,6 +47,9 @@ pub(crate) struct Disk {
     pool: Arc<dyn Schedule>,
     /// How many writes may wait. Further ones stay in the machine.
     max_writes: usize,
+    /// When to call [`check`](Self::check).
+    pub(crate) check_at: Instant,
+    pub(crate) is_stalled: watch::Sender<bool>,
 }
 
 struct Worker {
@@ -49,6 +64,8 @@ struct Waiting {
     /// The worker is queued in the pool, or running.
     is_scheduled: bool,
     is_closed: bool,
+    /// The checks that were asked for since the worker last finished its jobs.
+    checks: u64,
 }
 
 #[derive(Default)]
@@ -57,6 +74,7 @@ struct Jobs {
     disks: Option<(u64, Disks)>,
     /// The sweep waits for one search before it begins the next.
     search: Option<Search>,
+    check: bool,
 }
 
 struct Running {
@@ -71,6 +89,7 @@ impl Disk {
     pub(crate) fn start(
         env: &dyn Env,
         store: Store,
+        is_stalled: watch::Sender<bool>,
     ) -> io::Result<(Self, mpsc::UnboundedReceiver<Written>)> {
         let (written, reports) = mpsc::unbounded_channel();
         let running = Running {
@@ -85,6 +104,8 @@ impl Disk {
             }),
             pool: env.pool("paxos-disk".into(), 1)?,
             max_writes: env.limits().max_queued,
+            check_at: env.now() + CHECK_EVERY,
+            is_stalled,
         };
         Ok((disk, reports))
     }
@@ -108,6 +129,21 @@ impl Disk {
         self.change(|waiting| {
             debug_assert!(waiting.jobs.search.is_none(), "one search at a time");
             waiting.jobs.search = Some(search);
+        });
+    }
+
+    /// Asks for a check of the store, and reports the beginning and the end of a stall.
+    pub(crate) fn check(&mut self, now: Instant) {
+        self.check_at = now + CHECK_EVERY;
+        let is_stalled = lock(&self.worker.waiting).checks >= STALL_CHECKS;
+        match (self.is_stalled.send_replace(is_stalled), is_stalled) {
+            (false, true) => tracing::warn!("the node {STALLED}"),
+            (true, false) => tracing::info!("the disk works again"),
+            _ => {}
+        }
+        self.change(|waiting| {
+            waiting.jobs.check = true;
+            waiting.checks += 1;
         });
     }
 
@@ -147,6 +183,7 @@ impl Run for Worker {
             return false;
         }
         let mut waiting = lock(&self.waiting);
+        waiting.checks = 0;
         let has_jobs = !waiting.jobs.is_empty();
         if has_jobs || !waiting.is_closed {
             *lock(&self.running) = Some(running);
@@ -162,7 +199,7 @@ impl Run for Worker {
 
 impl Jobs {
     const fn is_empty(&self) -> bool {
-        self.writes.is_empty() && self.disks.is_none() && self.search.is_none()
+        self.writes.is_empty() && self.disks.is_none() && self.search.is_none() && !self.check
     }
 }
 
@@ -179,6 +216,9 @@ impl Running {
                 disks: number,
             }));
             self.jobs.writes.clear();
+        }
+        if mem::take(&mut self.jobs.check) {
+            self.store.check()?;
         }
         if let Some(Search { from, reply }) = self.jobs.search.take() {
             // The node may have stopped meanwhile.

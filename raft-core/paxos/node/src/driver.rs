@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::coop::consume_budget;
 
 use crate::callers::{Caller, Callers, Reply};
-use crate::disk::{Commit, Disk, Search, Written};
+use crate::disk::{Commit, Disk, STALLED, Search, Written};
 use crate::peers::Peers;
 use crate::{Failed, Fault};
 
@@ -112,6 +112,7 @@ impl<T: Transport<Message = Message>> Driver<T> {
             let deadline = self.callers.first().map(|(until, _)| until);
             let due = [
                 deadline,
+                Some(self.disk.check_at),
                 self.paxos.poll_timeout(),
                 self.peers.poll_timeout(),
             ];
@@ -181,6 +182,9 @@ impl<T: Transport<Message = Message>> Driver<T> {
         let now = self.env.now();
         if self.paxos.poll_timeout().is_some_and(|due| due <= now) {
             self.paxos.handle_timeout(now);
+        }
+        if self.disk.check_at <= now {
+            self.disk.check(now);
         }
         self.peers.advance(&mut self.paxos, now)?;
         self.drain();
@@ -292,6 +296,9 @@ impl<T: Transport<Message = Message>> Driver<T> {
             let mut why = self.paxos.explain(&caller.key).to_string();
             if let Some(more) = self.peers.explain() {
                 why = format!("{why}. The node {more}");
+            }
+            if *self.disk.is_stalled.borrow() {
+                why = format!("{why}. The node {STALLED}");
             }
             if caller.key.is_empty() {
                 tracing::info!("the change of the members is not complete yet: the node {why}");

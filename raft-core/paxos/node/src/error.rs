@@ -103,7 +103,8 @@ pub enum OpenError {
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Fault {
-    /// The disk has failed. Its content is unknown, so the node does not retry.
+    /// The disk has failed, or a file was deleted. The content of the disk is unknown, so the node
+    /// does not retry.
     #[error("cannot write to the disk: {0}. Remove the cause, and open the node again")]
     Disk(#[source] Arc<redb::Error>),
     /// The tokio runtime was shut down before the node, or the node panicked, which is a bug in
@@ -120,9 +121,10 @@ pub enum Fault {
         /// This node.
         id: NodeId,
     },
-    /// The database was deleted, or replaced by an older copy. The node has not sent anything.
+    /// The database was deleted or replaced by an older copy, or its newest commit was damaged. The
+    /// node has not sent anything.
     #[error(
-        "{} is not the newest database of {id}, so the node has forgotten promises. Put the newest one back, or start a node with \
+        "{} is not the newest database of {id}, or is damaged, so the node has forgotten promises. Put the newest one back, or start a node with \
          another id and `Config::joining`, and replace {id} with `Node::change_members`. If {id} is the only member, delete the file \
          `disk` beside the database to accept the loss",
         path.display()

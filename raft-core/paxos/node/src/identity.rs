@@ -3,10 +3,11 @@
 //! | file | numbers of 8 bytes, little-endian | written |
 //! |---|---|---|
 //! | `disk` | the id of the disk, the last incarnations from the oldest on, a checksum | at each start, durably |
-//! | `commits` | the id of the disk, the number of commits of the database, a checksum | after each commit, without a sync |
+//! | `commits` | the id of the disk, the number of commits of the database, a checksum; all three twice | at each start, durably; after each commit, with a sync within a second |
 //!
 //! Both are written after the commit that they describe, so they are never ahead of an intact
-//! database.
+//! database. An interrupted write of `commits` leaves one valid copy. 0.1.0 writes a single copy,
+//! and ignores a file with two.
 
 use std::io;
 use std::path::Path;
@@ -14,8 +15,10 @@ use std::path::Path;
 use quorate_clocks::{Incarnation, SplitMix64};
 use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 
+use crate::directory::REPLACE;
+
 pub(crate) const DISK: &str = "disk";
-const COMMITS: &str = "commits";
+pub(crate) const COMMITS: &str = "commits";
 
 /// A peer that has missed more starts than this cannot tell whether the directory was restored.
 const MAX_INCARNATIONS: usize = 64;
@@ -47,10 +50,7 @@ impl Identity {
                 disk: *disk,
                 incarnations: incarnations.iter().copied().map(Incarnation).collect(),
             })),
-            _ => Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                "the file is damaged. Replace this node by a new one with another id",
-            )),
+            _ => Err(damaged()),
         }
     }
 
@@ -82,31 +82,58 @@ pub(crate) fn has_lost(recent: &[Incarnation], remembered: Incarnation) -> bool 
 }
 
 /// The file `commits`. It reveals a copy of the database that was taken in the node's last
-/// incarnation.
+/// incarnation. It also reveals damage in the newest commit, which redb drops like a torn write.
 pub(crate) struct Commits {
     file: Box<dyn OpenFile>,
     disk: u64,
+    is_synced: bool,
 }
 
 impl Commits {
-    /// The database of `disk` has had at least this many commits. `0` if a power failure has torn
-    /// the file.
-    pub(crate) fn read(files: &dyn FileSystem, directory: &Path, disk: u64) -> io::Result<u64> {
-        let bytes = read(files, &directory.join(COMMITS))?;
-        match bytes.and_then(|bytes| decode(&bytes)).as_deref() {
-            Some(&[owner, count]) if owner == disk => Ok(count),
-            _ => Ok(0),
+    /// The database of `disk` has had at least this many commits. `None` if the file is missing or
+    /// invalid.
+    pub(crate) fn read(files: &dyn FileSystem, path: &Path, disk: u64) -> io::Result<Option<u64>> {
+        let bytes = read(files, path)?.unwrap_or_default();
+        let mut copies = bytes.as_chunks::<24>().0.iter();
+        let valid = copies.find_map(|copy| decode(copy));
+        Ok(valid.map(|numbers| if numbers[0] == disk { numbers[1] } else { 0 }))
+    }
+
+    /// Replaces the file durably.
+    pub(crate) fn create(
+        files: &dyn FileSystem,
+        directory: &Path,
+        disk: u64,
+        count: u64,
+    ) -> io::Result<Self> {
+        let content = encode(&[disk, count]).repeat(2);
+        files.replace(directory, "unfinished", COMMITS, &content)?;
+        let file = files.open(&directory.join(COMMITS), Mode::Write)?;
+        Ok(Self {
+            file,
+            disk,
+            is_synced: true,
+        })
+    }
+
+    pub(crate) fn write(&mut self, count: u64) -> io::Result<()> {
+        self.is_synced = false;
+        self.file
+            .write_all_at(&encode(&[self.disk, count]).repeat(2), 0)
+    }
+
+    pub(crate) fn sync(&mut self) -> io::Result<()> {
+        if !self.is_synced {
+            self.file.sync()?;
+            self.is_synced = true;
         }
+        Ok(())
     }
+}
 
-    pub(crate) fn create(files: &dyn FileSystem, directory: &Path, disk: u64) -> io::Result<Self> {
-        let file = files.open(&directory.join(COMMITS), Mode::Create)?;
-        Ok(Self { file, disk })
-    }
-
-    pub(crate) fn write(&self, count: u64) -> io::Result<()> {
-        self.file.write_all_at(&encode(&[self.disk, count]), 0)
-    }
+pub(crate) fn damaged() -> io::Error {
+    let what = format!("the file is damaged. {REPLACE}");
+    io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
 fn read(files: &dyn FileSystem, path: &Path) -> io::Result<Option<Vec<u8>>> {

@@ -37,6 +37,7 @@ pub struct Node {
     max_value_bytes: usize,
     requests: mpsc::Sender<Request>,
     end: watch::Receiver<Option<Result<(), Fault>>>,
+    is_stalled: watch::Receiver<bool>,
 }
 
 // A handle only reads the time from its `Env`.
@@ -153,12 +154,14 @@ impl Node {
         let opened = Store::open(&env, backend, directory, id, must_exist)?;
         let (requests, waiting) = mpsc::channel(env.limits().max_queued);
         let (ended, end) = watch::channel(None);
+        let (stall, is_stalled) = watch::channel(false);
         let node = Self {
             id,
             env: env.clone(),
             max_value_bytes,
             requests,
             end,
+            is_stalled,
         };
         let Some(opened) = opened else {
             let path = directory.join(directory::FILE);
@@ -179,7 +182,7 @@ impl Node {
             env.limits().max_queued,
         );
         let paxos = Paxos::new(config, opened.recovered, incarnation, env.now())?;
-        let (disk, written) = Disk::start(&*env, opened.store).map_err(OpenError::Thread)?;
+        let (disk, written) = Disk::start(&*env, opened.store, stall).map_err(OpenError::Thread)?;
         env.spawn(Box::pin(sweep::run(env.clone(), node.requests.downgrade())));
         let driver = Driver {
             paxos,
@@ -201,6 +204,12 @@ impl Node {
     /// The id of this member.
     pub const fn id(&self) -> NodeId {
         self.id
+    }
+
+    /// Whether the disk has finished no work for 2 s. Report such a node as not ready: it cannot
+    /// vote, so its calls need a quorum of the others.
+    pub fn is_stalled(&self) -> bool {
+        *self.is_stalled.borrow()
     }
 
     pub(crate) const fn max_value_bytes(&self) -> usize {
@@ -303,7 +312,8 @@ impl Node {
     }
 
     /// Stops the node and frees its directory and its transport. Callers that still wait are told
-    /// whether their changes can happen.
+    /// whether their changes can happen. Waits for the disk, also while it
+    /// [is stalled](Self::is_stalled).
     ///
     /// # Errors
     ///

@@ -11,9 +11,9 @@ use redb::{Database, Error, ReadableTable, WriteTransaction};
 
 use crate::OpenError;
 use crate::directory::FILE;
-use crate::identity::{Commits, DISK, Identity};
+use crate::identity::{COMMITS, Commits, DISK, Identity, damaged};
 use crate::store::is_sole_voter;
-use crate::tables::{ABOUT, DISKS, NEWEST_FORMAT, RECORDS};
+use crate::tables::{ABOUT, DISKS, NEWEST_FORMAT, RECORDS, checksum};
 
 /// The table `about`.
 struct About {
@@ -24,6 +24,8 @@ struct About {
     /// The id in the file `disk`, once that file exists.
     disk: Option<u64>,
     commits: u64,
+    /// The last incarnation has kept `sum` current, and the file `commits` valid.
+    is_checked: bool,
 }
 
 /// Begins an incarnation of node `id`. Returns `None` and changes nothing if the database has gone
@@ -42,10 +44,11 @@ pub(crate) fn begin(
         path: path.clone(),
         source,
     };
-    let failed_beside = |error: io::Error| OpenError::File {
-        path: directory.join(DISK),
+    let failed_in = |name, error: io::Error| OpenError::File {
+        path: directory.join(name),
         source: error.into(),
     };
+    let failed_beside = |error| failed_in(DISK, error);
     let transaction = database
         .begin_write()
         .map_err(|error| failed(error.into()))?;
@@ -60,11 +63,16 @@ pub(crate) fn begin(
         let owner = about.node;
         return Err(OpenError::OtherNode { path, owner, id });
     }
+    check_sum(&transaction, about.is_checked).map_err(failed)?;
     // Invariant: the files are written after the commit that they describe. So if they are ahead of
-    // the database, or belong to another disk, the database was replaced.
+    // the database, or belong to another disk, the database was replaced or has lost a commit.
     let mut found = Identity::read(files, directory).map_err(failed_beside)?;
     if let Some(found) = &found {
-        let commits = Commits::read(files, directory, found.disk).map_err(failed_beside)?;
+        let commits = match Commits::read(files, &directory.join(COMMITS), found.disk) {
+            Ok(None) if about.is_checked => return Err(failed_in(COMMITS, damaged())),
+            Ok(commits) => commits.unwrap_or(0),
+            Err(error) => return Err(failed_in(COMMITS, error)),
+        };
         let is_older = about.incarnation < found.incarnation() || about.commits < commits;
         if is_older || about.disk.is_some_and(|disk| disk != found.disk) {
             return Ok(None);
@@ -83,15 +91,17 @@ pub(crate) fn begin(
     // forgotten. So no ballot is used twice.
     let highest = about.incarnation.0.max(env.wall().as_millis());
     let incarnation = Incarnation(highest.saturating_add(1));
-    record_incarnation(transaction, id, incarnation, is_new).map_err(failed)?;
     let mut identity = found.unwrap_or_else(|| Identity::new(files));
+    // The file is durable before `checked` says so.
+    let commits = Commits::create(files, directory, identity.disk, about.commits)
+        .map_err(|error| failed_in(COMMITS, error))?;
+    record_incarnation(transaction, id, incarnation, is_new).map_err(failed)?;
     identity
         .begin_incarnation(incarnation, files, directory)
         .map_err(failed_beside)?;
     if about.disk != Some(identity.disk) {
         name_disk(database, identity.disk).map_err(failed)?;
     }
-    let commits = Commits::create(files, directory, identity.disk).map_err(failed_beside)?;
     Ok(Some((identity, commits)))
 }
 
@@ -104,13 +114,30 @@ fn read_about(transaction: &WriteTransaction, id: NodeId) -> Result<Option<About
     let Some(format) = get("format")?.or_else(|| is_empty.then_some(1)) else {
         return Ok(None);
     };
+    let life = get("life")?.unwrap_or(0);
     Ok(Some(About {
         format,
         node: get("node")?.map_or(id, NodeId),
-        incarnation: Incarnation(get("life")?.unwrap_or(0)),
+        incarnation: Incarnation(life),
         disk: get("disk")?,
         commits: get("commits")?.unwrap_or(0),
+        is_checked: get("checked")? == Some(life),
     }))
+}
+
+/// Compares the records with `sum` if that is current, and otherwise sets it.
+fn check_sum(transaction: &WriteTransaction, is_current: bool) -> Result<(), Error> {
+    let mut sum = 0_u64;
+    for entry in transaction.open_table(RECORDS)?.iter()? {
+        let (key, value) = entry?;
+        sum = sum.wrapping_add(checksum(key.value(), value.value()));
+    }
+    let mut about = transaction.open_table(ABOUT)?;
+    let saved = about.insert("sum", sum)?.map(|saved| saved.value());
+    if is_current && saved != Some(sum) {
+        return Err(Error::Corrupted(damaged().to_string()));
+    }
+    Ok(())
 }
 
 fn record_incarnation(
@@ -125,12 +152,12 @@ fn record_incarnation(
     }
     table.insert("node", id.0)?;
     table.insert("life", incarnation.0)?;
+    table.insert("checked", incarnation.0)?;
     if is_new {
         table.insert("new", 1)?;
         table.remove("disk")?;
     }
     drop(table);
-    transaction.open_table(RECORDS)?;
     transaction.open_table(DISKS)?;
     Ok(transaction.commit()?)
 }

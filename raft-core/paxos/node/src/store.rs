@@ -5,7 +5,8 @@
 //! whatever the calendar shows.
 
 use std::fmt::Debug;
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf, absolute};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -17,8 +18,8 @@ use redb::{Database, Error, ReadableDatabase, ReadableTable, StorageBackend, Wri
 
 use crate::admission::Disks;
 use crate::directory::{self, Backend, FILE};
-use crate::identity::{Commits, Identity};
-use crate::tables::{ABOUT, DISKS, NEWEST_FORMAT, RECORDS};
+use crate::identity::{COMMITS, Commits, DISK, Identity};
+use crate::tables::{ABOUT, DISKS, NEWEST_FORMAT, RECORDS, checksum};
 use crate::{OpenError, cells, start};
 
 const HELD: u8 = 0;
@@ -29,6 +30,8 @@ const MEMBERS: u8 = 2;
 pub(crate) struct Store {
     database: Database,
     commits: Commits,
+    /// Absolute, because the working directory may change.
+    directory: PathBuf,
     /// Dropped after the database, so that the next owner of the directory finds the file closed.
     _lock: Box<dyn Debug + Send + Sync>,
     env: Arc<dyn Env>,
@@ -83,6 +86,7 @@ impl Store {
         let store = Self {
             database,
             commits,
+            directory: absolute(directory).map_err(|error| failed(error.into()))?,
             _lock: lock,
             env: Arc::clone(env),
             opened: env.now(),
@@ -102,7 +106,7 @@ impl Store {
 
     /// Makes all records and `disks` durable together.
     pub(crate) fn write<'r>(
-        &self,
+        &mut self,
         records: impl Iterator<Item = &'r Record>,
         disks: Option<&Disks>,
     ) -> Result<(), Error> {
@@ -111,20 +115,24 @@ impl Store {
         let now = self.now().as_nanos().to_le_bytes();
         let mut value = BytesMut::new();
         let mut about = transaction.open_table(ABOUT)?;
+        let mut sum = about.get("sum")?.map_or(0, |sum| sum.value());
         for record in records {
             if matches!(record, Record::Members(members) if members.cluster().is_some()) {
                 about.insert("format", NEWEST_FORMAT)?;
             }
             let key = table_key(record.key());
-            if let Record::Removed(_) = record {
-                table.remove(&key[..])?;
-                continue;
-            }
-            value.clear();
-            value.extend(now);
-            record.encode(&mut value);
-            table.insert(&key[..], &value[..])?;
+            let old = if let Record::Removed(_) = record {
+                table.remove(&key[..])?
+            } else {
+                value.clear();
+                value.extend(now);
+                record.encode(&mut value);
+                sum = sum.wrapping_add(checksum(&key, &value));
+                table.insert(&key[..], &value[..])?
+            };
+            sum = sum.wrapping_sub(old.map_or(0, |old| checksum(&key, old.value())));
         }
+        about.insert("sum", sum)?;
 
         let count = about.get("commits")?.map_or(0, |count| count.value()) + 1;
         about.insert("commits", count)?;
@@ -144,6 +152,18 @@ impl Store {
         drop((table, about));
         transaction.commit()?;
         Ok(self.commits.write(count)?)
+    }
+
+    /// Syncs the file `commits`, and checks that all files have names. Writes to a deleted file
+    /// succeed, and are lost when it is closed.
+    pub(crate) fn check(&mut self) -> io::Result<()> {
+        for path in [FILE, DISK, COMMITS].map(|name| self.directory.join(name)) {
+            if self.env.files().kind(&path)?.is_none() {
+                let what = format!("{} was deleted or moved", path.display());
+                return Err(io::Error::new(io::ErrorKind::NotFound, what));
+            }
+        }
+        self.commits.sync()
     }
 }
 
@@ -300,7 +320,7 @@ mod tests {
     #[test]
     fn the_newest_records_are_there_in_the_next_incarnation() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, recovered, first) = open(directory.path(), 1).unwrap();
+        let (mut store, recovered, first) = open(directory.path(), 1).unwrap();
         assert_eq!(recovered, Recovered::default());
         let records = [
             held("a", 1, None),
@@ -326,7 +346,7 @@ mod tests {
     #[test]
     fn cells_expire_by_the_time_for_which_nodes_have_had_the_file_open() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, ..) = open(directory.path(), 1).unwrap();
+        let (mut store, ..) = open(directory.path(), 1).unwrap();
         let records = [
             cell("cells/a", Some(Duration::ZERO)),
             cell("cells/b", Some(Duration::from_secs(3_600))),
@@ -346,7 +366,7 @@ mod tests {
     #[test]
     fn a_search_has_steps() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, ..) = open(directory.path(), 1).unwrap();
+        let (mut store, ..) = open(directory.path(), 1).unwrap();
         let step = Limits::REAL.max_queued;
         let cell = |number| cell(format!("cells/{number:04}"), Some(Duration::ZERO));
         let records: Vec<_> = (0..=step).map(cell).collect();
@@ -392,7 +412,7 @@ mod tests {
     #[test]
     fn a_changed_bit_is_refused() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, ..) = open(directory.path(), 1).unwrap();
+        let (mut store, ..) = open(directory.path(), 1).unwrap();
         let record = held("key", 1, Some("a chosen value".into()));
         store.write([record].iter(), None).unwrap();
         drop(store);
@@ -415,6 +435,24 @@ mod tests {
         fs::write(&path, bytes).unwrap();
         let damaged = error(open(directory.path(), 1));
         assert!(damaged.ends_with("a new one with another id"), "{damaged}");
+    }
+
+    #[test]
+    fn a_start_of_an_earlier_version_may_leave_another_sum_and_no_commits() {
+        let directory = tempfile::tempdir().unwrap();
+        let (mut store, _, life) = open(directory.path(), 1).unwrap();
+        store.write([held("a", 1, None)].iter(), None).unwrap();
+        let transaction = store.database.begin_write().unwrap();
+        transaction.delete_table(RECORDS).unwrap();
+        let mut about = transaction.open_table(ABOUT).unwrap();
+        about.insert("life", life.0 + 1).unwrap();
+        drop(about);
+        transaction.commit().unwrap();
+        drop(store);
+        fs::write(directory.path().join(COMMITS), "").unwrap();
+        for _ in 0..2 {
+            open(directory.path(), 1).unwrap();
+        }
     }
 
     #[test]

@@ -107,6 +107,24 @@ async fn a_directory_with_a_disk_id_keeps_its_admission() {
     }
 }
 
+#[tokio::test]
+async fn either_copy_in_the_file_commits_counts() {
+    for torn in [8, 32] {
+        let directory = tempfile::tempdir().unwrap();
+        write_format_1(directory.path()).unwrap();
+        add_admission(directory.path(), &[("disk", 77), ("commits", 4)]).unwrap();
+        let path = directory.path().join("commits");
+        let mut copies = fs::read(&path).unwrap().repeat(2);
+        copies[torn] ^= 1;
+        fs::write(path, copies).unwrap();
+        let id = NodeId(1);
+        let transport = Memory::mesh([id], 64).remove(0);
+        let node = Node::reopen(directory.path(), Config::joining(id), transport).unwrap();
+        let end = node.shutdown().await;
+        assert!(matches!(end, Err(Fault::Restored { .. })), "{end:?}");
+    }
+}
+
 /// The commit 30c7e66 has written the file, as n1. The founders were n1 and n2, and n2 was removed.
 #[tokio::test]
 async fn a_directory_of_the_release_keeps_everything() {

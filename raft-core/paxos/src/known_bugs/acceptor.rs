@@ -213,3 +213,23 @@ fn a_node_keeps_the_contract_of_machines() {
         assert!(report.unwrap().deliveries > 0);
     }
 }
+
+/// With only `max_outbox` as the limit, a hanging disk would keep 4 GiB of values in memory.
+#[test]
+fn the_writes_that_wait_for_a_disk_have_a_limit_in_bytes() {
+    let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
+    let value = bytes::Bytes::from(alloc::vec![7; config.max_value_bytes]);
+    let now = Instant::ORIGIN;
+    let mut node = Paxos::new(config, Recovered::default(), Incarnation(1), now).unwrap();
+    node.poll_write().expect("the members");
+    for rounds in [1..2_000, 2_000..4_000] {
+        for ballot in rounds.map(ballot) {
+            let change = crate::Change::new(ballot, Some(value.clone()));
+            let (key, and_next) = ("key".into(), false);
+            let body = Body::Accept { change, and_next };
+            node.handle_message(NodeId(2), Message { key, ballot, body }, now);
+        }
+        let waiting = core::iter::from_fn(|| node.poll_write()).count();
+        assert_eq!(waiting * value.len(), 64 << 20);
+    }
+}

@@ -18,7 +18,7 @@ use quorate_transport::Transmit;
 
 use super::member::{DIRECTORY, Member};
 
-const FILES: [&str; 3] = ["registers.redb", "disk", "commits"];
+pub(super) const FILES: [&str; 3] = ["registers.redb", "disk", "commits"];
 
 /// What the accidents of a run need to know. It survives crashes.
 #[derive(Default)]
@@ -71,6 +71,12 @@ pub(super) fn watch(member: &Member, message: &Message, is_accident: bool) {
         let known = introduction.known.iter();
         let known = known.filter(|known| Some(known.node) == *victim);
         remembered.extend(known.map(|known| (id, known.life)));
+    }
+    if matches!(message.body, Body::Accepted) && !message.key.is_empty() {
+        shared.voters.insert(id);
+    }
+    if is_vote(message) && shared.damaged == Some(id) && shared.is_noticed {
+        computer.fail(format!("amnesia: {id} votes after it has found damage"));
     }
     // With the founders as voters, only seats begin a new epoch.
     let has_seats = message.ballot.epoch > 1;
@@ -125,15 +131,7 @@ pub(super) fn prepare(member: &Member) -> Option<PathBuf> {
     if accidents.victim != Some(computer.id()) || accidents.starts == 0 || !computer.may_act() {
         return None;
     }
-    // A power failure can remove the file `commits`.
-    let sizes = computer.disk().sizes();
-    let read = |name: &str| {
-        let path = Path::new(DIRECTORY).join(name);
-        sizes
-            .get(&path)
-            .map(|_| computer.disk().bytes(&path))
-            .unwrap_or_default()
-    };
+    let read = |name: &str| computer.disk().bytes(&Path::new(DIRECTORY).join(name));
     let starts = accidents.starts;
     let backup = accidents.backup.get_or_insert_with(|| Backup {
         files: FILES.map(read),

@@ -46,6 +46,13 @@ pub(super) struct Shared {
     pub(super) last_message: Instant,
     /// Until then, messages have no tags. So the cluster is founded without an id.
     pub(super) upgrade_at: Instant,
+    /// The nodes that have accepted a write of a key, and so take part in the cluster.
+    pub(super) voters: BTreeSet<NodeId>,
+    /// This node is not opened again.
+    pub(super) closed: Option<NodeId>,
+    /// The node whose files were damaged, and whether it has said so.
+    pub(super) damaged: Option<NodeId>,
+    pub(super) is_noticed: bool,
 }
 
 /// One incarnation of a computer.
@@ -109,7 +116,7 @@ impl Member {
         let computer = &self.computer;
         // Nobody has waited for the end of the last node, so it may still have the directory.
         let mut may_be_locked = false;
-        loop {
+        while lock(&self.shared).closed != Some(computer.id()) {
             let accident = if may_be_locked {
                 None
             } else {
@@ -120,6 +127,7 @@ impl Member {
                 Err(error) if may_be_locked && error.to_string().ends_with("has it open") => {
                     computer.count("a node that ends still has its directory");
                 }
+                Err(error) if self.notes_damage(&error.to_string()) => {}
                 Err(OpenError::Directory { .. }) if self.has_bad_disk() => {
                     computer.count("a start cannot make its directory");
                 }
@@ -234,6 +242,7 @@ impl Member {
         };
         match fault {
             None => computer.count("a node shuts down"),
+            Some(fault) if self.notes_damage(&fault.to_string()) => {}
             Some(Fault::Disk(error)) if self.explains(&error) => {
                 computer.count("a disk ends a node")
             }
@@ -246,6 +255,27 @@ impl Member {
             Some(fault) => computer.fail(format!("fault: {}: {fault}", computer.id())),
         }
         true
+    }
+
+    /// Whether the files of this node were damaged, and `error` explains that.
+    fn notes_damage(&self, error: &str) -> bool {
+        let paths = [
+            ("the file is damaged", "a start refuses a damaged file"),
+            ("is not the newest database", "damage takes a database back"),
+            ("has run on another disk", "damage takes the id of a disk"),
+            ("does not exist; check", "a start misses the database"),
+            ("was deleted or moved", "a running node misses a file"),
+        ];
+        let mut shared = lock(&self.shared);
+        let is_damaged = shared.damaged == Some(self.computer.id());
+        let found = paths
+            .iter()
+            .find(|(words, _)| is_damaged && error.contains(words));
+        if let Some((_, path)) = found {
+            self.computer.count(path);
+            shared.is_noticed = true;
+        }
+        found.is_some()
     }
 
     fn has_bad_disk(&self) -> bool {

@@ -4,6 +4,7 @@
 //! alike, and its last events.
 
 mod accidents;
+mod bad_machine;
 mod clients;
 mod devices;
 mod history;

@@ -69,7 +69,7 @@ pub(super) fn run(lab: &mut Lab<Cluster>, plan: &Plan) -> Result<Report, Failure
     })
 }
 
-fn all_futures_end(lab: &mut Lab<Cluster>) -> Result<(), Failure> {
+pub(super) fn all_futures_end(lab: &mut Lab<Cluster>) -> Result<(), Failure> {
     lab.wait_for(|lab| {
         lab.program().members.iter().try_for_each(|(id, member)| {
             if member.has_users() {
@@ -82,7 +82,7 @@ fn all_futures_end(lab: &mut Lab<Cluster>) -> Result<(), Failure> {
 }
 
 /// Repeats an attempt on a computer until it has a result.
-fn until_done<T: Send + 'static, F: Future<Output = Option<T>> + Send>(
+pub(super) fn until_done<T: Send + 'static, F: Future<Output = Option<T>> + Send>(
     lab: &mut Lab<Cluster>,
     id: NodeId,
     what: &str,
@@ -156,7 +156,7 @@ fn miss_a_change(lab: &mut Lab<Cluster>) -> Result<Vec<NodeId>, Failure> {
 }
 
 /// Completes other changes first, if they are under way.
-fn change_to(lab: &mut Lab<Cluster>, voters: &[NodeId]) -> Result<(), Failure> {
+pub(super) fn change_to(lab: &mut Lab<Cluster>, voters: &[NodeId]) -> Result<(), Failure> {
     loop {
         lock(&lab.program().shared).goal = QuorumSet::majority(voters.iter().copied()).ok();
         if finish_change(lab)? == voters {
@@ -165,7 +165,7 @@ fn change_to(lab: &mut Lab<Cluster>, voters: &[NodeId]) -> Result<(), Failure> {
     }
 }
 
-fn write(lab: &mut Lab<Cluster>, id: NodeId) -> Result<(), Failure> {
+pub(super) fn write(lab: &mut Lab<Cluster>, id: NodeId) -> Result<(), Failure> {
     until_done(lab, id, "write", async |client| {
         let write = Write {
             expected: Expected::Any,
@@ -177,7 +177,7 @@ fn write(lab: &mut Lab<Cluster>, id: NodeId) -> Result<(), Failure> {
 }
 
 /// No node tries again and again to delete a cell or to remove a key.
-fn cluster_falls_silent(lab: &mut Lab<Cluster>) -> Result<(), Failure> {
+pub(super) fn cluster_falls_silent(lab: &mut Lab<Cluster>) -> Result<(), Failure> {
     let first = Arc::clone(&lab.program().members[&NodeId(1)]);
     // A single node sends nothing, but needs the same time for its cells.
     let began = first.computer.true_now();
@@ -202,7 +202,7 @@ fn restart_majority(lab: &mut Lab<Cluster>, voters: &[NodeId]) -> NodeId {
 }
 
 /// The reads show lost writes to the history. All cells with a `keep` must be gone.
-fn read_everything(lab: &mut Lab<Cluster>, id: NodeId) -> Result<(), Failure> {
+pub(super) fn read_everything(lab: &mut Lab<Cluster>, id: NodeId) -> Result<(), Failure> {
     let cells = until_done(lab, id, "read", async |client| {
         for key in KEYS {
             client
@@ -227,7 +227,7 @@ fn read_everything(lab: &mut Lab<Cluster>, id: NodeId) -> Result<(), Failure> {
     }
 }
 
-fn check_history(lab: &mut Lab<Cluster>, plan: &Plan) -> Result<(), Failure> {
+pub(super) fn check_history(lab: &mut Lab<Cluster>, plan: &Plan) -> Result<(), Failure> {
     let share = if plan.faults.has(Fault::ClockSteps) {
         0.0
     } else {

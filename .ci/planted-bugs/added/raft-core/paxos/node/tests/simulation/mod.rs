@@ -1,15 +1,24 @@
-/// Each bug must make one of the first seeds fail.
 #[test]
 fn planted_bugs_are_found() {
+    find_planted("paxos-node", |seed| run(seed, &plan(seed)));
+}
+
+#[test]
+fn planted_bugs_of_a_bad_machine_are_found() {
+    find_planted("paxos-machine", |seed| bad_machine::run(seed, false));
+}
+
+/// Each bug must make one of the first seeds fail.
+fn find_planted(list: &str, run: fn(u64) -> Result<Report, Failure>) {
     use quorate_clocks::planted;
 
-    let bugs = planted::ALL.iter().filter(|bug| bug.list == "paxos-node");
+    let bugs = planted::ALL.iter().filter(|bug| bug.list == list);
     let mut missed = Vec::new();
     for bug in bugs.map(|bug| bug.name) {
         let fails = |seed| {
-            let failure = planted::with(bug, || run(seed, &plan(seed))).err()?;
+            let failure = planted::with(bug, || run(seed)).err()?;
             // The bug must be what fails.
-            run(seed, &plan(seed)).is_ok().then_some(failure)
+            run(seed).is_ok().then_some(failure)
         };
         match seeds(0..2_000).find_map(fails) {
             Some(failure) => println!("{bug}: seed {}, {}", failure.seed, failure.kind()),
