@@ -11,7 +11,7 @@
 //! and 2 from then on.
 //!
 //! `sum` is the sum of the [`checksum`]s of all records. `checked` is the last incarnation that
-//! has kept `sum` current and the file `commits` valid. 0.1.0 does neither, and changes only `life`.
+//! has kept `sum` current and the file `commits` valid. 0.1.0 does neither, but raises `life`.
 
 use redb::TableDefinition;
 

@@ -80,7 +80,7 @@ pub(super) fn watch(member: &Member, message: &Message, is_accident: bool) {
     }
     // With the founders as voters, only seats begin a new epoch.
     let has_seats = message.ballot.epoch > 1;
-    if is_vote(message) && *victim == Some(id) {
+    if is_vote(message) && (is_accident || *victim == Some(id)) {
         if is_accident {
             computer.fail(format!("amnesia: {id} votes on a disk that has gone back"));
         } else if !has_seats

@@ -42,7 +42,7 @@ const PATHS: &[&str] = &[
 #[test]
 fn one_bad_machine_costs_no_write() {
     let (mut sum, mut failures) = (Report::default(), Vec::new());
-    for seed in seeds(bound(0..8, 0..24)) {
+    for seed in seeds(bound(0..9, 0..27)) {
         match run(seed, false) {
             Ok(report) => sum.add(&report),
             Err(failure) => failures.push((seed, failure.what)),
@@ -81,12 +81,13 @@ pub(super) fn run(seed: u64, prints: bool) -> Result<Report, Failure> {
             good,
             bad,
         };
-        match seed % 8 {
+        match seed % 9 {
             0 | 1 => script.ail(true)?,
             2 => script.ail(false)?,
             3 => script.harm(Script::delete_while_running)?,
             4 => script.harm(Script::damage_while_running)?,
             5 => script.harm(Script::damage_last_write)?,
+            6 => script.go_back()?,
             _ => script.harm(Script::damage_any_files)?,
         }
         check_history(lab, &plan)
@@ -94,7 +95,7 @@ pub(super) fn run(seed: u64, prints: bool) -> Result<Report, Failure> {
     if prints {
         println!("{}", lab.trace().join("\n"));
     }
-    ran
+    ran.map_err(|failure| Failure { seed, ..failure })
 }
 
 struct Script<'l> {
@@ -116,6 +117,10 @@ impl Script<'_> {
             self.lab.pass(3 * SECOND)?;
             self.lab.calm();
             self.lab.pass(3 * SECOND)?;
+            // The other faults may have left a second node closed.
+            for id in &self.good {
+                until_done(self.lab, *id, "start", async |_| Some(()))?;
+            }
         } else {
             self.settle()?;
             self.lab.afflict(bad, ailment);
@@ -197,6 +202,26 @@ impl Script<'_> {
             return read_everything(self.lab, self.bad);
         }
         self.expect_notice()?;
+        self.replace()
+    }
+
+    /// The whole directory goes back by one start. `accidents::watch` checks that it never votes.
+    fn go_back(&mut self) -> Result<(), Failure> {
+        self.settle()?;
+        self.stop()?;
+        let disk = self.lab.disk(self.bad).unwrap().clone();
+        let paths = FILES.map(|name| Path::new(DIRECTORY).join(name));
+        let backup = paths.map(|path| (disk.bytes(&path), path));
+        self.lab.switch_on(self.bad);
+        self.settle()?;
+        self.stop()?;
+        for (older, path) in backup {
+            disk.damage(&path, |bytes| *bytes = older);
+        }
+        lock(&self.shared).restored = Some(self.bad);
+        self.lab.switch_on(self.bad);
+        self.lab.pass(SECOND)?;
+        self.others_write()?;
         self.replace()
     }
 

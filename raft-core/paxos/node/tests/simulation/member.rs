@@ -53,6 +53,8 @@ pub(super) struct Shared {
     /// The node whose files were damaged, and whether it has said so.
     pub(super) damaged: Option<NodeId>,
     pub(super) is_noticed: bool,
+    /// The node whose real directory was replaced by an older copy.
+    pub(super) restored: Option<NodeId>,
 }
 
 /// One incarnation of a computer.
@@ -160,6 +162,7 @@ impl Member {
             Config::joining(id)
         };
         let must_exist = accident.is_none() && shared.opened.contains(&id) && computer.below(4) > 0;
+        let is_accident = accident.is_some() || shared.restored == Some(id);
         drop(shared);
         if computer.below(8) == 0 {
             config.max_operations = 2;
@@ -168,7 +171,7 @@ impl Member {
         let transport = Picky {
             socket: network.open(),
             member: Arc::clone(self),
-            is_accident: accident.is_some(),
+            is_accident,
         };
         // Random faults seldom hit these few operations.
         let fate = [Fate::Dies, Fate::Fails][computer.below(2) as usize];
