@@ -95,7 +95,7 @@ pub enum Command {
         quorate serve --id 1 ... --cluster prod.example \\\n    \
           --tls-cert node-1.pem --tls-key node-1.key --tls-ca ca.pem\n\n\
         EXIT CODES: 0 stopped by SIGTERM or SIGINT; 2 invalid option or certificate; 3 cannot use the\n\
-        data directory; 4 the log is damaged (nothing was overwritten); 5 cannot listen on an address;\n\
+        data directory; 4 the log is damaged beyond repair (it is kept); 5 cannot listen on an address;\n\
         6 the node failed while it ran, cannot start a thread, or got no answer to --join; 7 the cluster\n\
         does not let this node take part: it refuses the join, the --peer lists differ, or the node lost\n\
         its disk, is a copy, or was removed. Do not restart the node with the same data after 7.")]

@@ -7,7 +7,9 @@ use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
 use quorate::cli::{Invocation, LogFormat, enter_watchdog};
+use quorate::serve::LogLines;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
@@ -34,9 +36,13 @@ fn show_log(invocation: &Invocation) {
         _ => ("warn", None),
     };
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default));
+    let writer = match invocation {
+        Invocation::Serve(..) => BoxMakeWriter::new(|| LogLines),
+        _ => BoxMakeWriter::new(io::stderr),
+    };
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(io::stderr)
+        .with_writer(writer)
         // They would go to stderr, too, and end the program if it is closed.
         .log_internal_errors(false)
         .with_ansi(io::stderr().is_terminal());

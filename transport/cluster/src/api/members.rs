@@ -27,9 +27,26 @@ pub struct Members {
     /// The members that have never taken part. They count only after a leader has met them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub open_seats: Vec<u64>,
+    /// The part of the answering node that hangs or is too slow: `disk` or `state machine`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall: Option<String>,
+    /// Whether the answering node has lost entries of its log, and has not got them again yet.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub healing: bool,
     /// Only in the answer to a recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Recovery>,
+}
+
+impl Members {
+    /// What is wrong with the answering node, as the rest of a sentence about it.
+    pub(crate) fn ailment(&self) -> Option<String> {
+        let healing = "is healing: its log was damaged, and it waits for the lost entries";
+        match &self.stall {
+            Some(part) => Some(format!("stalls: its {part} hangs or is too slow")),
+            None => self.healing.then(|| healing.to_owned()),
+        }
+    }
 }
 
 /// What a recovery has given up.
@@ -108,7 +125,7 @@ pub struct AddMember {
 }
 
 /// An [`AddMember`] that can replace a member with the same id.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Join {
     pub(crate) id: u64,

@@ -5,6 +5,7 @@ mod download;
 pub(crate) mod format;
 pub(crate) mod numbering;
 mod restore;
+mod salvage;
 mod save;
 mod source;
 mod target;
@@ -34,6 +35,8 @@ enum BackupError {
     Write { path: PathBuf, what: String },
     #[error("cannot use {}: {source}", path.display())]
     File { path: PathBuf, source: FormatError },
+    #[error("cannot read the data directory {}: {what}", path.display())]
+    Salvage { path: PathBuf, what: String },
     #[error(transparent)]
     Numbering(#[from] NumberingError),
     #[error("interrupted by signal {0}. The backup is not complete")]

@@ -11,6 +11,7 @@ use std::time::SystemTime;
 use quorate_raft_core::Index;
 
 use super::format::{self, Entry, FormatError, Header};
+use super::salvage::salvage;
 use super::{BackupError, is_dash, numbering};
 use crate::cli::RestoreArgs;
 use crate::commands::say;
@@ -45,10 +46,13 @@ fn run(args: &RestoreArgs) -> Result<String, BackupError> {
     // Reserve the directory before the file is read: a pipe can be read only once, and no node must
     // begin an empty cluster here meanwhile.
     let founder = Founder::reserve(&options).map_err(unwritable)?;
-    let (header, service) = read(&args.file).map_err(|source| BackupError::File {
-        path: file.to_owned(),
-        source,
-    })?;
+    let path = file.to_owned();
+    let (header, service) = if args.accept_data_loss {
+        let salvaged = salvage(file, data).map_err(|error| error.to_string());
+        salvaged.map_err(|what| BackupError::Salvage { path, what })?
+    } else {
+        read(&args.file).map_err(|source| BackupError::File { path, source })?
+    };
     if args.cluster.is_none() {
         options.cluster = new_name(&header.cluster);
     }
@@ -99,6 +103,10 @@ fn read(path: &Path) -> Result<(Header, Service), FormatError> {
     } else {
         Box::new(BufReader::new(File::open(path)?))
     };
+    parse(file)
+}
+
+pub(super) fn parse(file: impl BufRead) -> Result<(Header, Service), FormatError> {
     let mut service = Service::new();
     let header = format::read(file, |entry| match entry {
         Entry::Key(entry) => service.add_key(entry),

@@ -78,6 +78,10 @@ pub struct RestoreArgs {
     /// The file of `quorate backup`, or - for standard input.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
+    /// FILE is the data directory of a stopped node with a damaged log. Restore its intact part,
+    /// and lose the writes after the damage. That directory stays unchanged.
+    #[arg(long)]
+    pub accept_data_loss: bool,
     /// The --id of the first node.
     #[arg(long, value_name = "N")]
     pub id: u64,

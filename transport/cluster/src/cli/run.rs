@@ -23,7 +23,12 @@ impl Invocation {
             }
         };
         let command = match self {
-            Self::Serve(args, join) => return runtime.block_on(serve::run_member(args, join)),
+            Self::Serve(args, join) => {
+                let code = runtime.block_on(serve::run_member(args, join));
+                // A drop would wait for threads that hang in a file, a pipe or a name lookup.
+                runtime.shutdown_background();
+                return code;
+            }
             Self::Members(args) => return runtime.block_on(members::run(args)),
             Self::Kv(args) => return runtime.block_on(commands::kv(args)),
             Self::Lease(args) => return runtime.block_on(commands::lease(args)),

@@ -83,9 +83,9 @@ pub struct MemberArgs {
     /// make an empty cluster. `never`: they wait for an existing cluster. Default: auto.
     #[arg(long, value_name = "auto|all|never")]
     pub found: Option<Founding>,
-    /// With an empty data directory, take the place of the member that had this --id. The leader
-    /// refuses that while the member answers. A founder first asks the others whether the cluster
-    /// exists, so it needs their HTTP addresses.
+    /// With a data directory that is empty or damaged beyond repair, take the place of the member
+    /// that had this --id. The leader refuses that while the member answers. A founder asks the
+    /// others, so it needs their HTTP addresses.
     #[arg(long)]
     pub replaces_itself: bool,
     /// The address at which the other nodes reach this one. Required if --listen is 0.0.0.0 and the

@@ -11,7 +11,7 @@ use super::ConnectArgs;
     after_help = "EXAMPLE:\n  \
         quorate status --server 127.0.0.1:8101,127.0.0.1:8102\n\n\
         EXIT CODES: 0 there is a leader; 1 there is none, or the cluster is paused; 2 invalid option,\n\
-        or the token was not accepted; 3 no member answered."
+        or the token was not accepted; 3 no member answered; 4 there is a leader, but a member stalls\nor heals."
 )]
 #[non_exhaustive]
 pub struct StatusArgs {

@@ -139,6 +139,13 @@ impl Client {
         Ok(self)
     }
 
+    /// Reads the authorities of the system now, so that no request waits for a disk.
+    pub(crate) fn load_authorities(&self) {
+        if self.nodes.iter().any(|node| is_https(node)) {
+            self.pools.https();
+        }
+    }
+
     /// Forgets the cluster. Earlier clones keep it.
     pub(crate) fn unpinned(mut self) -> Self {
         self.pin = Arc::default();

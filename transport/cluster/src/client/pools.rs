@@ -72,9 +72,7 @@ impl Pools {
         request: Request<Full<Bytes>>,
     ) -> Result<Response<Incoming>, Failure> {
         let response = if is_https(node) {
-            self.https
-                .get_or_init(|| self.https_pool())
-                .request(request)
+            self.https().request(request)
         } else {
             self.http.request(request)
         };
@@ -89,6 +87,10 @@ impl Pools {
                 None => Failure::Connect { node, source },
             }
         })
+    }
+
+    pub(super) fn https(&self) -> &HttpsPool {
+        self.https.get_or_init(|| self.https_pool())
     }
 
     #[allow(deprecated)] // why: ring has no post-quantum key exchange. A program that needs one sets the default.

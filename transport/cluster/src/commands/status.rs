@@ -14,6 +14,8 @@ use crate::client::{Client, Outcome, Route, normalize};
 use crate::numbers::grouped;
 use crate::terminal::{Table, print, visible};
 
+/// The exit code if the cluster works, but a member stalls or heals.
+const AILING: u8 = 4;
 /// How long each member has to answer.
 const PATIENCE: Duration = Duration::from_secs(2);
 
@@ -103,6 +105,9 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
         as_text(&members, &strangers, &asked)
     })?;
     let serves = members.leader.is_some() && members.paused_by.is_none();
+    if serves && asked.iter().any(|it| it.answer.view.ailment().is_some()) {
+        return Ok(ExitCode::from(AILING));
+    }
     Ok(ExitCode::from(u8::from(!serves)))
 }
 
@@ -160,6 +165,8 @@ fn as_text(members: &Members, strangers: &Strangers, asked: &[Asked]) -> String 
     for Asked { member, answer } in asked {
         if let Err(error) = &answer.status {
             text += &format!("n{}: {}\n", member.id, visible(error));
+        } else if let Some(ailment) = answer.view.ailment() {
+            text += &visible_line(&format!("Warning: node {} {ailment}.", member.id));
         }
     }
     for id in &members.open_seats {
@@ -240,6 +247,8 @@ fn as_json(view: &Members, strangers: &Strangers, asked: &[Asked]) -> String {
                 "member": asked.member,
                 "status": asked.answer.status.as_ref().ok(),
                 "error": asked.answer.status.as_ref().err(),
+                "stall": asked.answer.view.stall,
+                "healing": asked.answer.view.healing,
                 "explanation": asked.answer.explanation,
                 "limits_reached": asked.answer.limits,
             })

@@ -2,11 +2,11 @@
 //! clients saw.
 //!
 //! [`run`] starts `quorate serve` processes on loopback, with durable data in a temporary
-//! directory. Clients use them over HTTP. Meanwhile the demo kills the leader, cuts it off and
-//! freezes it, attacks a follower too, replaces one whose disk is lost, and pauses lease holders
-//! until their leases expire. Each client records its requests, the answers and the times. The
-//! verdict depends only on these records. Nothing is scripted: the nodes and the kernel decide
-//! which requests are lost.
+//! directory. Clients use them over HTTP. Meanwhile the demo kills the leader and damages its log,
+//! cuts it off and freezes it, attacks a follower too, replaces one whose disk is lost, and pauses
+//! lease holders until their leases expire. Each client records its requests, the answers and the
+//! times. The verdict depends only on these records. Nothing is scripted: the nodes and the kernel
+//! decide which requests are lost.
 //!
 //! | module | content |
 //! |---|---|

@@ -6,9 +6,9 @@ use std::time::Duration;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::observe::{ObserveError, Observer};
+use super::observe::{ObserveError, Observer, View};
 use super::plan::{Harm, Phase, Plan};
-use super::processes::Cluster;
+use super::processes::{Cluster, ProcessError};
 use super::progress::Progress;
 use super::record::{Recorder, Span, Trials};
 use crate::api::Faults;
@@ -41,6 +41,8 @@ pub(super) struct Attack {
     pub(super) failover_ms: Option<u64>,
     /// Time from the end of the attack until all nodes followed one leader.
     pub(super) recovery_ms: u64,
+    /// Whether its log was damaged while it was stopped. The recovery then includes the repair.
+    pub(super) healed: bool,
 }
 
 impl fmt::Display for Attack {
@@ -53,6 +55,9 @@ impl fmt::Display for Attack {
         write!(f, "{role} {} (node {}): ", self.harm, self.node)?;
         if let (Some(next), Some(failover)) = (self.next_leader, self.failover_ms) {
             write!(f, "node {next} took over after {failover} ms; ")?;
+        }
+        if self.healed {
+            return write!(f, "log damaged, healed in {} ms", self.recovery_ms);
         }
         write!(f, "recovered {} ms after the attack", self.recovery_ms)
     }
@@ -137,7 +142,12 @@ impl Nemesis<'_> {
         }
 
         let span = self.recorder.since(call);
-        let recovery = self.undo(harm, leader).await?;
+        let healed = harm == Harm::Kill;
+        let recovery = if healed {
+            self.restart_damaged(leader).await?
+        } else {
+            self.undo(harm, leader).await?
+        };
         self.attacks.push(Attack {
             phase: harm.phase().name(),
             harm: harm.name(),
@@ -147,6 +157,7 @@ impl Nemesis<'_> {
             span,
             next_leader: Some(next_leader),
             failover_ms: Some(millis(failover)),
+            healed,
             recovery_ms: millis(recovery),
         });
         Ok(began)
@@ -175,6 +186,7 @@ impl Nemesis<'_> {
             span,
             next_leader: None,
             failover_ms: None,
+            healed: false,
             recovery_ms: millis(recovery),
         });
         Ok(())
@@ -208,6 +220,7 @@ impl Nemesis<'_> {
             span,
             next_leader: None,
             failover_ms: None,
+            healed: false,
             recovery_ms: millis(lost.elapsed()),
         });
         let length = phase.length(self.seconds);
@@ -251,6 +264,22 @@ impl Nemesis<'_> {
         self.observer.wait_agreed(self.cluster).await?;
         self.recorder.set_victim(None);
         Ok(ended.elapsed())
+    }
+
+    /// Starts a killed node on a damaged log. Returns the time until it has set the damaged files
+    /// aside, and has applied all that the others had committed.
+    async fn restart_damaged(&mut self, node: usize) -> Result<Duration, ObserveError> {
+        let (cluster, observer, began) = (&mut *self.cluster, &mut *self.observer, Instant::now());
+        let view = observer.view(cluster).await;
+        let commit = view.iter().flatten().map(|status| status.commit).max();
+        cluster.damage_log(node).map_err(ProcessError::Damage)?;
+        cluster.launch(node)?;
+        observer.wait_agreed(cluster).await?;
+        let kept = cluster.first_in_log(node, "damaged-").is_some();
+        let healed = |view: &View| (kept && view[node].as_ref()?.applied >= commit?).then_some(());
+        observer.wait(cluster, "the log's repair", healed).await?;
+        self.recorder.set_victim(None);
+        Ok(began.elapsed())
     }
 
     /// Waits until the clients have sent [`MIN_TRIALS`] to the node that is cut off.

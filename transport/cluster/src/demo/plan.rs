@@ -8,7 +8,7 @@ use super::random;
 pub(crate) enum Phase {
     /// No attack.
     Healthy,
-    /// The leader is killed with SIGKILL, and started again halfway.
+    /// The leader is killed with SIGKILL, and started again halfway on a damaged log.
     LeaderKilled,
     /// The links between the leader and all other nodes are cut, and repaired at the end.
     LeaderCutOff,

@@ -2,7 +2,7 @@
 
 use quorate_clocks::SplitMix64;
 use std::env;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
 use super::ports::free_addresses;
+use crate::serve::LOG_DIRECTORY;
 
 /// The time limit for each wait. An election takes at most a second, so a longer wait is an outage.
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(30);
@@ -46,6 +47,8 @@ pub(super) enum ProcessError {
     },
     #[error("node {id} came back with an empty disk, and the other nodes did not refuse it")]
     NotRefused { id: u64 },
+    #[error("cannot damage the log of a node: {0}")]
+    Damage(#[source] io::Error),
     #[error("cannot send {signal} to node {id}: {source}")]
     Signal {
         id: u64,
@@ -219,10 +222,28 @@ impl Cluster {
         Ok(())
     }
 
+    /// Flips a bit in the oldest file of a stopped node's log.
+    pub(super) fn damage_log(&self, node: usize) -> io::Result<()> {
+        let oldest = self.first_in_log(node, "segment-");
+        let oldest = oldest.ok_or(io::ErrorKind::NotFound)?;
+        let mut bytes = fs::read(&oldest)?;
+        // Zeros or obsolete records follow the records, so stay near the start.
+        let used = bytes.iter().take(4_096).rposition(|byte| *byte != 0);
+        bytes[used.ok_or(io::ErrorKind::UnexpectedEof)? / 2] ^= 1;
+        fs::write(oldest, bytes)
+    }
+
+    /// The first path in the log of a node whose name has this prefix.
+    pub(super) fn first_in_log(&self, node: usize, prefix: &str) -> Option<PathBuf> {
+        let all = fs::read_dir(self.members[node].data.join(LOG_DIRECTORY)).ok()?;
+        let fits = |file: &fs::DirEntry| file.file_name().to_string_lossy().starts_with(prefix);
+        all.flatten().filter(fits).map(|file| file.path()).min()
+    }
+
     /// Kills a node, deletes its data, and starts it again. The other nodes must refuse it.
     pub(super) async fn lose_disk(&mut self, node: usize) -> Result<(), ProcessError> {
         self.kill(node).await?;
-        std::fs::remove_dir_all(&self.members[node].data).map_err(ProcessError::Directory)?;
+        fs::remove_dir_all(&self.members[node].data).map_err(ProcessError::Directory)?;
         self.launch(node)?;
         let member = &mut self.members[node];
         let Some(mut child) = member.child.take() else {
@@ -311,7 +332,7 @@ impl Cluster {
 
 /// The last lines of a file.
 fn tail(path: &Path) -> String {
-    let text = std::fs::read(path).unwrap_or_default();
+    let text = fs::read(path).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let lines: Vec<&str> = text.lines().collect();
     let start = lines.len().saturating_sub(QUOTED_LINES);
@@ -327,7 +348,7 @@ mod tests {
     fn an_error_quotes_the_end_of_a_log() {
         let directory = tempfile::tempdir().unwrap();
         let log = directory.path().join("log");
-        std::fs::write(&log, "1\n2\n3\n4\n5\n6\n7\n").unwrap();
+        fs::write(&log, "1\n2\n3\n4\n5\n6\n7\n").unwrap();
         assert_eq!(tail(&log), "  3\n  4\n  5\n  6\n  7");
         assert_eq!(tail(&directory.path().join("none")), "");
     }

@@ -9,34 +9,47 @@ use axum::http::HeaderValue;
 use quorate_clocks::NodeId;
 use quorate_raft::seam::handle::{NotReady, catch_up};
 use quorate_raft_core::Role;
-use quorate_raft_node::{NodeStatus, ReadLevel};
+use quorate_raft_node::{Index, NodeStatus};
 
 use super::answer::{Answered, json, typed};
 use super::app::App;
+use super::members::members;
 use super::{Failure, request};
 use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status, header as names};
-use crate::service::Sizes;
+use crate::service::{Limits, Sizes};
+use crate::sync::lock;
+
+/// How much the state holds at an index, and may hold.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Usage {
+    applied: Index,
+    pub(super) sizes: Sizes,
+    pub(super) limits: Limits,
+    pub(super) waiters: u64,
+}
 
 pub(super) async fn status(State(app): State<Arc<App>>) -> Answered {
-    let (node, sizes) = inspect(&app).await?;
+    let (node, Usage { sizes, .. }) = inspect(&app).await?;
     Ok(json(&status_of(&app, &node, &sizes)))
 }
 
-/// Fails if the Raft node or the state machine does not answer.
-pub(super) async fn inspect(app: &App) -> Result<(NodeStatus, Sizes), Failure> {
-    let sizes = app
-        .node
-        .read(ReadLevel::Local, |replica, at| {
-            (at.applied, replica.service().sizes())
-        })
-        .await;
-    let (applied, sizes) = sizes.map_err(|_| Failure::stopped())?;
+/// Fails if the Raft node has stopped. If the state machine does not answer, the usage is old.
+pub(super) async fn inspect(app: &App) -> Result<(NodeStatus, Usage), Failure> {
+    let usage = app.look(|service, applied| Usage {
+        applied,
+        sizes: service.sizes(),
+        limits: service.limits(),
+        waiters: service.all_waiters(),
+    });
+    let usage = usage.await;
     // `Node::status` may be some milliseconds old.
     let node = app.node.fresh_status().await;
     let mut node = node.map_err(|_| Failure::stopped())?;
-    // The index that belongs to `sizes`.
-    node.applied = applied;
-    Ok((node, sizes))
+    let mut last = lock(&app.usage);
+    if let Ok(usage) = usage {
+        (node.applied, *last) = (usage.applied, usage);
+    }
+    Ok((node, *last))
 }
 
 pub(super) fn status_of(app: &App, node: &NodeStatus, sizes: &Sizes) -> Status {
@@ -104,7 +117,9 @@ pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
 }
 
 pub(super) async fn health(State(app): State<Arc<App>>) -> Answered {
-    let (NodeStatus { raft, .. }, _) = inspect(&app).await?;
+    app.look(|_, _| ()).await?;
+    let node = app.node.fresh_status().await;
+    let raft = node.map_err(|_| Failure::stopped())?.raft;
     let mut answer = typed("text/plain; charset=utf-8", "ok\n");
     // A restored node has entries before it has a cluster id.
     if raft.cluster.is_none() && raft.last.index.0 == 0 {
@@ -121,6 +136,9 @@ pub(super) async fn ready(State(app): State<Arc<App>>) -> Answered {
     }
     if let Some(pause) = app.pause() {
         return Err(pause);
+    }
+    if let Some(ailment) = members(&app, &app.node.status()).ailment() {
+        return Err(not_ready(format!("this node {ailment}")));
     }
     match catch_up(&app.node, &*app.env, 2 * app.election_timeout).await {
         Ok(()) => Ok(typed("text/plain; charset=utf-8", "ok\n")),

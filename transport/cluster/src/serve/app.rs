@@ -9,11 +9,12 @@ use bytes::Bytes;
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_consistency::session::Session;
 use quorate_raft_node::env::Env;
-use quorate_raft_node::{Applied, Node, NodeStatus, ProposeFailed, Term};
+use quorate_raft_node::{Applied, Index, Node, NodeStatus, ProposeFailed, ReadAt, ReadLevel, Term};
 use quorate_tcp::TcpStats;
 use tokio::sync::{Semaphore, watch};
 
 use super::addresses::Addresses;
+use super::admin::Usage;
 use super::changes::Archive;
 use super::credentials::Credentials;
 use super::direct::Hints;
@@ -23,13 +24,16 @@ use super::metrics::Requests;
 use super::permits::{Permit, Permits, RunningKeys};
 use super::{Failure, Replica, page};
 use crate::api::{Problem, ProblemKind, header as names};
-use crate::service::{Answer, Command, LogClock, Operation};
+use crate::service::{Answer, Command, LogClock, Operation, Service};
+use crate::sync::Lock;
 
 /// The only shard in session tokens: the cluster is one Raft group.
 pub(super) const SHARD: u64 = 0;
 /// Maximum length of a session token in an answer. Many servers and proxies accept only 8 KiB of
 /// headers.
 const MAX_TOKEN_BYTES: usize = 4 << 10;
+/// How long [`App::look`] waits on a node that stalls.
+const STALLED_WAIT: Duration = Duration::from_millis(250);
 
 pub(super) struct App {
     pub(super) id: NodeId,
@@ -38,6 +42,8 @@ pub(super) struct App {
     pub(super) node: Node<Replica>,
     /// The status of `node`, for a look without a copy.
     pub(super) statuses: watch::Receiver<NodeStatus>,
+    /// The last answer of the state machine. It is shown while the state machine is stuck.
+    pub(super) usage: Lock<Usage>,
     pub(super) log_clock: Arc<LogClock>,
     /// The only way to clocks, timers and tasks, so that a simulation can replace them.
     pub(super) env: Arc<dyn Env>,
@@ -88,6 +94,26 @@ impl App {
                 format!("this node is already working on {max} requests, the limit. Retry later"),
             )
         })
+    }
+
+    /// Reads the state of this node, with its index. Gives up soon on a node that stalls, so that
+    /// the node can still report the stall.
+    pub(super) async fn look<R: Send + 'static>(
+        &self,
+        view: impl FnOnce(&Service, Index) -> R + Send + 'static,
+    ) -> Result<R, Failure> {
+        let view = |replica: &Replica, at: ReadAt| view(replica.service(), at.applied);
+        let mut statuses = self.statuses.clone();
+        let stalled = async {
+            drop(statuses.wait_for(|node| node.stall.is_some()).await);
+            self.env.sleep(STALLED_WAIT).await;
+        };
+        let stuck = "the state machine of this node does not answer. Use another node";
+        tokio::select! {
+            biased;
+            read = self.node.read(ReadLevel::Local, view) => read.map_err(|failed| Failure::of_read(&failed)),
+            () = stalled => Err(Failure::new(ProblemKind::NotReady, stuck)),
+        }
     }
 
     /// Stamps a command, and proposes it in `term` only. In a later term, the stamp could end

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::api::KeyChange;
-pub(super) use archive::{Archive, NoPiece};
+pub(super) use archive::{Archive, NoPiece, remove_history};
 use block::Block;
 
 /// How many changes a node keeps, and how many a watcher takes at a time.
@@ -98,14 +98,17 @@ impl Changes {
         self.total_bytes += size(&change) as u64;
         self.newest.push_back(change);
         while self.count > self.limits.kept || self.bytes > self.limits.kept_bytes {
-            let Some((revision, bytes)) = self.pop_oldest() else {
-                break;
-            };
+            self.forget_oldest();
+        }
+        self.news.send_replace(revision);
+    }
+
+    fn forget_oldest(&mut self) {
+        if let Some((revision, bytes)) = self.pop_oldest() {
             self.count -= 1;
             self.bytes -= bytes;
             self.forgotten = Some(revision);
         }
-        self.news.send_replace(revision);
     }
 
     /// Removes the oldest change, and returns its revision and size.

@@ -1,14 +1,21 @@
 //! `quorate serve`: runs a server until a signal.
 
-use std::io::{self, Write as _};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
+use super::log_lines::{PATIENCE, flush};
 use super::{MemberOptions, ServeError, Server};
 use crate::cli::{LogFormat, MemberArgs, ServeArgs};
+use crate::terminal::print;
+
+/// After this time, the process ends without waiting for its disk. That is as safe as a crash.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Like [`run_member`], with the defaults of [`MemberArgs`].
 pub async fn run(args: ServeArgs) -> ExitCode {
@@ -20,6 +27,7 @@ pub async fn run(args: ServeArgs) -> ExitCode {
 pub async fn run_member(args: ServeArgs, member: MemberArgs) -> ExitCode {
     let is_json = member.log_format == Some(LogFormat::Json);
     let Err(error) = run_until_signal(args, member, is_json).await else {
+        flush("").await;
         return ExitCode::SUCCESS;
     };
     let line = if is_json {
@@ -27,8 +35,7 @@ pub async fn run_member(args: ServeArgs, member: MemberArgs) -> ExitCode {
     } else {
         format!("quorate serve: {error}")
     };
-    // Nobody may be reading it any more.
-    let _ = writeln!(io::stderr(), "{line}");
+    flush(&(line + "\n")).await;
     ExitCode::from(error.exit_code())
 }
 
@@ -57,21 +64,26 @@ async fn run_until_signal(
     } else {
         format!("ready id={id} raft={raft} http={http}")
     };
-    let _ = writeln!(io::stdout(), "{line}");
-    let signal = loop {
-        tokio::select! {
-            _ = terminate.recv() => break "SIGTERM",
-            _ = interrupt.recv() => break "SIGINT",
-            Some(()) = hangup.recv() => server.reload(),
-            error = server.failed() => {
-                // Answers running requests, such as the one that has removed this node.
-                let _ = server.shutdown().await;
-                return Err(error);
-            }
+    flush("").await;
+    let _ = timeout(PATIENCE, spawn_blocking(|| print(line + "\n"))).await;
+    let reload = server.reloader();
+    let reloads = async move {
+        loop {
+            hangup.recv().await;
+            let _ = spawn_blocking(reload.clone()).await;
         }
     };
-    tracing::info!(signal, "stopping");
-    server.shutdown().await
+    let signal = tokio::select! {
+        _ = terminate.recv() => Ok("SIGTERM"),
+        _ = interrupt.recv() => Ok("SIGINT"),
+        error = server.failed() => Err(error),
+        never = reloads => never,
+    };
+    let signal = signal.inspect(|signal| tracing::info!(signal, "stopping"));
+    // Also after a failure, this answers running requests, such as the removal of this node.
+    let stopped = timeout(STOP_TIMEOUT, server.shutdown()).await;
+    let seconds = STOP_TIMEOUT.as_secs();
+    signal.and(stopped.unwrap_or(Err(ServeError::StopTimeout { seconds })))
 }
 
 /// Allows as many file descriptors as the system does. The usual limit of 1,024 is for programs

@@ -13,6 +13,9 @@ use quorate_raft_node::StartError;
 use super::IdentityError;
 use super::identity::REPLACE;
 
+const SALVAGE: &str = "If no other node has the data, restore a backup, or keep the intact part: quorate restore OLD_DIR \
+                       --accept-data-loss --id ID --data NEW_DIR";
+
 /// Why a node does not start, or has stopped by itself.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -94,6 +97,8 @@ pub enum ServeError {
         data: PathBuf,
         original: String,
     },
+    #[error("the node did not stop within {seconds} s. Check whether its disk hangs")]
+    StopTimeout { seconds: u64 },
 }
 
 fn log_advice(error: &OpenError) -> String {
@@ -105,7 +110,7 @@ fn log_advice(error: &OpenError) -> String {
             intact,
         } => format!(
             "{} is damaged at byte {offset}: {what}. The log is intact up to entry {intact}. Nothing was changed. To \
-             continue, {REPLACE}",
+             continue, {REPLACE}. {SALVAGE}",
             path.display()
         ),
         OpenError::SnapshotMissing { start, what, .. } => format!(
@@ -235,6 +240,18 @@ impl ServeError {
         ))
     }
 
+    /// Whether data of the node is damaged or lost.
+    pub(super) fn is_damage(&self) -> bool {
+        use IdentityError::{Damaged, LogLost, Missing};
+        match self {
+            Self::Log { source, .. } => source.is_damage(),
+            Self::Identity(error) => {
+                matches!(error, Damaged { .. } | Missing { .. } | LogLost { .. })
+            }
+            _ => false,
+        }
+    }
+
     /// The exit code of `quorate serve`. `quorate serve --help` lists them.
     pub fn exit_code(&self) -> u8 {
         match self {
@@ -274,7 +291,10 @@ impl ServeError {
             } => 6,
             Self::Identity(_) | Self::Log { .. } | Self::Start { .. } => 4,
             Self::Listen { .. } | Self::Http { .. } | Self::Transport { .. } => 5,
-            Self::Failed { .. } | Self::HttpFailed { .. } | Self::JoinUnanswered { .. } => 6,
+            Self::Failed { .. }
+            | Self::HttpFailed { .. }
+            | Self::JoinUnanswered { .. }
+            | Self::StopTimeout { .. } => 6,
         }
     }
 }

@@ -24,7 +24,7 @@ const CHECKSUM: &str = "id=crc32:";
 const LAST_LINE: &str = "log=begun";
 /// No more of the file is read. A valid one is far shorter.
 const MAX_BYTES: u64 = 64 << 10;
-pub(super) const LOG_DIRECTORY: &str = "log";
+pub(crate) const LOG_DIRECTORY: &str = "log";
 /// An old copy of the log or of this file must not be put back: the node would forget writes that
 /// it has acknowledged.
 pub(super) const REPLACE: &str = "replace this node: start a new one with an unused --id, an empty --data directory and --join ADDR, \
@@ -117,7 +117,7 @@ impl Identity {
         }
     }
 
-    /// Writes the file for a new start of the node.
+    /// Writes the file for a new start of the node. Keeps a damaged one under another name.
     ///
     /// Call this when the log has its first record, and before the node votes or acknowledges
     /// anything. From then on, an empty log means that data was lost.
@@ -132,6 +132,12 @@ impl Identity {
             cluster: cluster.to_owned(),
             incarnation: Incarnation(starts.saturating_add(1)),
         };
+        if last.is_none() && matches!(Self::read(files, dir), Err(IdentityError::Damaged { .. })) {
+            let path = dir.join(format!("{FILE}.damaged-{:08x}", files.random() as u32));
+            let kept = files.rename(&dir.join(FILE), &path);
+            let verb = "write";
+            kept.map_err(|source| IdentityError::Io { verb, path, source })?;
+        }
         identity.write(files, dir)?;
         Ok(identity)
     }
@@ -235,7 +241,8 @@ fn checksum(fields: &str) -> String {
 fn newer_line(text: &str) -> Option<&str> {
     let first = text.lines().next()?;
     let version = first.strip_prefix(ANY_FIRST_LINE)?.parse::<u32>().ok()?;
-    if version > 1 {
+    // No version will have a number that one flipped bit makes of 1.
+    if !matches!(version, 0 | 1 | 3 | 5 | 9) {
         return Some(first);
     }
     text.lines().skip_while(|line| *line != LAST_LINE).nth(1)
@@ -311,8 +318,9 @@ mod tests {
             let mut bytes = text.as_bytes().to_vec();
             bytes[bit / 8] ^= 1 << (bit % 8);
             fs::write(dir.path().join(FILE), bytes).unwrap();
-            if let Ok(read) = Identity::read(&System, dir.path()) {
-                assert_eq!(read.as_ref(), Some(&written), "bit {bit}");
+            match Identity::read(&System, dir.path()) {
+                Err(IdentityError::Damaged { .. }) => {}
+                read => assert_eq!(read.unwrap().as_ref(), Some(&written), "bit {bit}"),
             }
         }
     }

@@ -9,7 +9,7 @@ use quorate_clocks::NodeId;
 use super::access::Needs;
 use super::direct::find_leader;
 use super::{ServeError, Settings};
-use crate::api::{AddMember, Join, Members, Problem, ProblemKind};
+use crate::api::{Join, Members, Problem, ProblemKind};
 use crate::client::{Client, Failure, Outcome, Route};
 use crate::commands::{CommandError, Session};
 
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// [`promote_learners`](quorate_raft::seam::steps::promote_learners).
 pub(super) async fn join(
     settings: &Settings,
-    request: &AddMember,
+    request: &Join,
 ) -> Result<BTreeMap<NodeId, String>, ServeError> {
     let anonymous = anonymous_client(settings)?;
     let client = with_token(settings, anonymous.clone(), Needs::Admin);
@@ -30,12 +30,7 @@ pub(super) async fn join(
     let mut joiner = Joiner {
         server: server.to_owned(),
         cluster: settings.options.cluster.clone(),
-        request: Join {
-            id: request.id,
-            address: request.address.clone(),
-            http: request.http.clone(),
-            replaces_itself: settings.replaces_itself,
-        },
+        request: request.clone(),
         anonymous,
         logged: BTreeSet::new(),
     };

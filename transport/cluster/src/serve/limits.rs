@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_raft::seam::steps::all_read;
-use quorate_raft_node::{NodeStatus, ReadFailed, ReadLevel};
+use quorate_raft_node::NodeStatus;
 
 use super::app::App;
 use super::{Failure, MemberOptions};
@@ -31,11 +31,8 @@ impl WantedLimits {
 
 impl App {
     /// The limits of the cluster, as this node knows them.
-    async fn limits(&self) -> Result<Limits, ReadFailed> {
-        let read = self
-            .node
-            .read(ReadLevel::Local, |replica, _| replica.service().limits());
-        read.await
+    async fn limits(&self) -> Result<Limits, Failure> {
+        self.look(|service, _| service.limits()).await
     }
 
     /// Makes the limits of this node those of the cluster, once all members can read the command.

@@ -122,6 +122,7 @@ impl Member {
             max_watchers,
             connections: Arc::new(Semaphore::new(links.max_connections)),
             max_connections: links.max_connections,
+            usage: Default::default(),
             page: Default::default(),
         });
         app.env.spawn(Box::pin(work_until_stop(app.clone())));

@@ -10,7 +10,7 @@ use quorate_clocks::NodeId;
 use quorate_raft::seam::host_and_port;
 use quorate_raft::seam::steps::{self, Next, Obstacle};
 use quorate_raft_core::{ChangeError, Membership, Role, Status};
-use quorate_raft_node::{ChangeFailed, NodeStatus};
+use quorate_raft_node::{ChangeFailed, NodeStatus, Stall};
 
 use super::answer::{Answered, json};
 use super::app::App;
@@ -57,6 +57,11 @@ pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
         cluster_id: raft.cluster.map(|id| id.to_string()),
         paused_by: raft.paused_by.map(|id| id.0),
         open_seats,
+        stall: node.stall.map(|stall| match stall {
+            Stall::Disk => "disk".to_owned(),
+            _ => "state machine".to_owned(),
+        }),
+        healing: raft.lost.is_some(),
         recovery: None,
     }
 }

@@ -6,8 +6,10 @@ mod requests;
 mod text;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use axum::extract::State;
+use quorate_raft_node::Stall;
 use quorate_tcp::TcpStats;
 
 pub(super) use self::requests::{Durations, Requests};
@@ -15,9 +17,11 @@ use self::text::Text;
 use super::admin::{inspect, status_of};
 use super::answer::{Answered, typed};
 use super::app::App;
+use super::log_lines::DROPPED;
 
 pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
-    let (node, sizes) = inspect(&app).await?;
+    let (node, usage) = inspect(&app).await?;
+    let sizes = usage.sizes;
     let status = status_of(&app, &node, &sizes);
     let counters = node.counters;
     let mut text = Text::default();
@@ -74,6 +78,21 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
             "On the leader, the members whose state differs from its own.",
             node.diverged.len() as u64,
         ),
+        (
+            "quorate_healing",
+            "1 while this node lacks entries that its damaged log has lost, otherwise 0.",
+            u64::from(node.raft.lost.is_some()),
+        ),
+        (
+            "quorate_disk_stalled",
+            "1 while the disk hangs or is too slow, otherwise 0.",
+            u64::from(node.stall == Some(Stall::Disk)),
+        ),
+        (
+            "quorate_state_machine_stalled",
+            "1 while the state machine is stuck, otherwise 0.",
+            u64::from(node.stall == Some(Stall::StateMachine)),
+        ),
         ("quorate_keys", "Keys with a value.", status.keys),
         ("quorate_counters", "Counters.", status.counters),
         (
@@ -96,6 +115,11 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
             "quorate_raft_dropped_messages_total",
             "Messages dropped because they were stale, unknown or malformed.",
             node.raft.dropped_messages,
+        ),
+        (
+            "quorate_dropped_log_lines_total",
+            "Log lines that were dropped because stderr was not read in time.",
+            DROPPED.load(Ordering::Relaxed),
         ),
         (
             "quorate_elections_started_total",
@@ -205,7 +229,7 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     for peer in &status.peers {
         text.sample(name, &format!("peer=\"{}\"", peer.id), peer.matched);
     }
-    limits::render(&mut text, &app, &sizes).await?;
+    limits::render(&mut text, &app, &usage);
     app.metrics.render(&mut text);
     process::render(&mut text);
     Ok(typed("text/plain; version=0.0.4; charset=utf-8", text.0))

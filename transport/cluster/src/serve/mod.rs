@@ -28,7 +28,8 @@
 //! The data directory has the `log`, and an `identity` file with the name of the cluster. A node
 //! does not start if its log was deleted: it would forget its vote and the writes that it has
 //! acknowledged. With two such nodes of three, the cluster would lose acknowledged writes.
-//! `transport/cluster/RECOVERY.md` says how to replace such a node.
+//! `transport/cluster/RECOVERY.md` says how to replace such a node. A log that is only damaged is
+//! repaired from the other nodes.
 
 mod access;
 mod addresses;
@@ -52,6 +53,7 @@ mod join;
 mod leftover;
 mod limits;
 mod list;
+mod log_lines;
 mod member;
 mod members;
 mod metrics;
@@ -77,7 +79,9 @@ pub use command::{run, run_member};
 pub use error::ServeError;
 pub use faults::{FaultSwitch, Faulty};
 pub use identity::IdentityError;
-pub(crate) use identity::cluster_in;
+pub(crate) use identity::{LOG_DIRECTORY, cluster_in};
+#[doc(hidden)]
+pub use log_lines::LogLines;
 pub use options::{MemberOptions, PeerAddresses, ServeOptions};
 pub use quorate_raft_node::Founding;
 pub use replica::Replica;

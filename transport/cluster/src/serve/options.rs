@@ -103,8 +103,9 @@ pub struct MemberOptions {
     /// When founders without data begin a new cluster. Default: [`Founding::Auto`]. Use
     /// [`Founding::All`] in production.
     pub founding: Founding,
-    /// Whether a node without data takes the place of a silent member with its id. The start of a
-    /// founder then waits until its peers tell whether the cluster exists. Default: false.
+    /// Whether a node without data, or with data beyond repair, takes the place of a silent member
+    /// with its id. The first start of a founder then waits until its peers tell whether the
+    /// cluster exists. Default: false.
     pub replaces_itself: bool,
     /// By how many percent the clock rate of each node may be wrong, at most 50. If one is further
     /// off, lease reads may be stale; the [`api`](crate::api) says when else. Default: 10, as NTP

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::State;
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_node::{Position, ReadLevel, RecoverError, RecoverFailed};
+use quorate_raft_node::{Position, RecoverError, RecoverFailed};
 
 use super::answer::{Answered, json};
 use super::app::App;
@@ -31,10 +31,8 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
     // The lost members may have granted leases. Like a restore, continue at the calendar time in
     // microseconds.
     let next = app.env.wall().as_nanos() / 1_000;
-    let newest = app.node.read(ReadLevel::Local, |replica, _| {
-        replica.service().contents().last_token
-    });
-    let newest = newest.await.map_err(|_| Failure::stopped())?;
+    let newest = app.look(|service, _| service.contents().last_token);
+    let newest = newest.await?;
     if next <= newest {
         return Err(conflict(format!(
             "the fencing tokens reach {newest}, but would continue at {next}, the calendar time in microseconds. Nothing was changed. \

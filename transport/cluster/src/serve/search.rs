@@ -18,7 +18,7 @@ use super::https::Https;
 use super::join::{anonymous_client, with_token};
 use super::{Failure, Replica, ServeError, Settings};
 use crate::api::{ProblemKind, header as names};
-use crate::client::Route;
+use crate::client::{Client, Route};
 use crate::commands::PAUSE;
 
 const WAITING: &str =
@@ -63,8 +63,12 @@ pub(super) async fn cluster_exists(
 
 /// While the node has no leader, asks the nodes of `--join` where they listen for other nodes. All
 /// addresses in the log may be outdated, and only a leader could correct them.
-pub(super) async fn follow_moves(settings: Settings, node: Node<Replica>) {
-    let anonymous = match anonymous_client(&settings) {
+pub(super) async fn follow_moves(
+    settings: Settings,
+    anonymous: Result<Client, ServeError>,
+    node: Node<Replica>,
+) {
+    let anonymous = match anonymous {
         Ok(client) => client,
         Err(error) => return tracing::warn!(%error, "cannot ask for new addresses of the members"),
     };

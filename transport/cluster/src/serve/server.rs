@@ -17,13 +17,14 @@ use super::addresses::Advertised;
 use super::connections::{self, max_connections};
 use super::credentials::Credentials;
 use super::https::Https;
-use super::join::join;
+use super::join::{anonymous_client, join};
 use super::search::{cluster_exists, follow_moves};
 use super::start::{Prepared, recorded_contact};
 use super::{
     AnyTransport, FaultSwitch, Faulty, Links, Member, MemberOptions, Replica, ServeError,
     ServeOptions, Settings,
 };
+use crate::client::Client;
 
 /// A running node.
 pub struct Server {
@@ -93,8 +94,15 @@ impl Server {
             settings.node.raft.founders = Membership::default();
         }
         let faults = settings.options.allow_faults.then(FaultSwitch::default);
-        let mut prepared = settings.clone().open(env)?;
+        let mut prepared = match settings.clone().open(env.clone()) {
+            Ok(prepared) => prepared,
+            Err(error) => {
+                joined = join(&settings, &settings.request_to_replace(error)?).await?;
+                settings.clone().open_empty(env)?
+            }
+        };
         if request.is_none()
+            && joined.is_empty()
             && prepared.may_still_join()
             && cluster_exists(&settings, listener()?).await?
         {
@@ -107,6 +115,8 @@ impl Server {
         let incarnation = prepared.identity.incarnation;
         let tcp_options = tcp_options(&mut prepared, joined, raft)?;
         refuse_copy(&prepared, &tcp_options).await?;
+        // This reads files, which must not happen once the node runs.
+        let anonymous = anonymous_client(&settings).inspect(Client::load_authorities);
         let thread = RaftThread::start().map_err(|source| ServeError::Start { source })?;
         let transport = thread
             .runtime()
@@ -130,7 +140,7 @@ impl Server {
             Member::start(prepared, current_env()?, links)?
         };
         thread.end_with(member.node().failed());
-        let moves = follow_moves(settings, member.node().clone());
+        let moves = follow_moves(settings, anonymous, member.node().clone());
         let mut stopping = member.stopping();
         tokio::spawn(async move {
             tokio::select! {
@@ -188,7 +198,13 @@ impl Server {
     /// a file cannot be used, this logs an error, and the node keeps the old content. Reads from
     /// disk, so it may block for a moment.
     pub fn reload(&self) {
-        self.credentials.reload(self.certificates.as_ref());
+        self.reloader()();
+    }
+
+    /// [`reload`](Self::reload) for another thread.
+    pub(super) fn reloader(&self) -> impl Fn() + Clone + Send + use<> {
+        let (credentials, certificates) = (self.credentials.clone(), self.certificates.clone());
+        move || credentials.reload(certificates.as_ref())
     }
 
     /// The Raft node.

@@ -13,19 +13,26 @@ use quorate_raft_core::{
     Config, Contact, DiskRecord, DiskState, HardState, Membership, Persist, Recovered, Term,
 };
 use quorate_raft_log::files::{FileSystem, Kind};
-use quorate_raft_log::{ClaimError, Log, LogOptions, OpenError, Opened, WriteError};
+use quorate_raft_log::{ClaimError, Log, LogOptions, OpenError, Opened, WriteError, set_aside};
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{FlightRecorder, NodeOptions};
 
 use super::addresses::Advertised;
-use super::changes::ChangeLimits;
+use super::changes::{ChangeLimits, remove_history};
 use super::credentials::Credentials;
 use super::direct::Hints;
 use super::identity::{Identity, LOG_DIRECTORY};
 use super::limits::WantedLimits;
 use super::{IdentityError, MemberOptions, ServeError, ServeOptions};
-use crate::api::AddMember;
+use crate::api::Join;
 use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};
+
+/// An empty log must mean that data was lost. So a new log gets this first record before the node
+/// takes part.
+const FIRST: HardState = HardState {
+    term: Term(1),
+    vote: None,
+};
 
 /// The options of a node, and the settings of its parts that follow from them.
 #[derive(Clone, Debug)]
@@ -91,27 +98,72 @@ impl Settings {
     /// At the first start with `--join` or `--replaces-itself`, returns the request that makes this
     /// node a learner. Unless the node founds the cluster, the request must succeed before
     /// [`open`](Self::open).
-    pub(crate) fn request_to_join(&self, env: &dyn Env) -> Result<Option<AddMember>, ServeError> {
+    pub(crate) fn request_to_join(&self, env: &dyn Env) -> Result<Option<Join>, ServeError> {
         if self.hints.joined_through.is_empty() {
             return Ok(None);
         }
-        let identity = Identity::find(&**env.files(), &self.options.data, &self.options.cluster)?;
-        Ok(identity.is_none().then(|| self.as_member()))
+        let (files, data) = (&**env.files(), &self.options.data);
+        let is_first = match Identity::find(files, data, &self.options.cluster) {
+            Err(IdentityError::Damaged { .. }) => false,
+            // A log gets its owner after the identity file is written.
+            found => {
+                let owner = data.join(LOG_DIRECTORY).join("owner");
+                found?.is_none() && !matches!(files.kind(&owner), Ok(Some(_)))
+            }
+        };
+        Ok(is_first.then(|| self.as_member()))
     }
 
-    pub(super) fn as_member(&self) -> AddMember {
+    /// After [`open`](Self::open) has failed: returns the request that replaces this member, if
+    /// its data is beyond repair and it has `--replaces-itself`. Otherwise returns the error.
+    ///
+    /// The request must succeed before [`open_empty`](Self::open_empty). So the files stay in their
+    /// place until a majority has gone on without them, and this node founds no second cluster.
+    pub(crate) fn request_to_replace(&self, error: ServeError) -> Result<Join, ServeError> {
+        if !error.is_damage() || !self.replaces_itself || self.hints.joined_through.is_empty() {
+            return Err(error);
+        }
+        tracing::error!(%error, "this node cannot repair its data, so it replaces itself");
+        Ok(self.as_member())
+    }
+
+    /// Moves the files of the log aside, and opens the data directory as a node that has joined.
+    pub(crate) fn open_empty(mut self, env: Arc<dyn Env>) -> Result<Prepared, ServeError> {
+        let (files, path) = (env.files(), self.options.data.join(LOG_DIRECTORY));
+        let dir = || path.clone();
+        let unopened = |source| ServeError::Log { dir: dir(), source };
+        let unwritten = |source| ServeError::Begin { dir: dir(), source };
+        let kept_in = set_aside(files.clone(), &path).map_err(unopened)?;
+        tracing::warn!(kept_in = %kept_in.display(), "moved the damaged log aside. Check the disk");
+        let (mut log, _) =
+            Log::open_in(files.clone(), &path, self.log.clone()).map_err(unopened)?;
+        // After a crash before `begin`, the log counts as lost, and the node replaces itself again.
+        // After a later crash, the claim shows that the node is no founder.
+        self.node.raft.founders = Membership::default();
+        log.disk_record().map_err(unwritten)?;
+        let claimed = log.claim(self.options.id, &self.node.raft.founders);
+        claimed.map_err(|source| ServeError::NotOwner { source })?;
+        begin(&mut log).map_err(unwritten)?;
+        drop(log);
+        self.open(env)
+    }
+
+    pub(super) fn as_member(&self) -> Join {
         let Self { options, own, .. } = self;
-        AddMember {
+        Join {
             id: options.id.0,
             address: own.raft.clone(),
             http: (!own.http.is_empty()).then(|| own.http.clone()),
+            replaces_itself: self.replaces_itself,
         }
     }
 
-    /// Opens the data directory, and counts the start in it.
+    /// Opens the data directory, repairs it if needed, and counts the start in it.
     pub(crate) fn open(mut self, env: Arc<dyn Env>) -> Result<Prepared, ServeError> {
-        let (log, opened, identity) = open(env.files(), &mut self)?;
-        check_addresses(&self, &log, &opened)?;
+        let (mut log, opened, identity) = open(env.files(), &mut self)?;
+        if !is_healing(&mut log) {
+            check_addresses(&self, &log, &opened)?;
+        }
         if let Some(recorded) = recorded_contact(&opened, self.options.id) {
             self.own.note_move(&recorded.client_address);
             self.node.client_address.clone_from(&self.own.http);
@@ -170,7 +222,7 @@ fn node_options(member: &MemberOptions, own: &Advertised) -> NodeOptions {
     node
 }
 
-/// Opens and locks the data directory. Changes nothing in the directory of another node or cluster.
+/// Opens and locks the data directory. Refuses the directory of another node or cluster.
 fn open(
     files: &Arc<dyn FileSystem>,
     settings: &mut Settings,
@@ -184,14 +236,20 @@ fn open(
     if kind_of_data() == Some(Kind::File) {
         return Err(no_directory(ErrorKind::NotADirectory.into()));
     }
-    let last = Identity::find(&**files, &options.data, &options.cluster)?;
+    let (last, damage) = match Identity::find(&**files, &options.data, &options.cluster) {
+        Err(damage @ IdentityError::Damaged { .. }) => (None, Some(damage)),
+        found => (found?, None),
+    };
+    let has_run = last.is_some() || damage.is_some();
+    // On a full disk, the next steps need this room. A file that remains is never read.
+    let _ = remove_history(&**files, &options.data);
     let dir = options.data.join(LOG_DIRECTORY);
     let log_options = LogOptions {
-        must_exist: last.is_some(),
+        must_exist: has_run,
         ..settings.log.clone()
     };
     let (mut log, mut opened) =
-        Log::open_in(files.clone(), &dir, log_options).map_err(|source| {
+        Log::repair_in(files.clone(), &dir, log_options).map_err(|source| {
             let dir = dir.clone();
             match source {
                 OpenError::Missing { .. } => IdentityError::LogLost { dir }.into(),
@@ -205,34 +263,44 @@ fn open(
         Ok(_) => {}
         // The list only gives addresses. This node has joined, or the others have joined it.
         Err(ClaimError::OtherFounders { found, .. })
-            if found.members().is_empty() || names_members(settings, &opened) =>
+            if found.members().is_empty()
+                || names_members(settings, &opened)
+                || is_healing(&mut log) =>
         {
             settings.node.raft.founders = Membership::default();
         }
         Err(source) => return Err(ServeError::NotOwner { source }),
     }
-    // An empty log must mean that data was lost. So a new log gets a first record before the node
-    // takes part: a term without a vote.
-    let first = HardState {
-        term: Term(1),
-        vote: None,
-    };
     let begun = Recovered {
-        hard_state: first,
+        hard_state: FIRST,
         ..Recovered::default()
     };
     if opened.recovered == Recovered::default() {
-        if last.is_some() {
+        if has_run {
             return Err(IdentityError::LogLost { dir }.into());
         }
-        begin(&mut log, first).map_err(|source| ServeError::Begin { dir, source })?;
+        begin(&mut log).map_err(|source| ServeError::Begin { dir, source })?;
         opened.recovered = begun;
     } else if last.is_none() && opened.recovered != begun {
         let dir = options.data.clone();
-        return Err(IdentityError::Missing { dir }.into());
+        let error = damage.unwrap_or(IdentityError::Missing { dir });
+        // Without a cluster id, only the name in the lost file kept this log from other clusters.
+        if !log.disk_record().is_ok_and(|disk| disk.cluster().is_some()) {
+            return Err(error.into());
+        }
+        tracing::warn!(
+            cluster = options.cluster,
+            "the file identity is damaged or missing, so this node writes it again. Check the disk. If the cluster has \
+             another name, delete that file, and restart with --cluster"
+        );
     }
     let identity = Identity::begin(&**files, &options.data, &options.cluster, last.as_ref())?;
     Ok((log, opened, identity))
+}
+
+/// A repaired log may lack the members and their addresses. The others then connect to this node.
+fn is_healing(log: &mut Log) -> bool {
+    log.disk_record().is_ok_and(|disk| disk.lost().is_some())
 }
 
 /// Whether `--peer` names a member, or nodes that will join by themselves. Otherwise the operator
@@ -272,9 +340,9 @@ fn check_addresses(settings: &Settings, log: &Log, opened: &Opened) -> Result<()
     Ok(())
 }
 
-fn begin(log: &mut Log, first: HardState) -> Result<(), WriteError> {
+fn begin(log: &mut Log) -> Result<(), WriteError> {
     log.write(&Persist {
-        hard_state: Some(first),
+        hard_state: Some(FIRST),
         ..Persist::default()
     })?;
     log.sync()

@@ -103,7 +103,9 @@ async fn open(app: Arc<App>, head: &Head) -> Answered {
 
 /// The revision after which the events begin. By default, the newest one of the cluster.
 async fn begin(app: &App, since: Option<u64>) -> Result<u64, Failure> {
-    let mut state = position(app, ReadLevel::Local).await;
+    let state = position(app, ReadLevel::Local);
+    let state = app.env.timeout(max_age(app), state).await;
+    let mut state = state.map_err(|_| behind(app, since, app.node.status().applied.0))?;
     if let Ok(Position { applied, age, .. }) = state
         && (since.is_none_or(|since| since > applied) || age >= max_age(app))
     {

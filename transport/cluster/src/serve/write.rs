@@ -12,7 +12,7 @@ use axum::response::IntoResponse;
 use bytes::Bytes;
 use quorate_raft::seam::steps::all_read;
 use quorate_raft_core::Role;
-use quorate_raft_node::{NodeStatus, ProposeFailed, ReadFailed, ReadLevel};
+use quorate_raft_node::{NodeStatus, ProposeFailed, ReadLevel};
 use serde::Deserialize;
 
 use super::Failure;
@@ -258,24 +258,21 @@ fn encoding(leader: &NodeStatus) -> fn(&Command) -> Bytes {
     }
 }
 
-async fn has_seen_v4(app: &App, level: ReadLevel) -> Result<bool, ReadFailed> {
-    let read = app
-        .node
-        .read(level, |replica, _| replica.service().has_seen_v4());
-    read.await
+async fn has_seen_v4(app: &App) -> Option<bool> {
+    app.look(|service, _| service.has_seen_v4()).await.ok()
 }
 
 /// Whether this node may propose an [`Operation::Queue`]. After an election, the leader may not
 /// know the versions of all members, but the state remembers that they were new enough.
 async fn has_queues(app: &App, head: &Head) -> Result<bool, Failure> {
-    if all_read(4, &app.node.status())
-        || matches!(has_seen_v4(app, ReadLevel::Local).await, Ok(true))
-    {
+    if all_read(4, &app.node.status()) || has_seen_v4(app).await == Some(true) {
         return Ok(true);
     }
     // The state of a node that has just started may be old. A wrong `false` would remove the waiter
     // from its queue.
-    let confirmed = has_seen_v4(app, ReadLevel::Linearizable);
+    let confirmed = app.node.read(ReadLevel::Linearizable, |replica, _| {
+        replica.service().has_seen_v4()
+    });
     match app.env.timeout(app.request_timeout, confirmed).await {
         Ok(Ok(has_queues)) => Ok(has_queues),
         _ => Err(app.redirect(app.node.status().raft.leader, &head.uri)),
@@ -328,9 +325,7 @@ pub(super) async fn tick(app: &App) {
         // The rules of version 4 must be switched on while all members answer. A later leader may
         // never hear from one of them.
         let has_peers = node.raft.membership.members().len() > 1;
-        let switches = has_peers
-            && all_read(4, &node)
-            && matches!(has_seen_v4(app, ReadLevel::Local).await, Ok(false));
+        let switches = has_peers && all_read(4, &node) && has_seen_v4(app).await == Some(false);
         if switches || app.log_clock.tick_by(term.0, || app.env.now()).is_some() {
             // If this tick is lost, the next one replaces it.
             let _ = app

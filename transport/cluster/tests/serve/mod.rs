@@ -4,6 +4,7 @@ pub(crate) mod access;
 mod admin;
 mod api_page;
 mod backup;
+mod bad_machine;
 mod cells;
 mod cluster;
 mod commands;

@@ -19,7 +19,7 @@ fn absent_peer(id: u64) -> String {
 }
 
 /// Runs a command that must fail. Returns its exit code and error output.
-fn failure(mut command: Command) -> (Option<i32>, String) {
+pub(super) fn failure(mut command: Command) -> (Option<i32>, String) {
     let output = command.output().unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), "");
     (
@@ -176,11 +176,6 @@ async fn a_node_does_not_start_without_its_log() {
     let mut node = start(dir.path(), &[]);
     put(&[&node], "2").await;
     node.stop();
-
-    fs::remove_file(dir.path().join("identity")).unwrap();
-    let (code, said) = failure(serve(dir.path(), &[]));
-    assert_eq!(code, Some(4), "{said}");
-    assert!(said.contains("has a log, but no identity"), "{said}");
 }
 
 /// A first start can be interrupted between any two steps.
@@ -232,8 +227,13 @@ async fn an_unfinished_write_at_the_logs_end_is_dropped_and_reported() {
     for value in ["1", "2", "3"] {
         put(&[&node], value).await;
     }
+    // As after a power cut in the next write, `end` does not cover that write.
+    let end_file = dir.path().join("log/end");
+    let covered = fs::read(&end_file).unwrap();
+    put(&[&node], "4").await;
     let last = node.http.status().await.last;
     node.process.kill();
+    fs::write(end_file, covered).unwrap();
     let (path, mut bytes) = files(&dir.path().join("log"))
         .into_iter()
         .max_by_key(|(_, bytes)| bytes.iter().filter(|byte| **byte != 0).count())
@@ -341,7 +341,7 @@ fn help_explains_every_command() {
 }
 
 /// All files in a directory and its subdirectories, with their contents.
-fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+pub(super) fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();

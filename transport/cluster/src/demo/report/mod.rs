@@ -105,6 +105,7 @@ pub(super) mod tests {
                 next_leader: Some(1),
                 failover_ms: Some(812),
                 recovery_ms: 40,
+                healed: true,
             }],
             outage: None,
             table: vec![

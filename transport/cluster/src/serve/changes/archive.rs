@@ -2,7 +2,7 @@
 //! behind.
 //!
 //! The files are never synced, and the next start removes them. While they cannot be written, the
-//! values stay in memory.
+//! values stay in memory. When the log needs their room, their changes are forgotten.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -16,6 +16,7 @@ use quorate_raft_node::env::{Env, Run, Schedule};
 use tokio::sync::{oneshot, watch};
 
 use super::{Block, Changes, Next, Piece, size};
+use crate::serve::LOG_DIRECTORY;
 use crate::sync::{Lock, lock};
 
 /// In the data directory.
@@ -120,22 +121,40 @@ impl Archive {
     pub(in crate::serve) async fn maintain(&self) {
         let mut news = self.subscribe();
         let mut written = VecDeque::new();
-        let directory = self.directory.clone();
-        // Usually, the directory does not exist.
-        let _ = self.run(move |files| remove_all(files, &directory)).await;
+        let mut retry_at = self.env.now();
         loop {
             let revision = *news.borrow_and_update();
             let before = lock(&self.changes).total_bytes;
             self.env.sleep(ROUND).await;
+            if !written.is_empty() {
+                self.make_room().await;
+            }
             self.remove_forgotten(&mut written).await;
-            if !self.is_burst(before)
+            if self.env.now() >= retry_at
+                && !self.is_burst(before)
                 && let Err(error) = self.write_up_to(revision, &mut written).await
             {
                 let directory = self.directory.display();
                 tracing::warn!(%error, %directory, "cannot write older changes for watchers, so they stay in memory. Check the disk");
-                self.env.sleep(RETRY).await;
+                retry_at = self.env.now() + RETRY;
             } else if news.changed().await.is_err() {
                 return pending().await;
+            }
+        }
+    }
+
+    /// Forgets all changes that are in files, if the disk has less room than is reserved.
+    async fn make_room(&self) {
+        let directory = self.directory.clone();
+        let free = self.run(move |files| files.free_bytes(&directory)).await;
+        if let Some(free) = free.ok().filter(|free| *free < self.reserved_bytes) {
+            tracing::warn!(
+                free,
+                "the disk is nearly full, so this node drops older changes for watchers. Enlarge the disk"
+            );
+            let mut changes = lock(&self.changes);
+            while !changes.blocks.is_empty() {
+                changes.forget_oldest();
             }
         }
     }
@@ -211,12 +230,12 @@ impl Archive {
     }
 }
 
-/// Removes the files of an earlier start.
-fn remove_all(files: &dyn FileSystem, directory: &Path) -> io::Result<()> {
-    let paths = files
-        .list(directory)?
-        .into_iter()
-        .map(|name| directory.join(name));
+/// Removes the files of an earlier start. Fails if a node runs on the data directory.
+pub(in crate::serve) fn remove_history(files: &dyn FileSystem, data: &Path) -> io::Result<()> {
+    let directory = data.join(DIRECTORY);
+    let names = files.list(&directory)?;
+    let _lock = files.lock(&data.join(LOG_DIRECTORY).join("lock"))?;
+    let paths = names.into_iter().map(|name| directory.join(name));
     for path in paths.filter(|path| path.extension().is_some_and(|it| it == EXTENSION)) {
         // A file that remains is never read.
         let _ = files.remove(&path);
@@ -381,6 +400,21 @@ mod tests {
         assert_eq!(written.unwrap_err().kind(), io::ErrorKind::StorageFull);
         assert!(!archive.path(3).exists());
         assert_eq!(watch(&archive, 0, "").await.unwrap().len(), 4);
+    }
+
+    #[tokio::test]
+    async fn files_are_given_up_when_the_log_needs_their_room() {
+        let ((mut archive, _data), mut written) = (archive(), VecDeque::new());
+        push(&archive, 1..=4);
+        archive.write_up_to(4, &mut written).await.unwrap();
+        for (reserved, is_kept) in [(0, true), (u64::MAX, false)] {
+            archive.reserved_bytes = reserved;
+            archive.make_room().await;
+            archive.remove_forgotten(&mut written).await;
+            assert_eq!(archive.path(3).exists(), is_kept);
+            assert_eq!(watch(&archive, 0, "").await.is_some(), is_kept);
+            assert_eq!(watch(&archive, 3, "").await, Some(vec![change(4, "a", 2)]));
+        }
     }
 
     #[tokio::test]

@@ -1,18 +1,13 @@
 //! Each limit beside its use, and when certificates expire.
 
-use quorate_raft_node::ReadLevel;
-
 use super::text::Text;
-use crate::serve::Failure;
+use crate::serve::admin::Usage;
 use crate::serve::app::App;
 use crate::serve::list::MAX_SENT_BYTES;
-use crate::service::{MAX_WAITERS, Sizes};
+use crate::service::MAX_WAITERS;
 
-pub(super) async fn render(text: &mut Text, app: &App, sizes: &Sizes) -> Result<(), Failure> {
-    let limits = app.node.read(ReadLevel::Local, |replica, _| {
-        (replica.service().limits(), replica.service().all_waiters())
-    });
-    let (limits, waiters) = limits.await.map_err(|_| Failure::stopped())?;
+pub(super) fn render(text: &mut Text, app: &App, usage: &Usage) {
+    let Usage { sizes, limits, .. } = usage;
     let mut pair = |name: &str, help: &str, used: u64, max: u64| {
         text.single(&format!("quorate_{name}"), "gauge", help, used);
         let help = format!("The limit of quorate_{name}.");
@@ -23,7 +18,7 @@ pub(super) async fn render(text: &mut Text, app: &App, sizes: &Sizes) -> Result<
     let help = "Leases that have not expired.";
     pair("leases", help, sizes.leases, limits.leases.into());
     let help = "Clients in the queues of all leases.";
-    pair("lease_waiters", help, waiters, MAX_WAITERS.into());
+    pair("lease_waiters", help, usage.waiters, MAX_WAITERS.into());
     let (used, max) = (sizes.idempotency_keys, limits.idempotency_keys.into());
     pair(
         "idempotency_keys",
@@ -71,5 +66,4 @@ pub(super) async fn render(text: &mut Text, app: &App, sizes: &Sizes) -> Result<
     for (option, expiry) in app.credentials.expiries() {
         text.sample(name, &format!("option=\"{option}\""), expiry.as_secs());
     }
-    Ok(())
 }

@@ -39,7 +39,8 @@ pub(in crate::serve) async fn freeze(State(app): State<Arc<App>>, body: Body) ->
             "seconds is {seconds}. Use 1 to {MAX_SECONDS}"
         )));
     }
-    let shell = Command::new("/bin/sh")
+    let mut shell = Command::new("/bin/sh");
+    shell
         .args(["-c", SCRIPT])
         .args([std::process::id().to_string(), seconds.to_string()])
         .stdin(Stdio::piped())
@@ -47,8 +48,9 @@ pub(in crate::serve) async fn freeze(State(app): State<Arc<App>>, body: Body) ->
         .stderr(Stdio::null())
         // Control-C in the terminal of the node must not end the shell before it continues the
         // node.
-        .process_group(0)
-        .spawn();
+        .process_group(0);
+    let shell = tokio::task::spawn_blocking(move || shell.spawn()).await;
+    let shell = shell.unwrap_or_else(|error| Err(error.into()));
     let mut shell = shell.map_err(|error| {
         Failure::new(
             ProblemKind::FaultsNotAllowed,

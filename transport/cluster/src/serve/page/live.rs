@@ -6,7 +6,6 @@ use std::time::Duration;
 use axum::extract::State;
 use bytes::Bytes;
 use quorate_clocks::Instant;
-use quorate_raft_node::ReadLevel;
 use serde::Serialize;
 use tokio::sync::Mutex;
 
@@ -39,6 +38,7 @@ struct Cached {
 struct Live {
     version: &'static str,
     status: Status,
+    ailment: Option<String>,
     members: Members,
     /// What the next commit waits for, in a line for each fact.
     explanation: Vec<String>,
@@ -79,14 +79,16 @@ impl Cache {
 }
 
 async fn gather(app: &App, faults: Option<Faults>) -> Result<Live, Failure> {
-    let (node, sizes) = admin::inspect(app).await?;
+    let (node, usage) = admin::inspect(app).await?;
     let explanation = admin::explanation(app).await?;
+    let members = members::members(app, &node);
     Ok(Live {
         version: env!("CARGO_PKG_VERSION"),
-        status: admin::status_of(app, &node, &sizes),
-        members: members::members(app, &node),
+        status: admin::status_of(app, &node, &usage.sizes),
+        ailment: members.ailment(),
+        members,
         explanation: explanation.lines().map(str::to_owned).collect(),
-        leases: leases(app).await?,
+        leases: leases(app).await.unwrap_or_default(),
         faults,
         requests: app.metrics.durations(),
     })
@@ -94,13 +96,12 @@ async fn gather(app: &App, faults: Option<Faults>) -> Result<Live, Failure> {
 
 async fn leases(app: &App) -> Result<Vec<LeaseState>, Failure> {
     let asked_at = log_time_now(app, Instant::ORIGIN);
-    let read = app.node.read(ReadLevel::Local, move |replica, _| {
-        let service = replica.service();
+    let read = app.look(move |service, _| {
         let now = service.now().max(asked_at);
         let leases = service.leases("", "").take(SHOWN_LEASES);
         leases
             .map(|(name, found)| lease_state(name.to_owned(), found, now))
             .collect()
     });
-    read.await.map_err(|_| Failure::stopped())
+    read.await
 }

@@ -65,11 +65,13 @@ async function pollAlways() {
   }
 }
 
-function show({ status, members, explanation, leases, faults, requests, version }) {
+function show({ status, ailment, members, explanation, leases, faults, requests, version }) {
   document.title = `${nodeName(status.id)}: ${status.role}`;
   at("name").textContent = `Node ${status.id} of ${status.cluster}`;
   at("role").textContent = role(status);
-  at("alarm").hidden = true;
+  const alarm = ailment ? `Node ${status.id} ${ailment}.` : "";
+  if (at("alarm").textContent !== alarm) at("alarm").textContent = alarm;
+  at("alarm").hidden = !ailment;
   at("state").hidden = false;
   at("state").classList.remove("old");
 
@@ -109,7 +111,7 @@ function role({ role, term, leader }) {
 function showGone(error) {
   const alarm = at("alarm");
   // It is read aloud, so it must not change with every poll.
-  if (!alarm.hidden) return;
+  if (!alarm.hidden && at("state").classList.contains("old")) return;
   at("state").classList.add("old");
   if (last) {
     const since = new Date(Date.now() - (performance.now() - lastSeen)).toLocaleTimeString();

@@ -198,7 +198,7 @@ impl Client {
     }
 
     /// Sends a request once. After the faults, the client waits as long as the node needs.
-    async fn attempt(&mut self, call: &Call) -> Ended {
+    pub(super) async fn attempt(&mut self, call: &Call) -> Ended {
         let (computer, node) = (&self.computer, self.node);
         let mut request = Request::builder().method(&call.method).uri(&call.path);
         for (name, value) in &call.headers {

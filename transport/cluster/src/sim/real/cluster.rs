@@ -114,6 +114,7 @@ impl Cluster {
         options.max_data = pick(random, &[Some(400), None, None, None]);
         options.max_leases = pick(random, &[Some(1), None, None, None]);
         options.max_idempotency_keys = pick(random, &[Some(40), None, None, None]);
+        options.replaces_itself = self.observations().beyond_repair == Some(id);
         if id.0 > self.founders {
             options.join = Some(http_address(NodeId(1)).to_string());
         } else {

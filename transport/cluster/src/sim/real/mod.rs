@@ -1,6 +1,7 @@
 //! `quorate sim --real`: the whole service on simulated computers. `about.md` says what runs, and
 //! what is checked.
 
+mod bad_machine;
 mod client;
 mod cluster;
 mod holder;
@@ -20,7 +21,7 @@ use quorate_sim::{Failure, Fault, Faults, Ladder};
 use cluster::Cluster;
 use node::Nodes;
 
-/// Faults that erase or damage disks, or replace nodes behind the back of the operator.
+/// Faults that erase or damage any disks, or replace nodes behind the back of the operator.
 pub(super) const LEFT_OUT: [Fault; 5] = [
     Fault::Amnesia,
     Fault::Churn,
@@ -39,7 +40,7 @@ pub(super) const CHECKS: [&str; 6] = [
 ];
 
 /// A run of many seeds fails unless one of them takes each of these paths.
-pub(super) const RARE_PATHS: [&str; 32] = [
+pub(super) const RARE_PATHS: [&str; 35] = [
     "dies in a write",
     "dies in a sync",
     "dies in a rename",
@@ -50,6 +51,9 @@ pub(super) const RARE_PATHS: [&str; 32] = [
     "a node gets a snapshot",
     "a leader compares digests",
     "a leader hands over",
+    "writes go on beside a bad machine",
+    "a node repairs its log",
+    "a node replaces itself",
     "a node joins",
     "a node learns of its removal",
     "a member is replaced",

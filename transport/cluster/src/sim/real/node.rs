@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 use super::client::{Call, Client, Ended};
 use super::cluster::{Cluster, Listener, Order};
-use crate::api::AddMember;
+use crate::api::Join;
 use crate::serve::{AnyTransport, Links, Member, Replica, ServeError};
 
 /// How often the state of a node is examined.
@@ -68,6 +68,15 @@ async fn serve(
     if let Some(request) = settings.request_to_join(&*env)? {
         join(Client::new(cluster, computer), &request).await;
     }
+    let prepared = match settings.clone().open(env.clone()) {
+        Ok(prepared) => prepared,
+        Err(error) => {
+            let request = settings.request_to_replace(error)?;
+            join(Client::new(cluster, computer), &request).await;
+            computer.count("a node replaces itself");
+            settings.open_empty(env.clone())?
+        }
+    };
     let links = Links {
         transport: AnyTransport::new(network.open()),
         tcp: None,
@@ -75,7 +84,10 @@ async fn serve(
         // Two of them may be watchers.
         max_connections: 8,
     };
-    let member = Member::start(settings.open(env.clone())?, env, links)?;
+    let member = Member::start(prepared, env, links)?;
+    if member.node().status().raft.lost.is_some() {
+        computer.count("a node repairs its log");
+    }
     cluster.observations().started.insert(id);
     let (orders, ordered) = mpsc::unbounded_channel();
     let (running, mut requests) = mpsc::channel(1);
@@ -101,7 +113,7 @@ async fn serve(
     failure.map_or(stopped, Err)
 }
 
-async fn join(mut client: Client, request: &AddMember) {
+async fn join(mut client: Client, request: &Join) {
     let call = Call::new(Method::POST, "/v1/members")
         .json(request)
         .repeatable();

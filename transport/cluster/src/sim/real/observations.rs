@@ -25,6 +25,8 @@ pub(super) struct Observations {
     pub(super) computers: BTreeSet<NodeId>,
     /// Nodes that have run at least once.
     pub(super) started: BTreeSet<NodeId>,
+    /// The node with damage that no repair covers. Only it has `--replaces-itself`.
+    pub(super) beyond_repair: Option<NodeId>,
     /// Nodes whose removal the operator has asked for.
     pub(super) leaving: BTreeSet<NodeId>,
     /// Nodes whose removal was acknowledged.

@@ -1,5 +1,5 @@
-//! The course of a run: faults, recovery, a power failure everywhere, the last reads, and work with
-//! a bare majority.
+//! The course of a run: faults, recovery, a power failure everywhere, one bad machine, the last
+//! reads, and work with a bare majority.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use quorate_raft_core::{Role, Status};
 use quorate_raft_node::env::Task;
 use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::Lab;
-use quorate_sim::Failure;
+use quorate_sim::{Failure, Faults};
 use tokio::sync::oneshot;
 
 use super::client::{Call, Client, Ended};
 use super::cluster::{Cluster, DATA};
 use super::node::Nodes;
 use super::user::{COUNTERS, KEYS};
-use super::{holder, operator, user, watcher};
+use super::{bad_machine, holder, operator, user, watcher};
 use crate::api::CounterValue;
 
 /// Far longer than a change takes without faults, and shorter than the pause between the heartbeats
@@ -59,6 +59,10 @@ pub(super) fn run(
     }
     cluster.observations().statuses.clear();
     members.iter().for_each(|id| lab.switch_on(*id));
+    if members.len() >= 3 && plan.faults != Faults::NONE {
+        let leader = settle(lab, client(), 1)?;
+        bad_machine::run(lab, client(), &leader)?;
+    }
     let leader = settle(lab, client(), cluster.snapshot_every + 1)?.id;
     lab.wait_for(|lab| members.iter().try_for_each(|id| is_tidy(lab, cluster, *id)))?;
 
@@ -86,7 +90,7 @@ pub(super) fn run(
     Ok(())
 }
 
-fn begin(lab: &Lab<Nodes>, task: Task) -> oneshot::Receiver<()> {
+pub(super) fn begin(lab: &Lab<Nodes>, task: Task) -> oneshot::Receiver<()> {
     let (end, ended) = oneshot::channel();
     lab.outside().spawn(async move {
         task.await;
@@ -95,7 +99,7 @@ fn begin(lab: &Lab<Nodes>, task: Task) -> oneshot::Receiver<()> {
     ended
 }
 
-fn finish(
+pub(super) fn finish(
     lab: &mut Lab<Nodes>,
     otherwise: &str,
     mut ended: oneshot::Receiver<()>,
@@ -148,7 +152,9 @@ fn settled(cluster: &Cluster) -> Result<Status, String> {
     }
     let last = leader.raft.last.index;
     for id in members.members() {
-        let applied = observations.statuses.get(id).map(|node| node.applied);
+        let status = observations.statuses.get(id);
+        let healed = status.filter(|node| node.raft.lost.is_none());
+        let applied = healed.map(|node| node.applied);
         if applied != Some(last) {
             return Err(format!(
                 "no recovery: {id} has applied {applied:?} of {last} entries"
@@ -176,6 +182,7 @@ fn is_tidy(lab: &Lab<Nodes>, cluster: &Cluster, id: NodeId) -> Result<(), String
     );
     // The data directory has the identity and the log, and perhaps values for watchers.
     data.retain(|path| !path.ends_with("watch-history"));
+    data.retain(|path| !path.to_string_lossy().contains("damaged-"));
     if data.len() > 2 || snapshots.len() > 1 {
         return Err(format!(
             "obsolete files: {id} keeps {data:?} and {snapshots:?}"
@@ -185,7 +192,7 @@ fn is_tidy(lab: &Lab<Nodes>, cluster: &Cluster, id: NodeId) -> Result<(), String
 }
 
 /// A deletion without an idempotency key also commits if the service is full.
-async fn write(mut client: Client, count: u64) {
+pub(super) async fn write(mut client: Client, count: u64) {
     let call = Call::new(Method::DELETE, "/v1/kv/nothing");
     for _ in 0..count {
         while !matches!(client.call(&call).await, Ended::Answered(answer) if answer.problem.is_none())

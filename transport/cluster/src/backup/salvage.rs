@@ -1,0 +1,63 @@
+//! Reads the intact part of a damaged data directory as a backup.
+//!
+//! A node that went on with the shortened log would give out the lost revisions and fencing tokens
+//! again. A restore continues beyond them.
+
+use std::error::Error;
+use std::path::Path;
+use std::{fs, io};
+
+use quorate_raft_core::Payload;
+use quorate_raft_log::{Log, LogOptions};
+use quorate_raft_node::{StateMachine, restore_snapshot};
+
+use super::format::{self, Header};
+use super::restore::parse;
+use crate::commands::say;
+use crate::serve::{LOG_DIRECTORY, Replica, cluster_in};
+use crate::service::Service;
+
+/// How many bytes of entries are read at a time.
+const PIECE_BYTES: usize = 4 << 20;
+
+/// Works on a temporary copy in `scratch`, so that no node can start on the shortened log.
+pub(super) fn salvage(data: &Path, scratch: &Path) -> Result<(Header, Service), Box<dyn Error>> {
+    let copied = tempfile::tempdir_in(scratch)?;
+    copy(&data.join(LOG_DIRECTORY), copied.path())?;
+    let (log, opened) = Log::salvage(copied.path(), LogOptions::default())?;
+    let mut replica = Replica::default();
+    if let Some(snapshot) = &opened.snapshot {
+        restore_snapshot(&log, snapshot, &mut replica)?;
+    }
+    let (mut applied, last) = (opened.recovered.applied, opened.recovered.last);
+    if last.0 == 0 {
+        return Err("no entry of its log is intact. Restore a backup".into());
+    }
+    while applied < last {
+        for entry in log.entries(applied.next(), last, PIECE_BYTES)? {
+            applied = entry.position.index;
+            if let Payload::Command(command) = &entry.payload {
+                replica.apply(applied, command);
+            }
+        }
+    }
+    say("restore", format!("writes after revision {last} are lost"));
+    let cluster = cluster_in(data).unwrap_or_else(|| "quorate".to_owned());
+    let backup = format::write(cluster, last.0, None, &replica.service().contents());
+    Ok(parse(&Vec::from_iter(backup.flatten())[..])?)
+}
+
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    if from.is_file() {
+        return fs::copy(from, to).map(drop);
+    }
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let name = entry?.file_name();
+        // Without the file `disk`, the copy belongs to no cluster, so any damage can be cut off.
+        if name != "lost+found" && name != "disk" {
+            copy(&from.join(&name), &to.join(&name))?;
+        }
+    }
+    Ok(())
+}
