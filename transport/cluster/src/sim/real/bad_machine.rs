@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::http::Method;
 use quorate_clocks::NodeId;
 use quorate_raft_core::Status;
+use quorate_raft_log::files::Operation;
 use quorate_raft_sim::real::{Ailment, Lab};
 use quorate_sim::Failure;
 
@@ -69,6 +70,7 @@ fn damage(
     let others = Vec::from_iter(members.iter().copied().filter(|id| *id != bad));
     let (lagging, intact) = others.split_at(others.len() / 2);
     let (cluster, word) = (client.cluster.clone(), client.pick(&["segment", "", ""]));
+    let dies_at = client.pick(&["segment", "owner", "disk", "identity", "nothing"]);
     lagging.iter().for_each(|id| lab.kill(*id));
     let written = async move {
         write(Client::new(&client.cluster, &client.computer), 1).await;
@@ -81,6 +83,7 @@ fn damage(
     if file.is_some_and(|file| BEYOND_REPAIR.iter().any(|name| file.ends_with(name))) {
         cluster.observations().beyond_repair = Some(bad);
     }
+    lab.set_trap(bad, Operation::Rename, dies_at);
     lab.switch_on(bad);
     lagging.iter().for_each(|id| lab.switch_on(*id));
     lab.pass(Duration::from_millis(1_500))?;
