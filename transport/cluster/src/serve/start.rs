@@ -27,6 +27,8 @@ use super::{IdentityError, MemberOptions, ServeError, ServeOptions};
 use crate::api::Join;
 use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};
 
+/// However small the volume is, the log may grow by this much before its size causes a snapshot.
+const MIN_LOG_BYTES: u64 = 16 << 20;
 /// An empty log must mean that data was lost. So a new log gets this first record before the node
 /// takes part.
 const FIRST: HardState = HardState {
@@ -120,11 +122,15 @@ impl Settings {
     /// The request must succeed before [`open_empty`](Self::open_empty). So the files stay in their
     /// place until a majority has gone on without them, and this node founds no second cluster.
     pub(crate) fn request_to_replace(&self, error: ServeError) -> Result<Join, ServeError> {
-        if !error.is_damage() || !self.replaces_itself || self.hints.joined_through.is_empty() {
+        if !error.is_damage() || !self.may_replace_itself() {
             return Err(error);
         }
         tracing::error!(%error, "this node cannot repair its data, so it replaces itself");
         Ok(self.as_member())
+    }
+
+    fn may_replace_itself(&self) -> bool {
+        self.replaces_itself && !self.hints.joined_through.is_empty()
     }
 
     /// Moves the files of the log aside, and opens the data directory as a node that has joined.
@@ -168,6 +174,11 @@ impl Settings {
             self.own.note_move(&recorded.client_address);
             self.node.client_address.clone_from(&self.own.http);
         }
+        // On a small volume, a snapshot must shorten the log before the log fills the volume.
+        if let Ok(free) = env.files().free_bytes(&self.options.data) {
+            let bytes = (free / 4).clamp(MIN_LOG_BYTES, self.node.snapshot_every_bytes);
+            (self.node.snapshot_every_bytes, self.node.keep_bytes) = (bytes, bytes / 4);
+        }
         // It differs for each node and each start, so that nodes do not start elections or
         // reconnect at the same time.
         self.node.seed = (self.options.id.0 << 32) ^ identity.incarnation.0;
@@ -184,7 +195,6 @@ impl Settings {
 impl Prepared {
     /// Whether a founder has started here before without taking part, and may replace itself.
     pub(super) fn may_still_join(&mut self) -> bool {
-        let is_new = |record: DiskRecord| record.state == DiskState::New;
         self.settings.replaces_itself
             && !self.settings.options.peers.is_empty()
             && self.opened.recovered.memberships.is_empty()
@@ -271,6 +281,12 @@ fn open(
         }
         Err(source) => return Err(ServeError::NotOwner { source }),
     }
+    // A log that has lost its file `disk` opens, but the others would refuse it.
+    let has_entries = opened.recovered.last.0 > 0;
+    if settings.may_replace_itself() && has_entries && log.disk_record().is_ok_and(is_new) {
+        let (path, what) = (dir, "it has lost its file disk".to_owned());
+        return Err(IdentityError::Damaged { path, what }.into());
+    }
     let begun = Recovered {
         hard_state: FIRST,
         ..Recovered::default()
@@ -296,6 +312,10 @@ fn open(
     }
     let identity = Identity::begin(&**files, &options.data, &options.cluster, last.as_ref())?;
     Ok((log, opened, identity))
+}
+
+fn is_new(record: DiskRecord) -> bool {
+    record.state == DiskState::New
 }
 
 /// A repaired log may lack the members and their addresses. The others then connect to this node.

@@ -83,6 +83,8 @@ async fn a_node_writes_its_identity_again_and_replaces_itself_only_on_request() 
     let replaced = || cluster.start(3, &["--join", &cluster.http(1), "--replaces-itself"]);
     holds(&replaced(), "precious").await;
     assert!(has_kept(&data, b"no end"));
+    fs::remove_file(data.join("log/disk")).unwrap();
+    holds(&replaced(), "precious").await;
     fs::remove_dir_all(data.join("log")).unwrap();
     holds(&replaced(), "precious").await;
 }

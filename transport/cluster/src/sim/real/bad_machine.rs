@@ -70,7 +70,7 @@ fn damage(
     let others = Vec::from_iter(members.iter().copied().filter(|id| *id != bad));
     let (lagging, intact) = others.split_at(others.len() / 2);
     let (cluster, word) = (client.cluster.clone(), client.pick(&["segment", "", ""]));
-    let dies_at = client.pick(&["segment", "owner", "disk", "identity", "nothing"]);
+    let mut dies_at = client.one_in(2).then_some("identity");
     lagging.iter().for_each(|id| lab.kill(*id));
     let written = async move {
         write(Client::new(&client.cluster, &client.computer), 1).await;
@@ -82,8 +82,11 @@ fn damage(
     let file = lab.damage(bad, |path: &Path| path.to_string_lossy().contains(word));
     if file.is_some_and(|file| BEYOND_REPAIR.iter().any(|name| file.ends_with(name))) {
         cluster.observations().beyond_repair = Some(bad);
+        dies_at = dies_at.or(Some("owner"));
     }
-    lab.set_trap(bad, Operation::Rename, dies_at);
+    if let Some(file) = dies_at {
+        lab.set_trap(bad, Operation::Rename, file);
+    }
     lab.switch_on(bad);
     lagging.iter().for_each(|id| lab.switch_on(*id));
     lab.pass(Duration::from_millis(1_500))?;

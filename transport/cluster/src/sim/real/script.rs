@@ -62,6 +62,7 @@ pub(super) fn run(
     if members.len() >= 3 && plan.faults != Faults::NONE {
         let leader = settle(lab, client(), 1)?;
         bad_machine::run(lab, client(), &leader)?;
+        settle(lab, client(), 1)?;
     }
     let leader = settle(lab, client(), cluster.snapshot_every + 1)?.id;
     lab.wait_for(|lab| members.iter().try_for_each(|id| is_tidy(lab, cluster, *id)))?;
