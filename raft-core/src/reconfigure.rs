@@ -99,10 +99,13 @@ impl Raft {
             return Err(ChangeError::Invalid(MembershipError::TooMany));
         }
         let next = self.with_records(&membership, change.addresses());
-        // A witness cannot be seated as a learner first.
+        // The caller vouches for these. A witness cannot be seated as a learner first.
         let is_expected =
             |id| !current.is_voter(id) && (next.is_witness(id) || !change.needs_caught_up_voters());
-        if let Some(id) = next.needed_open_seat(self.config.id, is_expected) {
+        if let Some(id) = next
+            .needed_open_seats(self.config.id)
+            .find(|id| !is_expected(*id))
+        {
             let (matched, last) = (Index::ZERO, self.log.last().index);
             return Err(ChangeError::NotCaughtUp { id, matched, last });
         }

@@ -175,7 +175,7 @@ impl Raft {
             rejected: self.rejection().cloned(),
             conflicts: self.conflicts(),
             dropped_messages: self.counters().dropped_messages,
-            cluster: self.adopted().map(|lineage| lineage.id),
+            cluster: self.durable_cluster(),
             previous_cluster: self.adopted().and_then(|lineage| lineage.previous),
             lost: (self.log.last() < self.lost).then_some(self.lost),
             paused_by: self.is_paused.then(|| self.paused_by()).flatten(),

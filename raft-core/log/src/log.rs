@@ -58,7 +58,7 @@ pub struct Log {
     /// the buffer.
     pub(crate) buffered_snapshot: Option<Position>,
     /// All snapshots with a file.
-    snapshots: Vec<Position>,
+    pub(crate) snapshots: Vec<Position>,
     /// Never empty; the last one is the active one.
     pub(crate) segments: VecDeque<Segment>,
     pub(crate) active: Active,

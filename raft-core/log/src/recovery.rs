@@ -292,6 +292,8 @@ impl Reader<'_> {
             last: Position::ZERO,
         };
         let end = self.save_end(End::default())?;
+        // A killed process may have left it without a durable name.
+        (self.disk.sync_names()).map_err(self.failed("sync the directory", ""))?;
         let (segment, active) =
             begin(self.disk, opening, None).map_err(self.failed("begin", &name))?;
         Ok(Recovery {

@@ -124,12 +124,26 @@ fn open(
     options: LogOptions,
     way: Way,
 ) -> Result<(Log, Opened), OpenError> {
-    Log::open_locked(Arc::clone(&disk), options.clone(), SPAN_BYTES).or_else(|error| {
-        match error.damage() {
-            Some(damage) => reopen(disk, options, way, damage)?.ok_or(error),
-            None => Err(error),
-        }
-    })
+    let (mut log, mut opened) =
+        match Log::open_locked(Arc::clone(&disk), options.clone(), SPAN_BYTES) {
+            Ok(opened) => opened,
+            Err(error) => match error.damage() {
+                Some(damage) => return reopen(disk, options, way, damage)?.ok_or(error),
+                None => return Err(error),
+            },
+        };
+    // The log does not need these, and the next snapshot would delete them.
+    let damaged = log.snapshots.extract_if(.., |it| Some(*it) != log.snapshot);
+    for (name, path) in damaged
+        .map(snapshot::name)
+        .zip(&mut opened.damaged_snapshots)
+    {
+        *path = disk
+            .keep(std::slice::from_ref(&name))
+            .map_err(failed("move", path))?
+            .join(name);
+    }
+    Ok((log, opened))
 }
 
 fn reopen(

@@ -58,10 +58,14 @@ fn replacing_entries_is_atomic_in_a_crash() {
     log.write(&entries(1, 1..=5)).unwrap();
     log.sync().unwrap();
     let before = files(directory.path());
+    // The file `end` follows only after the sync.
+    let old_end = fs::read(directory.path().join("end")).unwrap();
+    let set_end_back = || fs::write(directory.path().join("end"), &old_end).unwrap();
     // The leader of term 2 replaces the entries from the third on.
     log.write(&entries(2, 3..=4)).unwrap();
     log.sync().unwrap();
     drop(log);
+    set_end_back();
     let after = files(directory.path());
     let (path, new) = after
         .iter()
@@ -76,6 +80,7 @@ fn replacing_entries_is_atomic_in_a_crash() {
         // The crash cut the write here.
         let torn = [&new[..cut], old.get(cut..).unwrap_or_default()].concat();
         fs::write(path, torn).unwrap();
+        set_end_back();
         let (log, opened) = open(directory.path());
         let found = terms(&log);
         let is_after = found == [1, 1, 2, 2];

@@ -169,6 +169,10 @@
 //! In a partition, the side without a majority cannot commit proposals. Its linearizable and lease
 //! reads fail, and local reads still work, with a bound on their age in [`ReadAt::staleness`].
 //!
+//! [`Node::open`] [repairs](Log::repair) a damaged log or snapshot from the other members. A leader
+//! whose disk or state machine [stalls](NodeStatus::stall) hands over, if another member does
+//! better. A node whose log is deleted ends.
+//!
 //! # Threads
 //!
 //! * A tokio task runs the Raft core and the transport. It never waits for the disk or for your
@@ -199,6 +203,7 @@
 //! | kind | metrics |
 //! |---|---|
 //! | gauges of the log, as indexes | `quorate_last_index`, `quorate_durable_index`, `quorate_commit_index`, `quorate_applied_index`, `quorate_snapshot_index` |
+//! | gauges for alarms | `quorate_disk_stalled`, `quorate_state_machine_stalled`, `quorate_healing` |
 //! | other gauges | `quorate_term`, `quorate_is_leader`, `quorate_has_leader`, `quorate_open_proposals`, `quorate_open_reads`, `quorate_diverged_members` |
 //! | counters of commands | `quorate_proposals_total`, `quorate_proposals_refused_total`, `quorate_entries_applied_total`, `quorate_reads_confirmed_total`, `quorate_lease_fallbacks_total` |
 //! | counters of the disk | `quorate_log_syncs_total`, `quorate_log_entries_total`, `quorate_log_bytes_total`, `quorate_snapshots_saved_total`, `quorate_snapshots_restored_total` |

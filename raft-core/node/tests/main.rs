@@ -6,6 +6,7 @@
 )]
 
 mod anywhere;
+mod bad;
 mod behind;
 mod cluster;
 mod common;

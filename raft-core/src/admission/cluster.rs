@@ -29,6 +29,12 @@ impl Raft {
         self.admission.as_ref()?.record.lineage
     }
 
+    /// The id to show. Until the adoption is durable, a crash can lead to another one.
+    pub(crate) fn durable_cluster(&self) -> Option<ClusterId> {
+        let own = self.admission.as_ref()?;
+        own.record.cluster().filter(|_| own.durable >= own.adoption)
+    }
+
     /// The cluster to which this member belongs. A recovery counts as soon as it is in the log, so
     /// that no lost member can undo it.
     pub(super) fn claim(&self) -> Option<Lineage> {

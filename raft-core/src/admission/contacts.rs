@@ -123,7 +123,7 @@ impl Raft {
             records.lineage = records.lineage.or(first_id);
             let next = current.with_records(records);
             // A lone seat can lead, but a few more seats may be no quorum. Wait for enough of them.
-            let can_elect = next.needed_open_seat(self.config.id, |_| false).is_none();
+            let can_elect = next.needed_open_seats(self.config.id).next().is_none();
             if !next.is_identical(current) && (current.lone_seat().is_none() || can_elect) {
                 self.append_own(Payload::Membership(next));
             }

@@ -32,18 +32,14 @@ impl Membership {
         (!self.is_quorum(|id| id != only) && !self.is_quorum(|id| id == only)).then_some(only)
     }
 
-    /// A voter with an open seat, if no leader can be elected until such a seat is bound. A lone
-    /// seat helps only on the `leader`, because another member may never get this membership.
-    pub(crate) fn needed_open_seat(
-        &self,
-        leader: NodeId,
-        is_expected: impl Fn(NodeId) -> bool,
-    ) -> Option<NodeId> {
-        let is_seated = |id| self.cluster().is_none() || self.seat(id).is_some() || is_expected(id);
-        let mut all = self.members().iter().copied();
+    /// The voters with open seats, if no leader can be elected until some are bound. A lone seat
+    /// helps only on the `leader`, because another member may never get this membership.
+    pub(crate) fn needed_open_seats(&self, leader: NodeId) -> impl Iterator<Item = NodeId> {
+        let is_seated = |id| self.cluster().is_none() || self.seat(id).is_some();
+        let all = self.members().iter().copied();
         let can_elect = (self.is_quorum(is_seated) || self.lone_seat() == Some(leader))
             && all.clone().any(|id| is_seated(id) && self.can_lead(id));
-        all.find(|&id| !can_elect && self.is_voter(id) && !is_seated(id))
+        all.filter(move |&id| !can_elect && self.is_voter(id) && !is_seated(id))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests of the core alone and in small clusters, by subject.
 
 mod admission;
+mod bad_disks;
 mod bounds;
 mod clusters;
 mod contract;

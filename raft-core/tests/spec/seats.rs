@@ -312,10 +312,15 @@ fn a_leader_does_not_leave_the_cluster_to_a_founder_that_has_never_run() {
     (1..=2).for_each(|id| cluster.boot(id, Disk::default()));
     cluster.run(TIMEOUT * 15);
     let leader = leader(&cluster);
-    assert!(matches!(
+    for refused in [
         cluster.change(leader, |change| change.remove(NodeId(leader))),
-        Err(ChangeError::NotCaughtUp { id: NodeId(3), .. })
-    ));
+        cluster.change(leader, |change| change.witness(NodeId(4))),
+    ] {
+        assert!(matches!(
+            refused,
+            Err(ChangeError::NotCaughtUp { id: NodeId(3), .. })
+        ));
+    }
 }
 
 #[test]
@@ -356,4 +361,17 @@ fn a_witness_with_the_id_of_an_earlier_voter_never_stands() {
         assert!(cluster.raft(member).membership().is_witness(NodeId(member)));
         assert_eq!(cluster.raft(member).role(), Role::Follower);
     }
+}
+
+/// A crash would lose the id, and a client that has pinned it would refuse the next one.
+#[test]
+fn a_founder_shows_no_cluster_id_before_it_is_durable() {
+    let mut cluster = Cluster::with_identities(1, |_| {});
+    cluster.boot(1, Disk::default());
+    let now = cluster.now;
+    cluster.raft(1).campaign(now).unwrap();
+    assert!(cluster.raft(1).disk_record().unwrap().cluster().is_some());
+    assert_eq!(cluster.raft(1).status().cluster, None);
+    cluster.settle();
+    assert!(cluster.raft(1).status().cluster.is_some());
 }

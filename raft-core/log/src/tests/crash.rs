@@ -80,7 +80,7 @@ fn a_batch_that_is_cut_at_any_byte_keeps_its_complete_records() {
     log.write(&entries(1, 6..=7)).unwrap();
     let first = synced + log.buffer.len() as u64;
     log.write(&entries(2, 7..=9)).unwrap();
-    log.sync().unwrap();
+    disk.sync_unconfirmed(&mut log);
     let end = log.stats().log_bytes;
     for cut in synced..=end {
         let disk = disk.copy();
@@ -125,7 +125,7 @@ fn a_record_after_a_torn_one_is_removed_and_never_comes_back() {
     log.write(&entries(1, 2..=2)).unwrap();
     let second = synced + log.buffer.len();
     log.write(&entries(1, 3..=3)).unwrap();
-    log.sync().unwrap();
+    disk.sync_unconfirmed(&mut log);
     let name = segment_name(1);
     disk.damage(&name, |bytes| bytes[synced..second].fill(0));
     let (mut log, opened) = open(&disk).unwrap();
@@ -153,7 +153,8 @@ fn all_waiting_records_need_one_write_and_one_sync() {
         assert_eq!(disk.writes_and_syncs(), before);
         log.sync().unwrap();
         log.sync().unwrap();
-        assert_eq!(disk.writes_and_syncs(), (before.0 + 1, before.1 + 1));
+        // The second write is that of the file `end`.
+        assert_eq!(disk.writes_and_syncs(), (before.0 + 2, before.1 + 1));
     }
     assert_eq!(log.stats().syncs, 5);
 }
@@ -229,7 +230,7 @@ fn a_torn_end_never_comes_back_even_if_erasing_it_failed_once() {
     log.write(&vote(1)).unwrap();
     let second = synced + log.buffer.len();
     log.write(&vote(2)).unwrap();
-    log.sync().unwrap();
+    torn.sync_unconfirmed(&mut log);
     // The power failed during the sync: the disk has only the second vote.
     torn.damage(&segment_name(1), |bytes| bytes[synced..second].fill(0));
     let healthy = torn.copy();

@@ -30,12 +30,11 @@ fn is_corrupt<T>(result: &Result<T, OpenError>) -> bool {
 }
 
 #[test]
-fn every_flipped_bit_before_the_last_batch_is_detected() {
+fn every_flipped_bit_is_detected() {
     let disk = TestDisk::default();
     let (_, ends) = filled(&disk, 6);
     let name = segment_name(1);
-    let before_last = ends[4];
-    for byte in 0..before_last {
+    for byte in 0..ends[5] {
         let damaged = disk.copy();
         damaged.damage(&name, |bytes| bytes[byte] ^= 1 << (byte % 8));
         let files = damaged.files();
@@ -53,14 +52,6 @@ fn every_flipped_bit_before_the_last_batch_is_detected() {
             other => panic!("bit of byte {byte}: {other:?}"),
         }
         assert_eq!(damaged.files(), files, "a refused log is not changed");
-    }
-    // In the last batch, damage looks like a torn write (Alagappan et al., TOS 2018, §3.3.3).
-    for byte in before_last..ends[5] {
-        let damaged = disk.copy();
-        damaged.damage(&name, |bytes| bytes[byte] ^= 1 << (byte % 8));
-        let (_, opened) = open(&damaged).unwrap();
-        assert_eq!(opened.recovered.last, Index(5));
-        assert!(opened.torn_bytes > 0);
     }
 }
 
@@ -89,6 +80,7 @@ fn damage_before_the_last_segment_is_never_taken_for_a_torn_end() {
 fn a_zeroed_page_in_the_middle_is_damage() {
     let disk = TestDisk::default();
     let (mut log, _) = Log::open_in(disk.start(), DIRECTORY.as_ref(), Default::default()).unwrap();
+    let first_end = disk.bytes("end");
     for index in 1..=100 {
         log.write(&entries(1, index..=index)).unwrap();
         log.sync().unwrap();
@@ -97,12 +89,13 @@ fn a_zeroed_page_in_the_middle_is_damage() {
     drop(log);
     for from in [0, 4096, 8192] {
         let damaged = disk.copy();
+        // The later batches prove it, even if a power failure has set the file `end` back.
+        damaged.damage("end", |bytes| bytes.clone_from(&first_end));
         damaged.damage(&segment_name(1), |bytes| bytes[from..from + 4096].fill(0));
         assert!(is_corrupt(&open(&damaged)), "page at {from}");
     }
-    // In the last batch, the zeros look like a torn write.
     disk.damage(&segment_name(1), |bytes| bytes[end - 100..end].fill(0));
-    assert_eq!(open(&disk).unwrap().1.recovered.last, Index(99));
+    assert!(is_corrupt(&open(&disk)));
 }
 
 #[test]

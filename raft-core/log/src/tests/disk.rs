@@ -127,6 +127,17 @@ impl TestDisk {
         self.disk.damage(&path(name), change);
     }
 
+    /// Syncs the log, and leaves the file `end` as if the power had failed during that sync.
+    pub(crate) fn sync_unconfirmed(&self, log: &mut crate::Log) {
+        let end = self.bytes("end");
+        log.sync().unwrap();
+        self.damage("end", |bytes| *bytes = end);
+    }
+
+    pub(crate) fn fill(&self) {
+        self.disk.set_capacity(self.disk.used_bytes());
+    }
+
     /// Removes a file behind the back of the log.
     pub(crate) fn remove(&self, name: &str) -> io::Result<()> {
         let process = self.process.lock().unwrap().clone();

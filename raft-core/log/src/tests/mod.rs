@@ -10,6 +10,7 @@ mod model;
 mod own_disk;
 mod owner;
 mod prepared;
+mod repair;
 mod restart;
 pub(crate) mod shared;
 mod spec;

@@ -113,6 +113,13 @@ fn a_damaged_owner_file_and_missing_segments_are_errors() {
         }
     }
     disk.remove(&segment_name(1)).unwrap();
+    assert!(
+        open(&disk)
+            .unwrap_err()
+            .to_string()
+            .contains("has the file end, but")
+    );
+    disk.remove("end").unwrap();
     let gone = open(&disk).unwrap_err().to_string();
     assert!(
         gone.contains("has the file owner, but no segments"),

@@ -43,7 +43,7 @@ fn a_prepared_snapshot_is_removed_if_a_newer_one_was_installed() {
     assert_eq!(log.latest_snapshot().unwrap(), of_leader.snapshot);
     assert_eq!(
         disk.files().len(),
-        2,
+        3,
         "the file of the older one is removed"
     );
 }
@@ -58,10 +58,10 @@ fn a_snapshot_that_is_not_saved_leaves_no_file() {
     let taken = snapshot(at(1, 5), 9);
     // Two snapshots at the same position do not conflict.
     let (first, second) = (writer.write(&taken), writer.write(&taken));
-    assert_eq!(disk.files().len(), 3);
+    assert_eq!(disk.files().len(), 4);
     drop(first);
     log.save_prepared(second.unwrap()).unwrap();
-    assert_eq!(disk.files().len(), 2);
+    assert_eq!(disk.files().len(), 3);
     assert_eq!(log.latest_snapshot().unwrap(), Some(taken.clone()));
     // A failed write leaves no file, either.
     disk.fail_after(2);
@@ -71,7 +71,7 @@ fn a_snapshot_that_is_not_saved_leaves_no_file() {
     disk.heal();
     let (_, opened) = open(&disk).unwrap();
     assert_eq!(opened.snapshot, Some(taken));
-    assert_eq!(disk.files().len(), 2);
+    assert_eq!(disk.files().len(), 3);
 }
 
 #[test]

@@ -187,7 +187,7 @@ fn an_installed_snapshot_replaces_the_log_atomically() {
     assert_eq!(opened.recovered.hard_state, HardState::default());
     assert_eq!(
         before.files().len(),
-        2,
+        3,
         "the snapshot without a record is removed"
     );
     let (log, opened) = open(&disk).unwrap();
@@ -195,7 +195,7 @@ fn an_installed_snapshot_replaces_the_log_atomically() {
     assert_eq!(opened.recovered.start, at(3, 10));
     assert_eq!(opened.recovered.hard_state, hard_state(4, 1));
     assert_eq!(all(&log), Vec::from(install.entries));
-    assert_eq!(disk.files().len(), 2, "the old snapshot is removed");
+    assert_eq!(disk.files().len(), 3, "the old snapshot is removed");
 }
 
 #[test]

@@ -131,7 +131,7 @@ fn the_identity_has_a_fixed_format() {
     for len in 1..bytes.len() {
         assert!(Identity::decode(&bytes.slice(..len)).is_err(), "{len}");
     }
-    let newer = [&[3], &bytes[1..]].concat().into();
+    let newer = [&[4], &bytes[1..]].concat().into();
     let refused = Identity::decode(&newer).unwrap_err().to_string();
-    assert!(refused.contains("has version 3"), "{refused}");
+    assert!(refused.contains("has version 4"), "{refused}");
 }

@@ -87,7 +87,7 @@ impl<S: Replicated> Driver<'_, S> {
             (!applies).then_some(Stall::StateMachine)
         };
         if !applies && self.raft.role() == Role::Leader && self.now >= stalls.ask_at {
-            stalls.ask_at = self.now + config.election_timeout;
+            stalls.ask_at = self.now + config.stall_timeout / 2;
             for &id in self.raft.membership().clone().members() {
                 self.tell_version(id);
             }

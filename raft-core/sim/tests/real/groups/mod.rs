@@ -210,7 +210,12 @@ impl Operator<'_, '_> {
         };
         let id = host.id();
         let create = async move { host.create(child.id, &child.hosts, first).await.map(drop) };
-        Ok(matches!(self.hands.call(id, create)?, Some(Ok(()))))
+        let answer = self.hands.call(id, create)?;
+        // The other hosts must be in this one's settings, which may have old addresses.
+        if matches!(&answer, Some(Err(error)) if error.to_string().contains("cannot connect")) {
+            self.hands.lab.cut_power(id);
+        }
+        Ok(matches!(answer, Some(Ok(()))))
     }
 
     /// Tries once to give the next key a group. The first such group is the root.

@@ -92,6 +92,15 @@ fn run<Old: Ledger, New: Ledger>(
             lab.switch_off(id);
             lab.switch_on(id);
         }
+        settle(lab)?;
+        // A member loses entries that its state on disk may have applied.
+        if setup.founders >= 3 && !setup.is_replaced {
+            let id = NodeId(1 + outside.below(setup.founders));
+            let word = ["segment", "segment", "snapshot"][outside.below(3) as usize];
+            lab.kill(id);
+            lab.damage(id, |path| path.to_string_lossy().contains(word));
+            lab.switch_on(id);
+        }
         settle(lab)
     });
     if let Some(trace) = trace {

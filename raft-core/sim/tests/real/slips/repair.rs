@@ -166,6 +166,15 @@ impl Operator<'_, '_> {
         let has_seat =
             |status: &NodeStatus| status.disk.is_some_and(|(disk, _)| Some(disk) == seat);
         let seated = record.shown.iter().find(|(_, status)| has_seat(status));
+        // A cluster that has lived for a moment has shown only its id.
+        let mut of_first = record
+            .shown
+            .iter()
+            .filter(|(_, it)| it.raft.cluster == record.first);
+        let is_young = of_first
+            .clone()
+            .all(|(_, it)| it.raft.membership.cluster().is_none());
+        let seated = seated.or_else(|| of_first.find(|((of, _), _)| is_young && *of == id));
         let seated = seated.map(|((_, volume), _)| *volume);
         let mounted = self.setup.site.mounted(id);
         let is_refused = mounted.is_some_and(|volume| record.refused.contains_key(&(id, volume)));

@@ -1,0 +1,304 @@
+//! The file `end`, and the repair of damaged logs.
+
+use quorate_clocks::NodeId;
+use quorate_raft_core::{DiskId, DiskRecord, Index, Membership, Persist, Position, Term};
+
+use super::{DIRECTORY, TestDisk, all, at, entries, entry, hard_state, open, options, snapshot};
+use crate::format::{SEGMENT_HEADER_BYTES, SegmentHeader, segment_name};
+use crate::{Log, OpenError, Opened, set_aside};
+
+const LAST: u64 = 60;
+
+fn repair(disk: &TestDisk) -> Result<(Log, Opened), OpenError> {
+    Log::repair_in(disk.start(), DIRECTORY.as_ref(), options())
+}
+
+fn write(log: &mut Log, persist: &Persist) {
+    log.write(persist).unwrap();
+    log.sync().unwrap();
+}
+
+fn vote(term: u64) -> Persist {
+    Persist {
+        hard_state: Some(hard_state(term, 1)),
+        ..Persist::default()
+    }
+}
+
+/// Three segments with entries of term 2, a snapshot at entry 10, and a last vote in term 5.
+fn filled(has_peers: bool) -> TestDisk {
+    let disk = TestDisk::default();
+    let (mut log, _) = open(&disk).unwrap();
+    let mut record = DiskRecord::of_member(DiskId(1));
+    record
+        .others
+        .extend(has_peers.then_some((NodeId(2), DiskId(2))));
+    log.remember(&record).unwrap();
+    log.claim(NodeId(1), &Membership::default()).unwrap();
+    (1..=LAST).for_each(|index| write(&mut log, &entries(2, index..=index)));
+    log.save_snapshot(&snapshot(at(2, 10), 30)).unwrap();
+    write(&mut log, &vote(5));
+    assert_eq!(log.segments.len(), 3);
+    disk
+}
+
+fn flip_entry(disk: &TestDisk, index: u64) {
+    let text = format!(" {index}/2 {index}/2 ");
+    for (name, bytes) in disk.files() {
+        let found = bytes
+            .windows(text.len())
+            .position(|it| it == text.as_bytes());
+        if let Some(at) = found.filter(|_| name.starts_with("segment")) {
+            return disk.damage(&name, |bytes| bytes[at] ^= 1);
+        }
+    }
+    panic!("no segment has entry {index}");
+}
+
+fn assert_promises_are_kept(mut log: Log) {
+    assert_eq!(log.disk_record().unwrap().lost(), Some(at(2, LAST)));
+    assert!(log.hard_state().term > Term(5));
+    let indexes = log.start().index.0 + 1..=log.last().index.0;
+    assert_eq!(
+        all(&log),
+        Vec::from_iter(indexes.map(|it| entry(2, it, 100)))
+    );
+}
+
+#[test]
+fn after_any_damage_to_a_segment_the_log_knows_what_it_has_lost() {
+    let whole = filled(true);
+    for name in [1, 2, 3].map(segment_name) {
+        let used = whole.bytes(&name).iter().rposition(|it| *it != 0).unwrap();
+        for (at, kind) in (0..used).step_by(101).chain([used; 4]).zip((0..4).cycle()) {
+            let disk = whole.copy();
+            match kind {
+                0 => disk.damage(&name, |bytes| bytes[at] ^= 4),
+                1 => disk.damage(&name, |bytes| bytes[at..].fill(0)),
+                2 => disk.damage(&name, |bytes| bytes.truncate(at)),
+                _ => disk.remove(&name).unwrap(),
+            }
+            assert!(open(&disk).unwrap_err().is_damage());
+            let damaged = disk.files().remove(&name);
+            assert_promises_are_kept(repair(&disk).unwrap().0);
+            assert_eq!(disk.files().remove(&format!("damaged-1/{name}")), damaged);
+        }
+    }
+}
+
+#[test]
+fn a_repair_keeps_the_entries_from_the_snapshot_to_the_damage() {
+    for (damaged, intact) in [(5, LAST), (11, 10), (40, 39), (LAST, LAST - 1)] {
+        let disk = filled(true);
+        flip_entry(&disk, damaged);
+        let (log, opened) = repair(&disk).unwrap();
+        let done = log.repaired().unwrap();
+        assert_eq!((done.intact, done.lost), (at(2, intact), at(2, LAST)));
+        assert_eq!(opened.snapshot, Some(snapshot(at(2, 10), 30)));
+        assert_eq!(repair(&disk).unwrap().0.repaired(), None);
+    }
+}
+
+#[test]
+fn a_second_repair_does_not_forget_the_first_loss() {
+    let disk = filled(true);
+    for index in [40, 20] {
+        flip_entry(&disk, index);
+        assert_promises_are_kept(repair(&disk).unwrap().0);
+    }
+}
+
+#[test]
+fn a_power_failure_at_any_step_of_a_repair_changes_nothing_about_its_result() {
+    let damaged = filled(true);
+    flip_entry(&damaged, 30);
+    for steps in 0.. {
+        let disk = damaged.copy();
+        disk.fail_after(steps);
+        let is_done = repair(&disk).is_ok();
+        for crashed in (0..4)
+            .map(|seed| disk.crash(steps + seed))
+            .chain([disk.copy()])
+        {
+            let (log, _) = repair(&crashed).unwrap();
+            assert_eq!(log.last(), at(2, 29), "{steps}");
+            assert_promises_are_kept(log);
+        }
+        if is_done {
+            break;
+        }
+    }
+}
+
+#[test]
+fn a_damaged_snapshot_is_kept_whether_the_log_needs_it_or_not() {
+    for (purged, intact) in [(0, at(2, LAST)), (50, Position::ZERO)] {
+        let (disk, name) = (filled(true), crate::snapshot::name(at(2, 50)));
+        let (mut log, _) = open(&disk).unwrap();
+        log.save_snapshot(&snapshot(at(2, 50), 30)).unwrap();
+        log.purge(Index(purged)).unwrap();
+        disk.damage(&name, |bytes| bytes[70] ^= 1);
+        assert_eq!(repair(&disk).unwrap().0.last(), intact);
+        assert!(disk.files().contains_key(&format!("damaged-1/{name}")));
+    }
+}
+
+#[test]
+fn the_only_member_keeps_its_intact_part_only_on_request() {
+    for has_end in [true, false] {
+        let disk = filled(false);
+        flip_entry(&disk, 40);
+        if !has_end {
+            disk.remove("end").unwrap();
+        }
+        let before = disk.files();
+        assert!(repair(&disk).unwrap_err().is_damage());
+        assert_eq!(disk.files(), before);
+        let (mut log, _) = Log::salvage_in(disk.start(), DIRECTORY.as_ref(), options()).unwrap();
+        assert_eq!((log.last(), log.hard_state().term), (at(2, 39), Term(6)));
+        assert_eq!(log.disk_record().unwrap().lost(), None);
+    }
+}
+
+#[test]
+fn nothing_is_repaired_without_knowing_how_far_the_log_reached() {
+    let harms: [fn(&TestDisk); 4] = [
+        |disk| disk.remove("end").unwrap(),
+        |disk| disk.damage("end", |bytes| bytes.fill(0)),
+        |disk| disk.damage("disk", |bytes| bytes[20] ^= 1),
+        // An earlier release has written on, and a vote may be in the damaged record.
+        |disk| {
+            let (end, (mut log, _)) = (disk.bytes("end"), open(disk).unwrap());
+            (61..=62).for_each(|index| write(&mut log, &entries(2, index..=index)));
+            disk.damage("end", |bytes| *bytes = end);
+            flip_entry(disk, 61);
+        },
+    ];
+    for harm in harms {
+        let disk = filled(true);
+        harm(&disk);
+        let before = disk.files();
+        let salvaged = Log::salvage_in(disk.start(), DIRECTORY.as_ref(), options());
+        assert!(salvaged.unwrap_err().is_damage());
+        assert_eq!(disk.files(), before);
+    }
+}
+
+#[test]
+fn a_power_failure_hides_no_damage_after_a_vote_or_tending_or_a_stop() {
+    let steps: [fn(&mut Option<Log>); 3] = [
+        |log| write(log.as_mut().unwrap(), &vote(6)),
+        |log| log.as_mut().unwrap().tend().unwrap(),
+        |log| *log = None,
+    ];
+    for step in steps {
+        let disk = filled(true);
+        let (mut log, _) = open(&disk).unwrap();
+        let before = disk.bytes(&segment_name(3));
+        write(&mut log, &entries(2, 61..=61));
+        let mut log = Some(log);
+        step(&mut log);
+        for crashed in (0..12).map(|seed| disk.crash(seed)) {
+            crashed.damage(&segment_name(3), |bytes| bytes.clone_from(&before));
+            assert!(open(&crashed).unwrap_err().is_damage());
+        }
+    }
+}
+
+#[test]
+fn the_files_have_these_bytes_and_one_copy_of_the_end_is_enough() {
+    let disk = filled(true);
+    let copy = b"QRTEND\r\n\x01\0\0\0\x41\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x3c\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\xae\x43\x4b\x21";
+    assert_eq!(disk.bytes("end"), copy.repeat(2));
+    for byte in [0, 20, 47, 48, 95] {
+        disk.damage("end", |bytes| bytes[byte] ^= 1);
+        open(&disk).unwrap();
+        assert_eq!(disk.bytes("end"), copy.repeat(2));
+    }
+    flip_entry(&disk, 40);
+    repair(&disk).unwrap();
+    let fields: [&[u8]; 10] = [
+        b"QRTDISK\n\x03\0\0\0",
+        &1_u128.to_le_bytes(),
+        // Admitted with a loss, since entry 0, without founders.
+        &[65],
+        &[0; 21],
+        &1_u32.to_le_bytes(),
+        &2_u64.to_le_bytes(),
+        &2_u128.to_le_bytes(),
+        &2_u64.to_le_bytes(),
+        &LAST.to_le_bytes(),
+        b"V\xa1\x89N",
+    ];
+    assert_eq!(disk.bytes("disk"), fields.concat());
+}
+
+#[test]
+fn the_log_of_an_earlier_release_needs_the_file_end_from_its_first_write_on() {
+    let disk = filled(true);
+    for name in [1, 2, 3].map(segment_name) {
+        disk.damage(&name, |bytes| {
+            let start = bytes.first_chunk_mut::<SEGMENT_HEADER_BYTES>().unwrap();
+            let header = SegmentHeader::decode(start).unwrap();
+            *start = SegmentHeader {
+                has_end: false,
+                ..header
+            }
+            .encode();
+        });
+    }
+    disk.remove("end").unwrap();
+    write(&mut open(&disk).unwrap().0, &vote(6));
+    disk.remove("end").unwrap();
+    assert!(open(&disk).unwrap_err().is_damage());
+}
+
+#[test]
+fn tending_replaces_a_deleted_end_and_fails_for_a_deleted_segment() {
+    let disk = filled(true);
+    let (mut log, _) = open(&disk).unwrap();
+    disk.remove("end").unwrap();
+    log.tend().unwrap();
+    open(&disk.copy()).unwrap();
+    disk.remove(&segment_name(3)).unwrap();
+    assert!(log.tend().unwrap_err().to_string().contains("was deleted"));
+    log.write(&vote(6)).unwrap_err();
+}
+
+#[test]
+fn a_log_that_is_half_set_aside_never_opens() {
+    for steps in 0.. {
+        let disk = filled(true);
+        let files = disk.files().len();
+        disk.fail_after(steps);
+        let is_done = set_aside(disk.start(), DIRECTORY.as_ref()).is_ok();
+        let disk = disk.crash(steps);
+        let kept = || disk.files().keys().filter(|it| it.contains('/')).count();
+        match repair(&disk) {
+            Ok((log, _)) if kept() == 0 => assert_eq!(log.last(), at(2, LAST)),
+            Ok((log, _)) => assert_eq!((log.last(), kept()), (Position::ZERO, files)),
+            Err(error) => {
+                assert!(error.is_damage() && !is_done);
+                set_aside(disk.start(), DIRECTORY.as_ref()).unwrap();
+                assert_eq!(
+                    (open(&disk).unwrap().0.last(), kept()),
+                    (Position::ZERO, files)
+                );
+            }
+        }
+        if is_done {
+            break;
+        }
+    }
+}
+
+#[test]
+fn spare_files_give_way_on_a_full_disk() {
+    let disk = filled(true);
+    let (mut log, _) = open(&disk).unwrap();
+    log.save_snapshot(&snapshot(at(2, LAST), 30)).unwrap();
+    log.purge(Index(LAST)).unwrap();
+    disk.fill();
+    let (mut log, _) = open(&disk).unwrap();
+    log.remember(&DiskRecord::of_member(DiskId(1))).unwrap();
+}

@@ -1,0 +1,100 @@
+//! Damaged and deleted files, and state machines that hang.
+
+use std::fs;
+use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, RwLock};
+use std::time::Duration;
+
+use quorate_raft_node::{Durable, Node, NodeOptions, ReadLevel, Role, Stall};
+use quorate_test_kit::soon;
+
+use crate::common::{Cluster, Lines, no_elections};
+
+#[tokio::test]
+async fn a_state_on_disk_that_is_ahead_of_its_repaired_log_applies_nothing_twice() {
+    let applied: [Arc<AtomicUsize>; 3] = Default::default();
+    let count = Arc::clone(&applied[1]);
+    let state = move |at: usize| {
+        let applied = Arc::clone(&applied[at]);
+        Durable::new(move |place: &Path| Lines::open(place, Arc::clone(&applied)))
+            .sync_every_bytes(0)
+    };
+    let mut cluster = Cluster::of(3, Box::new(|_| {}), Box::new(state.clone()));
+    for line in ["first line", "second line", "third line"] {
+        let index = cluster.propose(line).await.position.index;
+        cluster.applied(1, index).await;
+    }
+    cluster.stop_node(1).await;
+    let directory = cluster.log_dir(1);
+    let segment = directory.join(format!("segment-{:020}.log", 1));
+    let mut bytes = fs::read(&segment).unwrap();
+    let at = bytes.windows(6).rposition(|it| it == b"second").unwrap();
+    bytes[at] ^= 1;
+    fs::write(segment, bytes).unwrap();
+
+    let node = Node::open(
+        &directory,
+        cluster.options(1),
+        cluster.transport(1),
+        state(1),
+    )
+    .unwrap();
+    assert!(node.status().raft.lost.is_some());
+    cluster.nodes[1] = Some(node);
+    cluster
+        .wait_status(1, "healing", |it| it.raft.lost.is_none())
+        .await;
+    let last = cluster.propose("fourth line").await;
+    cluster.applied(1, last.position.index).await;
+    assert_eq!(count.load(Ordering::Relaxed), last.response);
+}
+
+#[tokio::test]
+async fn a_node_whose_directory_is_deleted_ends() {
+    let cluster = Cluster::calm(1, no_elections).await;
+    cluster.propose("a").await;
+    let aside = cluster.log_dir(1);
+    fs::rename(cluster.log_dir(0), &aside).unwrap();
+    let fault = soon("the end", cluster.node(0).failed()).await.unwrap();
+    assert!(
+        fault
+            .to_string()
+            .contains(cluster.log_dir(0).to_str().unwrap()),
+        "{fault}"
+    );
+}
+
+#[tokio::test]
+#[allow(clippy::await_holding_lock, reason = "it holds up the state machines")]
+async fn a_leader_whose_state_machine_hangs_hands_over_once_another_one_works() {
+    let cluster = Cluster::calm(3, |options: &mut NodeOptions| {
+        no_elections(options);
+        options.raft.stall_timeout = Duration::from_millis(400);
+    });
+    let cluster = cluster.await;
+    let brakes: [Arc<RwLock<()>>; 3] = Default::default();
+    let mut held = Vec::from_iter(brakes.iter().map(|brake| brake.write().unwrap()));
+    for (at, brake) in brakes.iter().cloned().enumerate() {
+        let (has_begun, begun) = tokio::sync::oneshot::channel();
+        tokio::spawn(cluster.node(at).read(ReadLevel::Local, move |_, _| {
+            has_begun.send(()).unwrap();
+            drop(brake.read());
+        }));
+        soon("the read", begun).await.unwrap();
+    }
+    tokio::spawn(cluster.node(0).propose("a".into()));
+    for at in 0..3 {
+        cluster
+            .wait_status(at, "a stall", |it| it.stall == Some(Stall::StateMachine))
+            .await;
+    }
+    held.pop();
+    cluster
+        .wait_status(2, "the hand-over", |it| it.raft.role == Role::Leader)
+        .await;
+    held.clear();
+    cluster
+        .wait_status(0, "the end of the stall", |it| it.stall.is_none())
+        .await;
+}

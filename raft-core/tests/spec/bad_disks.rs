@@ -1,0 +1,142 @@
+//! Disks that hang, crawl, or have lost the end of their log.
+
+use std::time::Duration;
+
+use quorate_raft_core::{Commitment, HardState, LogRegression};
+
+use super::admission::{leader, others, three};
+use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
+
+/// Proposes a command with each heartbeat. A disk with a period syncs once in that many heartbeats,
+/// and then only the writes that it had at the sync before. Returns when the leader changes.
+fn work(cluster: &mut Cluster, periods: [u32; 3], beats: u32) -> Option<Duration> {
+    let (first, mut begun) = (leader(cluster), [0; 3]);
+    cluster.sync_at_once = false;
+    for beat in 1..=beats {
+        let now = cluster.now;
+        let _ = cluster.raft(first).propose("a".into(), now);
+        for _ in 0..4 {
+            cluster.run(HEARTBEAT / 4);
+            let now = cluster.now;
+            for (id, _) in (1..).zip(periods).filter(|(_, period)| *period == 0) {
+                cluster.node(id).sync(now);
+            }
+        }
+        for ((id, period), begun) in (1..).zip(periods).zip(&mut begun) {
+            if beat.checked_rem(period) == Some(id) {
+                let (now, node) = (cluster.now, cluster.node(id.into()));
+                let later = node.unsynced.split_off(*begun);
+                node.sync(now);
+                (*begun, node.unsynced) = (later.len(), later);
+            }
+        }
+        if cluster.leaders().iter().any(|id| *id != first) {
+            return Some(HEARTBEAT * beat);
+        }
+    }
+    None
+}
+
+const HANGS: [u32; 3] = [u32::MAX, 0, 0];
+
+fn led_by_one() -> Cluster {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    cluster
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_hands_over_and_waits_twice_as_long_the_next_time() {
+    let mut cluster = led_by_one();
+    for (pause, millis) in [(1, 1_500), (1, 3_000), (600, 1_500)] {
+        cluster.run(Duration::from_secs(pause));
+        let took = work(&mut cluster, HANGS, 100).unwrap().as_millis();
+        assert!((millis..millis + 500).contains(&took), "{took}");
+        let now = cluster.now;
+        assert_eq!(cluster.raft(1).explain(now).commit, Commitment::DiskStalls);
+        cluster.sync_at_once = true;
+        cluster.run(TIMEOUT);
+        let (now, next) = (cluster.now, leader(&cluster));
+        let first = cluster.raft(1).config().id;
+        cluster.raft(next).transfer_leadership(first, now).unwrap();
+    }
+}
+
+#[test]
+fn the_leadership_stays_if_all_disks_are_slow() {
+    for period in [5, 10, 20, 50] {
+        assert_eq!(work(&mut led_by_one(), [period; 3], 400), None, "{period}");
+    }
+    assert!(work(&mut led_by_one(), [50, 0, 0], 400).is_some());
+}
+
+#[test]
+fn the_leadership_stays_without_a_timeout_or_without_a_quorum_of_the_others() {
+    let mut off = Cluster::with(3, |config| config.stall_timeout = Duration::ZERO);
+    off.elect(1);
+    let mut needed = led_by_one();
+    needed.crash(3);
+    for mut cluster in [off, needed] {
+        assert_eq!(work(&mut cluster, HANGS, 100), None);
+        assert_eq!(cluster.leaders(), [1]);
+    }
+}
+
+/// Starts a member without its last entry, as after a repair of its log.
+fn cut(cluster: &mut Cluster, id: u64) {
+    let disk = &mut cluster.node(id).disk;
+    let last = disk.entries.pop().unwrap().position;
+    disk.record.as_mut().unwrap().note_loss(last);
+    let term = disk.hard_state.term.next();
+    disk.hard_state = HardState { term, vote: None };
+    cluster.restart(id);
+}
+
+#[test]
+fn a_damaged_member_elects_nobody_who_lacks_its_entries_and_then_heals() {
+    for regression in [LogRegression::Resynchronise, LogRegression::Halt] {
+        let mut cluster = three();
+        cluster.config.log_regression = regression;
+        let first = leader(&cluster);
+        let [damaged, late] = others(first);
+        cluster.crash(late);
+        let written = cluster.propose(first, "a");
+        cluster.run(HEARTBEAT);
+        cluster.crash(first);
+        cut(&mut cluster, damaged);
+        cluster.restart(late);
+        cluster.run(TIMEOUT * 10);
+        assert_eq!(cluster.leaders(), [0; 0]);
+        assert_eq!(cluster.raft(damaged).status().lost, Some(written));
+
+        cluster.restart(first);
+        cluster.run(TIMEOUT * 6);
+        assert_eq!(cluster.applied(damaged), ["a"]);
+        assert_eq!(
+            cluster.node(damaged).disk.record.as_ref().unwrap().lost(),
+            None
+        );
+    }
+}
+
+#[test]
+fn a_cluster_without_a_whole_log_waits_for_a_recovery() {
+    let mut cluster = three();
+    for command in ["a", "b"] {
+        cluster.propose(leader(&cluster), command);
+        cluster.run(HEARTBEAT);
+    }
+    (1..=3).for_each(|id| cut(&mut cluster, id));
+    cluster.run(TIMEOUT * 10);
+    let now = cluster.now;
+    assert!(cluster.raft(1).explain(now).to_string().contains("recover"));
+    cluster
+        .raft(1)
+        .recover(Some(Vec::new()), None, now)
+        .unwrap();
+    cluster.run(TIMEOUT * 8);
+    for id in 1..=3 {
+        assert_eq!(cluster.applied(id), ["a"]);
+        assert_eq!(cluster.node(id).disk.record.as_ref().unwrap().lost(), None);
+    }
+}
