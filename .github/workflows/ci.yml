@@ -19,8 +19,8 @@ jobs:
           - .ci/run tests
           - .ci/run pages
           - .ci/run thorough
-          - .ci/run loom no_std
-          - .ci/long docs tls outside
+          - .ci/run loom
+          - .ci/long docs no_std tls outside
     uses: ./.github/workflows/steps.yml
     with:
       command: ${{ matrix.command }}

@@ -133,13 +133,14 @@ impl Log {
     /// succeed, so the log refuses all further calls.
     pub fn tend(&mut self) -> Result<(), WriteError> {
         self.check_health()?;
-        let names = self.done("list", "", self.disk.names())?;
+        // This needs no file descriptor, of which a busy program can be short.
+        let is_gone = |name: &str| matches!(self.disk.files.kind(&self.disk.path(name)), Ok(None));
         let mut segments = self.segments.iter().map(|it| segment_name(it.number));
-        if let Some(name) = segments.find(|name| names.binary_search(name).is_err()) {
+        if let Some(name) = segments.find(|name| is_gone(name)) {
             let deleted = io::Error::new(io::ErrorKind::NotFound, "it was deleted");
             return self.done("find", &name, Err(deleted));
         }
-        if !names.iter().any(|name| name == FILE.name) {
+        if is_gone(FILE.name) {
             self.end = self.done("write", FILE.name, EndFile::open(&self.disk, self.end.end))?;
         }
         let synced = self.end.sync();

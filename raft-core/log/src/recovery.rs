@@ -491,7 +491,10 @@ impl Reader<'_> {
         let mut end = offset;
         let mut from = offset;
         // The length of the unreadable record cannot be trusted, so search every byte for headers.
-        while let Some((at, found)) = scanner.next_header(from, header.salt).map_err(&failed)? {
+        while let Some((at, found)) = scanner
+            .next_header(from, Some(header.salt))
+            .map_err(&failed)?
+        {
             // A batch is written only after the batch before it is durable. So a later batch proves
             // that the unreadable record was synced. A record of the same batch proves nothing,
             // because the sectors of one write reach the disk in any order.

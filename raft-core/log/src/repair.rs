@@ -19,7 +19,7 @@ use crate::directories::failed;
 use crate::disk::LockedDirectory;
 use crate::end::{End, EndFile};
 use crate::files::{FileSystem, System};
-use crate::format::{segment_name, segment_number};
+use crate::format::{is_spare, segment_name, segment_number};
 use crate::index::SPAN_BYTES;
 use crate::owner::{self, Owner, SHARED_LOG};
 use crate::salvage::Wreck;
@@ -186,21 +186,27 @@ fn rebuild(disk: &LockedDirectory, way: Way) -> io::Result<Option<(PathBuf, Posi
     if !is_possible || is_shared || has(aside::UNFINISHED) {
         return Ok(None);
     }
+    for spare in names.iter().filter(|name| is_spare(name)) {
+        disk.remove(spare)?;
+    }
     if let Some(mut record) = record.filter(DiskRecord::has_peers) {
         record.note_loss(end.last);
         own_disk::write(disk, &record)?;
     }
     let (start, mut old) = choose_snapshot(disk, &names, way)?;
     end.term = end.term.max(start.term).max(end.last.term).next();
-    wreck.copy_entries(Opening {
-        number: wreck.numbers.last().map_or(1, |it| it.saturating_add(1)),
+    let number = wreck.numbers.last().map_or(1, |it| it.saturating_add(1));
+    let copied = wreck.copy_entries(Opening {
+        number,
         sequence: end.sequence.max(1),
         hard_state: HardState {
             term: end.term,
             vote: None,
         },
         last: start,
-    })?;
+    });
+    // Otherwise each attempt would fill a short disk further.
+    copied.inspect_err(|_| drop(disk.remove(&segment_name(number))))?;
     EndFile::open(disk, end)?;
     // The next start names the owner again.
     let others = [

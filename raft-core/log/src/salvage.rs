@@ -87,13 +87,13 @@ impl Wreck<'_> {
             if scanner.len() >= from {
                 file.read_exact_at(&mut start, 0)?;
             }
-            let Ok(SegmentHeader { salt, .. }) = SegmentHeader::decode(&start) else {
-                continue;
-            };
+            // Without the salt, a record may be an old one, or a part of a command. Its header can
+            // still show that the log was longer.
+            let salt = SegmentHeader::decode(&start).ok().map(|it| it.salt);
             while let Some((at, header)) = scanner.next_header(from, salt)? {
-                let record = match scanner.record(at, salt)? {
-                    Found::Record(_, body) => Record::decode(body).ok(),
-                    Found::NoHeader | Found::BadBody(_) => None,
+                let record = match scanner.record(at, header.salt)? {
+                    Found::Record(_, body) if salt.is_some() => Record::decode(body).ok(),
+                    _ => None,
                 };
                 visit(header, record)?;
                 from = at + header.record_len();

@@ -109,7 +109,7 @@ impl<'a> Scanner<'a> {
     pub(crate) fn next_header(
         &mut self,
         mut offset: u64,
-        salt: u64,
+        salt: Option<u64>,
     ) -> io::Result<Option<(u64, RecordHeader)>> {
         while offset < self.len {
             let bytes = self.window(offset, RECORD_HEADER_BYTES)?;
@@ -124,7 +124,7 @@ impl<'a> Scanner<'a> {
             {
                 at += skip;
                 let header = bytes.get(at..).and_then(RecordHeader::decode);
-                if let Some(header) = header.filter(|header| header.salt == salt) {
+                if let Some(header) = header.filter(|it| salt.is_none_or(|salt| it.salt == salt)) {
                     return Ok(Some((offset + at as u64, header)));
                 }
                 at += 1;

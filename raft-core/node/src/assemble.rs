@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use quorate_raft_core::{Config, DiskState, Identity, Index, Position, Raft, Recovered};
+use quorate_raft_core::{Config, DiskState, Identity, Position, Raft, Recovered};
 use quorate_raft_log::{LogStore, Opened};
 use tokio::sync::Semaphore;
 
@@ -76,11 +76,11 @@ pub(crate) fn assemble<S: Replicated>(
     let state = state.start(&folder, with_state.as_ref())?;
     drop(with_state);
     folder.distrust();
-    let (mut applied, mut ahead) = (state.applied().max(newest), Index::ZERO);
+    let (mut applied, mut ahead) = (state.applied().max(newest), None);
     if !holds(&recovered, applied) && lock(&log).lost().map_err(StartError::Store)? >= Some(applied)
     {
         // The log gets these entries again, and the state skips them.
-        (applied, ahead) = (newest, applied.index);
+        (applied, ahead) = (newest, Some(applied));
     }
     if !holds(&recovered, applied) {
         let last = recovered.last;

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
-use quorate_raft_node::{Durable, Node, NodeOptions, ReadLevel, Role, Stall};
+use quorate_raft_node::{Durable, Node, NodeId, NodeOptions, ReadLevel, Role, Stall};
 use quorate_test_kit::soon;
 
 use crate::common::{Cluster, Lines, no_elections};
 
-#[tokio::test]
-async fn a_state_on_disk_that_is_ahead_of_its_repaired_log_applies_nothing_twice() {
+/// Member 1 has applied three lines, and its log has lost two. Also counts what it applies.
+async fn with_state_ahead(stopped: &[usize]) -> (Cluster<Durable<Lines>>, Arc<AtomicUsize>) {
     let applied: [Arc<AtomicUsize>; 3] = Default::default();
     let count = Arc::clone(&applied[1]);
     let state = move |at: usize| {
@@ -25,7 +25,9 @@ async fn a_state_on_disk_that_is_ahead_of_its_repaired_log_applies_nothing_twice
         let index = cluster.propose(line).await.position.index;
         cluster.applied(1, index).await;
     }
-    cluster.stop_node(1).await;
+    for &at in [1].iter().chain(stopped) {
+        cluster.stop_node(at).await;
+    }
     let directory = cluster.log_dir(1);
     let segment = directory.join(format!("segment-{:020}.log", 1));
     let mut bytes = fs::read(&segment).unwrap();
@@ -42,6 +44,20 @@ async fn a_state_on_disk_that_is_ahead_of_its_repaired_log_applies_nothing_twice
     .unwrap();
     assert!(node.status().raft.lost.is_some());
     cluster.nodes[1] = Some(node);
+    (cluster, count)
+}
+
+#[tokio::test]
+async fn a_state_on_disk_ends_if_a_recovery_drops_entries_that_it_has() {
+    let (cluster, _) = with_state_ahead(&[0, 2]).await;
+    let _ = soon("a recovery", cluster.node(1).recover(&[0, 2].map(NodeId))).await;
+    let fault = soon("the end", cluster.node(1).failed()).await.unwrap();
+    assert!(fault.to_string().contains("has dropped"), "{fault}");
+}
+
+#[tokio::test]
+async fn a_state_on_disk_that_is_ahead_of_its_repaired_log_applies_nothing_twice() {
+    let (cluster, count) = with_state_ahead(&[]).await;
     cluster
         .wait_status(1, "healing", |it| it.raft.lost.is_none())
         .await;

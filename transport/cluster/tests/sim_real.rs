@@ -6,7 +6,7 @@ use super::sim::{line, sim};
 
 #[test]
 fn the_service_keeps_its_promises_and_takes_every_rare_path() {
-    let seeds = seeds(0..bound(2, 42));
+    let seeds = seeds(0..bound(2, 48));
     let (said, err) = sim(&format!(
         "--real --seeds {seeds:?} --nodes 3,3,3,5,3,1,3 --keep-going"
     ));

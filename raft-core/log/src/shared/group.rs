@@ -110,7 +110,7 @@ impl GroupLog {
 
 impl SharedLog {
     /// Like [`Log::give_up_snapshot`](crate::Log::give_up_snapshot), for a group whose log ends at
-    /// `last`. Its `folder` moves aside. After a crash, the group can be missing.
+    /// `last`. Its `folder` moves aside.
     #[doc(hidden)]
     pub fn give_up_snapshot(
         &self,
@@ -135,8 +135,13 @@ impl SharedLog {
         drop(log);
         let name = folder.strip_prefix(disk.path(""))?.display().to_string();
         let kept_in = disk.keep(disk.files.kind(folder)?.map(|_| name).as_slice())?;
-        self.remove(group)?;
-        self.group(group)?.push(&frame);
+        // The two frames then begin a record, so a crash leaves both or none.
+        self.sync()?;
+        let mut front = self.0.front();
+        front.remove(group)?;
+        let key = front.groups.find_or_add(group);
+        front.push(group, Some(key), &frame);
+        drop(front);
         self.sync()?;
         Ok(Some(Repair {
             damage,

@@ -269,17 +269,7 @@ impl SharedLog {
     pub fn remove(&self, group: GroupId) -> Result<(), RemoveError> {
         let place = {
             let mut front = self.0.front();
-            if front.groups.get(group).is_some_and(|slot| slot.is_open) {
-                return Err(GroupInUse { group }.into());
-            }
-            if let Some(slot) = front.groups.remove(group) {
-                front.changed_bytes += slot.content.bytes();
-                let removed = Frame {
-                    is_removed: true,
-                    ..Frame::default()
-                };
-                front.push(group, None, &removed);
-            }
+            front.remove(group)?;
             // An earlier removal may not be durable.
             front.last
         };
@@ -319,6 +309,21 @@ impl Front {
         self.written_bytes += bytes;
         self.changed_bytes += bytes;
         self.last
+    }
+
+    fn remove(&mut self, group: GroupId) -> Result<(), GroupInUse> {
+        if self.groups.get(group).is_some_and(|slot| slot.is_open) {
+            return Err(GroupInUse { group });
+        }
+        if let Some(slot) = self.groups.remove(group) {
+            self.changed_bytes += slot.content.bytes();
+            let removed = Frame {
+                is_removed: true,
+                ..Frame::default()
+            };
+            self.push(group, None, &removed);
+        }
+        Ok(())
     }
 
     /// Like `push`, but does not count the frame as written by its group. Returns its size.

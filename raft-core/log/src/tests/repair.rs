@@ -160,19 +160,22 @@ fn the_only_member_keeps_its_intact_part_only_on_request() {
     }
 }
 
+/// Writes as an earlier release does, which leaves the file `end` behind.
+fn written_on(disk: &TestDisk) -> &TestDisk {
+    let (end, (mut log, _)) = (disk.bytes("end"), open(disk).unwrap());
+    (61..=62).for_each(|index| write(&mut log, &entries(2, index..=index)));
+    disk.damage("end", |bytes| *bytes = end);
+    disk
+}
+
 #[test]
 fn nothing_is_repaired_without_knowing_how_far_the_log_reached() {
-    let harms: [fn(&TestDisk); 4] = [
+    let harms: [fn(&TestDisk); 5] = [
         |disk| disk.remove("end").unwrap(),
         |disk| disk.damage("end", |bytes| bytes.fill(0)),
         |disk| disk.damage("disk", |bytes| bytes[20] ^= 1),
-        // An earlier release has written on, and a vote may be in the damaged record.
-        |disk| {
-            let (end, (mut log, _)) = (disk.bytes("end"), open(disk).unwrap());
-            (61..=62).for_each(|index| write(&mut log, &entries(2, index..=index)));
-            disk.damage("end", |bytes| *bytes = end);
-            flip_entry(disk, 61);
-        },
+        |disk| flip_entry(written_on(disk), 61),
+        |disk| written_on(disk).damage(&segment_name(3), |bytes| bytes[25] ^= 1),
     ];
     for harm in harms {
         let disk = filled(true);

@@ -1,7 +1,7 @@
 //! The jobs of the disk and of the state machine that are not done yet. Only sending a job and
 //! learning of its end change the counts.
 
-use quorate_raft_core::{DiskRecord, Index};
+use quorate_raft_core::{DiskRecord, Index, Position};
 
 use super::Driver;
 use crate::Replicated;
@@ -104,12 +104,16 @@ pub(super) struct ApplyJobs<S: Replicated> {
     batches: Open,
     /// The last entry that the state contains, as far as the driver knows.
     pub(super) applied: Index,
-    /// The last entry of a durable state that is ahead of its repaired log, or zero.
-    pub(super) ahead: Index,
+    /// The last entry of a durable state that is ahead of its repaired log.
+    pub(super) ahead: Option<Position>,
 }
 
 impl<S: Replicated> ApplyJobs<S> {
-    pub(super) fn new(worker: Worker<ApplyJob<S>>, applied: Index, ahead: Index) -> Self {
+    pub(super) fn new(
+        worker: Worker<ApplyJob<S>>,
+        applied: Index,
+        ahead: Option<Position>,
+    ) -> Self {
         Self {
             worker,
             batches: Open::default(),

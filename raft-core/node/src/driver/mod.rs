@@ -34,7 +34,7 @@ use std::sync::Arc;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::recording::RecordedRaft;
-use quorate_raft_core::{Index, Message, Raft};
+use quorate_raft_core::{Index, Message, Position, Raft};
 use quorate_transport::{Received, Refused, Transmit};
 
 use crate::addresses::Clue;
@@ -147,7 +147,7 @@ pub(crate) struct Parts<S: Replicated> {
     pub(crate) snapshot: Index,
     /// The last entry that the state contains.
     pub(crate) applied: Index,
-    pub(crate) ahead: Index,
+    pub(crate) ahead: Option<Position>,
     pub(crate) standing: Standing,
 }
 

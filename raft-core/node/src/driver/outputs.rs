@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
-use quorate_raft_core::{Entries, Event, Fate, Index, LogRegression, Membership, Message};
+use quorate_raft_core::{Entries, Event, Fate, LogRegression, Membership, Message, Position};
 use quorate_transport::{Lane, Refused};
 
 use super::Driver;
@@ -122,7 +122,7 @@ impl<S: Replicated> Driver<'_, S> {
             Event::Committed { entries } => self.apply_entries(entries),
             Event::Restore { snapshot } => {
                 self.settle_covered_changes(&snapshot);
-                self.member.apply.ahead = Index::ZERO;
+                self.member.apply.ahead = None;
                 self.restore(snapshot);
             }
             Event::Load {
@@ -211,15 +211,23 @@ impl<S: Replicated> Driver<'_, S> {
             let bytes = ENTRY_HEADER_BYTES + entry.payload.len();
             (member.snapshots.sizes).note(entry.position.index, bytes as u64);
         }
-        if member.apply.ahead > Index::ZERO {
-            let new = entries
+        if let Some(ahead) = member.apply.ahead {
+            let is_other =
+                |it: Position| it.term > ahead.term || it.index == ahead.index && it != ahead;
+            let (old, new): (Vec<_>, Vec<_>) = entries
                 .iter()
-                .filter(|it| it.position.index > member.apply.ahead);
-            entries = new.map(|entry| entry.to_owned()).collect();
-            if entries.is_empty() {
+                .partition(|it| it.position.index <= ahead.index);
+            if old.last().is_some_and(|entry| is_other(entry.position)) {
+                let why = format!(
+                    "it has entries up to {ahead}, which a recovery has dropped. Replace this member"
+                );
+                return self.fail(Fault::of_state("apply commands")(why.into()));
+            }
+            entries = new.into_iter().map(|entry| entry.to_owned()).collect();
+            if entries.is_empty() || member.stop.has_failed() {
                 return;
             }
-            member.apply.ahead = Index::ZERO;
+            member.apply.ahead = None;
         }
         let callers = member.proposals.placed.take_for(&entries);
         if member.state_gets(self.raft, &entries) {
