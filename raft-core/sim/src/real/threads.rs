@@ -121,8 +121,11 @@ impl Thread {
             span += self.computer.up_to(STALL);
         }
         let ailment = || self.computer.ailment(&self.pool);
-        let factor = if ailment().is_some() { 100 } else { 1 };
-        self.computer.sleep(span * factor).await;
+        if ailment().is_some() {
+            // A step must not outlast its ailment for long.
+            span = (span * 100).min(STALL * 3);
+        }
+        self.computer.sleep(span).await;
         while ailment().is_some_and(|ailment| ailment.hangs) {
             self.computer.sleep(STALL / 10).await;
         }

@@ -40,6 +40,13 @@ pub(super) async fn host(
         .listen(&computer, &network, settings.founders.clone());
     let (groups, answerer) = match seam::open_groups(&settings, site.world(&computer), transport) {
         Ok(opened) => opened,
+        // The version in this file has no checksum, so the operator must move the files aside.
+        Err(error) if *lock(&store.damaged) == Some(id) && has_newer_tombstones(&computer) => {
+            computer.note(|| error.to_string());
+            quorate_raft_log::set_aside(Arc::clone(computer.env().files()), &settings.data)
+                .unwrap();
+            return computer.exit();
+        }
         Err(error) => return crash(&computer, &error),
     };
     site.ports
@@ -57,6 +64,11 @@ pub(super) async fn host(
             Err(error) => return crash(&computer, &format!("{group}: {error}")),
         }
     }
+}
+
+fn has_newer_tombstones(computer: &Computer) -> bool {
+    let (disk, path) = (computer.disk(), std::path::Path::new("/data/tombstones"));
+    disk.sizes().contains_key(path) && disk.bytes(path).get(8) > Some(&1)
 }
 
 /// Appends to one key for ever, and follows it to its child.

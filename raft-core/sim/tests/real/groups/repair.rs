@@ -22,6 +22,13 @@ impl Operator<'_, '_> {
                 self.hands.lab.cut_power(id);
             }
         }
+        // To delete the empty copy of an abandoned move, a host needs a current address.
+        for host in HOSTS.map(|id| self.host(id)).into_iter().flatten() {
+            let mut copies = host.ids().into_iter().filter_map(|group| host.get(group));
+            if copies.any(|copy| !copy.status().raft.is_admitted) {
+                self.hands.lab.cut_power(host.id());
+            }
+        }
         self.until_whole(&|operator| {
             if operator.child.is_some() || operator.ranges.is_empty() {
                 operator.split()?;
