@@ -270,7 +270,11 @@ async fn a_witness_gets_no_snapshot_that_was_meant_for_an_earlier_member() {
     }
     let many = 1_000_000;
     cluster.tricks.chunks[away].store(many, Ordering::Relaxed);
-    cluster.start_node(away);
+    let (mut options, transport) = (cluster.options(away), cluster.transport(away));
+    options.raft.founders = quorate_raft_core::Membership::default();
+    let state = crate::common::Ledger::default();
+    cluster.nodes[away] =
+        Some(Node::open(&cluster.log_dir(away), options, transport, state).unwrap());
     let last = cluster.propose("last").await.position.index;
     until("the witness", || {
         cluster.node(away).status().raft.commit >= last

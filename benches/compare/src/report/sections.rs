@@ -128,7 +128,7 @@ pub(super) const SECTIONS: &[Section] = &[
         about: "The time to append an entry of 256 bytes to a log in the temporary folder. Each batch is synced, and every 8 MiB the old \
                 entries are dropped. raft-engine reuses its files and does not compress, which is fastest for random bytes. redb has one \
                 table, and one transaction for each batch.",
-        obstacle: "Quorate and raft-engine each make one write and one sync for a batch, and the sync takes most of the time. \
+        obstacle: "Quorate and raft-engine each make one sync for a batch, and the sync takes most of the time. \
                    Quorate also syncs a snapshot before it drops entries.",
         program: Program::LargeRivals,
         arguments: "logs --millis 300",

@@ -27,6 +27,8 @@ pub(crate) struct Common {
     /// The time of the last warning about a message that the transport always refuses.
     pub(super) warned_at: Option<Instant>,
     pub(super) tend_at: Instant,
+    /// Whether the disk has had a job since the log was last tended.
+    pub(crate) is_untended: bool,
     /// The stall timeout, in the form that costs each turn least.
     pub(super) stall_nanos: u64,
 }
@@ -47,6 +49,7 @@ impl Common {
             mailbox,
             disk_jobs: Vec::new(),
             warned_at: None,
+            is_untended: false,
         }
     }
 

@@ -77,6 +77,7 @@ impl<S: Replicated> Driver<'_, S> {
             }
             DiskJob::Open(_) | DiskJob::Close => {}
         }
+        self.common.is_untended = !matches!(job, DiskJob::Tend);
         self.common.disk_jobs.push((disk.slot, job));
     }
 

@@ -247,8 +247,8 @@ impl Task {
         }
         if now >= self.look_at {
             self.look_at = now + TEND_EVERY / 2;
-            // Any group tends the shared log in its turn.
-            let mut is_first = true;
+            // Any group tends the shared log in its turn. That wakes it, so an idle host does not.
+            let mut is_first = self.common.is_untended;
             for (slot, group) in (0..).map(Slot).zip(&self.groups) {
                 if let Some(Group {
                     member,
