@@ -58,12 +58,13 @@ async fn a_torn_end_and_a_damaged_snapshot_cause_warnings() {
     let log = log.unwrap();
     let mut bytes = fs::read(&log).unwrap();
     let end = bytes.iter().rposition(|byte| *byte != 0).unwrap();
-    bytes[end] ^= 1;
+    // The beginning of a write that was never synced.
+    bytes[end + 1] = b'Q';
     fs::write(&log, bytes).unwrap();
     let (index, term) = (kept.index.0, kept.term.0);
     let snapshot = format!("snapshot-{index:020}-{term:020}.snapshot");
-    let snapshot = directory.path().join(snapshot);
-    fs::write(&snapshot, "half").unwrap();
+    fs::write(directory.path().join(&snapshot), "half").unwrap();
+    let snapshot = directory.path().join("damaged-1").join(snapshot);
 
     // While only one subscriber exists, the first thread that reaches a warning decides whether it
     // is enabled. That can be the thread of another test, which has no subscriber.
