@@ -49,6 +49,7 @@ impl Raft {
             return;
         }
         let (now, last, successor) = (self.now, self.log.last().index, self.successor());
+        let others_suffice = self.reached_by_quorum(false, |peer| self.is_active(peer));
         let watch = &mut self.disk_watch;
         if watch.newest.0 != last {
             watch.newest = (last, now);
@@ -62,6 +63,9 @@ impl Raft {
             watch.even_at = now;
             return;
         };
+        if others_suffice != Some(true) {
+            return;
+        }
         if now.since(watch.stalled.1) < FORGIVEN_AFTER {
             timeout = timeout.max(watch.doubled_timeout);
         }
@@ -70,10 +74,7 @@ impl Raft {
             watch.stalled = (index, now);
             watch.doubled_timeout = timeout.saturating_mul(2).min(MAX_TIMEOUT);
         }
-        if self.has_stalled_disk()
-            && self.transfer.is_none()
-            && self.reached_by_quorum(false, |peer| self.is_active(peer)) == Some(true)
-        {
+        if self.has_stalled_disk() && self.transfer.is_none() {
             self.begin_transfer(to);
         }
     }

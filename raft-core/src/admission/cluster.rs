@@ -1,5 +1,7 @@
 //! The cluster to which a disk belongs (rule 4).
 
+use alloc::vec::Vec;
+
 use quorate_clocks::NodeId;
 
 use super::peers::Said;
@@ -60,7 +62,16 @@ impl Raft {
         if !self.is_new() || !fits {
             return false;
         }
-        self.note(|record| (record.lineage, record.founders) = (cluster, founders));
+        // A damaged log is repaired only if its record names peers, also before the first commit.
+        let others = founders
+            .members()
+            .iter()
+            .filter(|id| **id != self.config.id);
+        let seats = Vec::from_iter(others.filter_map(|&id| Some((id, founders.seat(id)?))));
+        self.note(|record| {
+            (record.lineage, record.founders) = (cluster, founders);
+            record.others.extend(seats);
+        });
         self.admit(since);
         if let Some(own) = self.admission.as_mut() {
             own.adoption = own.newest;

@@ -182,6 +182,7 @@ impl Raft {
             // A candidate of an earlier release can count this disk for its predecessor, which may
             // have voted in this term. So use up the vote.
             self.note_vote(told.term, peer);
+            self.note(|record| record.others.extend(cluster.map(|_| (peer, told.disk))));
         } else if !self.is_new() && !knows_founders && !founders.members().is_empty() {
             self.note(|record| record.founders = founders);
         }

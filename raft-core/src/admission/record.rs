@@ -9,8 +9,11 @@ use quorate_transport::WireError;
 
 use super::{Disks, Starts};
 use crate::membership::{Lineage, Records};
-use crate::wire::{decode_membership, encode_membership, invalid, put_lineage, take_lineage};
-use crate::{ClusterId, Contact, DiskId, Index, Membership, Position, Term};
+use crate::wire::{
+    decode_membership, encode_membership, invalid, put_lineage, put_position, take_lineage,
+    take_position,
+};
+use crate::{ClusterId, Contact, DiskId, Index, Membership, Position};
 
 /// Maximum number of members whose starts fit into a record.
 pub(super) const MAX_STARTS: usize = Records::MAX_REMOVED / 2;
@@ -38,8 +41,9 @@ pub struct DiskRecord {
     /// The founders of the cluster. Empty until the member knows them. On the disks that have
     /// founded it, this is the [charter](crate::admission#founding).
     pub founders: Membership,
-    /// The committed seats of the other members. In a cluster without an id, the first disk that
-    /// this member has heard of for each.
+    /// The committed seats of the other members, and before the first commit those that have
+    /// admitted this disk. In a cluster without an id, the first disk that this member has heard of
+    /// for each.
     pub others: Disks,
     pub(crate) lineage: Option<Lineage>,
     /// The founder that this new disk backs.
@@ -166,8 +170,7 @@ impl DiskRecord {
             put_lineage(lineage, out);
         }
         if let Some(lost) = self.lost {
-            out.put_u64_le(lost.term.0);
-            out.put_u64_le(lost.index.0);
+            put_position(lost, out);
         }
     }
 
@@ -207,11 +210,7 @@ impl DiskRecord {
         }
         let mut rest = Reader::new(bytes);
         let lineage = has_cluster.then(|| take_lineage(&mut rest)).transpose()?;
-        let mut lost = None;
-        if has_lost {
-            let (term, index) = (Term(rest.u64()?), Index(rest.u64()?));
-            lost = Some(Position { term, index });
-        }
+        let lost = has_lost.then(|| take_position(&mut rest)).transpose()?;
         let taken = rest.position();
         bytes.advance(taken);
         Ok(Self {

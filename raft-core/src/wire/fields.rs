@@ -9,13 +9,13 @@ use quorate_transport::WireError;
 
 use crate::{Index, Position, Term};
 
-pub(super) fn put_position(position: Position, out: &mut BytesMut) {
+pub(crate) fn put_position(position: Position, out: &mut BytesMut) {
     out.put_u64_le(position.term.0);
     out.put_u64_le(position.index.0);
 }
 
 #[inline]
-pub(super) fn take_position(from: &mut Reader<'_>) -> Result<Position, Truncated> {
+pub(crate) fn take_position(from: &mut Reader<'_>) -> Result<Position, Truncated> {
     Ok(Position {
         term: Term(from.u64()?),
         index: Index(from.u64()?),

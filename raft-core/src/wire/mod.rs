@@ -41,8 +41,8 @@ use crate::{
 
 pub use entries::{ENTRY_HEADER_BYTES, decode_entries, encode_entries, entries_len};
 use entries::{put_count, put_entry_header, put_records, take_records};
-pub(crate) use fields::{invalid, put_varint, take_varint};
-use fields::{put_position, take_flag, take_position};
+use fields::take_flag;
+pub(crate) use fields::{invalid, put_position, put_varint, take_position, take_varint};
 use introduction::{greeting_len, introduction_len, put_introduction, take_introduction};
 pub use membership::{decode_membership, encode_membership, membership_len};
 pub(crate) use membership::{put_lineage, take_lineage, take_membership};

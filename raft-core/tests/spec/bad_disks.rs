@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_raft_core::{Commitment, HardState, LogRegression};
 
 use super::admission::{leader, others, three};
-use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
+use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
 
 /// Proposes a command with each heartbeat. A disk with a period syncs once in that many heartbeats,
 /// and then only the writes that it had at the sync before. Returns when the leader changes.
@@ -80,6 +80,35 @@ fn the_leadership_stays_without_a_timeout_or_without_a_quorum_of_the_others() {
         assert_eq!(work(&mut cluster, HANGS, 100), None);
         assert_eq!(cluster.leaders(), [1]);
     }
+}
+
+#[test]
+fn a_stall_without_a_hand_over_does_not_double_the_timeout() {
+    let mut cluster = led_by_one();
+    cluster.crash(3);
+    assert_eq!(work(&mut cluster, HANGS, 40), None);
+    cluster.sync_at_once = true;
+    cluster.run(TIMEOUT);
+    cluster.restart(3);
+    cluster.run(TIMEOUT);
+    assert!(work(&mut cluster, HANGS, 100).unwrap() < Duration::from_secs(2));
+}
+
+/// Only a member with peers repairs its log.
+#[test]
+fn a_founder_has_peers_before_its_first_commit() {
+    let mut cluster = Cluster::with_identities(3, |_| {});
+    for id in 1..=3 {
+        cluster.boot(id, Disk::default());
+    }
+    for _ in 0..100 {
+        cluster.run(HEARTBEAT / 4);
+        for id in 1..=3 {
+            let record = cluster.node(id).disk.record.as_ref().unwrap();
+            assert_eq!(record.has_peers(), record.cluster().is_some());
+        }
+    }
+    assert_eq!(cluster.leaders().len(), 1);
 }
 
 /// Starts a member without its last entry, as after a repair of its log.
