@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::BytesMut;
 use quorate_raft_core::{DiskRecord, HardState, Index, Persist, Position, Recovered, Snapshot};
@@ -59,6 +59,8 @@ pub struct Log {
     pub(crate) buffered_snapshot: Option<Position>,
     /// All snapshots with a file.
     pub(crate) snapshots: Vec<Position>,
+    /// The snapshot that a read has found damaged. Its file is kept.
+    damaged_snapshot: OnceLock<Position>,
     /// Never empty; the last one is the active one.
     pub(crate) segments: VecDeque<Segment>,
     pub(crate) active: Active,
@@ -166,6 +168,7 @@ impl Log {
             snapshot,
             buffered_snapshot: None,
             snapshots: recovery.snapshots,
+            damaged_snapshot: OnceLock::new(),
             segments: recovery.segments,
             active: recovery.active,
             spares: recovery.spares,
@@ -255,10 +258,13 @@ impl Log {
         // `done` poisons the log: a second sync could succeed without saving the data (Rebello and
         // others, ATC 2020).
         let written = self.active.file.write_all_at(&self.buffer, segment.end);
-        let name = segment_name(segment.number);
-        self.done("write", &name, written)?;
+        if written.is_err() {
+            self.done("write", &segment_name(segment.number), written)?;
+        }
         let synced = self.active.file.sync();
-        self.done("sync", &name, synced)?;
+        if synced.is_err() {
+            self.done("sync", &segment_name(segment.number), synced)?;
+        }
         self.note_end()?;
         // The batch is durable. Only now may the member send the votes and acknowledgements that
         // depend on it (Raft figure 2), and may the next batch begin.
@@ -337,8 +343,14 @@ impl Log {
 
     /// The newest durable snapshot, read from its file and checked.
     pub fn latest_snapshot(&self) -> Result<Option<Snapshot>, ReadError> {
-        let file = self.snapshot_file()?;
-        file.map(|file| file.read()).transpose()
+        let Some(file) = self.snapshot_file()? else {
+            return Ok(None);
+        };
+        let read = file.read();
+        if matches!(read, Err(ReadError::Corrupt { .. })) {
+            self.damaged_snapshot.get_or_init(|| file.position);
+        }
+        read.map(Some)
     }
 
     /// The file of the newest durable snapshot, to be read on another thread.
@@ -584,10 +596,15 @@ impl Log {
     fn remove_old_snapshots(&mut self, newest: Position) -> Result<(), WriteError> {
         debug_assert!(self.is_synced() && self.snapshot == Some(newest));
         debug_assert!(self.snapshots.contains(&newest), "{newest} has no file");
+        let damaged = self.damaged_snapshot.take();
         for old in std::mem::replace(&mut self.snapshots, vec![newest]) {
             if old != newest {
                 let name = snapshot::name(old);
-                let removed = self.disk.remove(&name);
+                let removed = if damaged == Some(old) {
+                    self.disk.keep(std::slice::from_ref(&name)).map(drop)
+                } else {
+                    self.disk.remove(&name)
+                };
                 self.done("remove", &name, removed)?;
             }
         }

@@ -86,11 +86,7 @@ impl Log {
         directory: &Path,
         options: LogOptions,
     ) -> Result<(Self, Opened), OpenError> {
-        open(
-            Self::lock(files, directory, &options)?,
-            options,
-            Way::Repair,
-        )
+        open(files, directory, options, Way::Repair)
     }
 
     #[doc(hidden)]
@@ -99,11 +95,7 @@ impl Log {
         directory: &Path,
         options: LogOptions,
     ) -> Result<(Self, Opened), OpenError> {
-        open(
-            Self::lock(files, directory, &options)?,
-            options,
-            Way::Salvage,
-        )
+        open(files, directory, options, Way::Salvage)
     }
 
     /// Repairs the log because the files that its snapshot names are damaged. `None` if the member
@@ -120,10 +112,12 @@ impl Log {
 }
 
 fn open(
-    disk: Arc<LockedDirectory>,
+    files: Arc<dyn FileSystem>,
+    directory: &Path,
     options: LogOptions,
     way: Way,
 ) -> Result<(Log, Opened), OpenError> {
+    let disk = Log::lock(files, directory, &options)?;
     let (mut log, mut opened) =
         match Log::open_locked(Arc::clone(&disk), options.clone(), SPAN_BYTES) {
             Ok(opened) => opened,
