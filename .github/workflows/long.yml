@@ -20,7 +20,7 @@ jobs:
           - planted_in_drivers
           - exactly_once failovers
           - hot_paths
-          - rolling_deploy rolling_members upgrade
+          - rolling_deploy rolling_members upgrade paxos_upgrade hanging_disk
           - lowest_versions newest_versions
     uses: ./.github/workflows/steps.yml
     with:

@@ -104,4 +104,6 @@ async fn a_damaged_snapshot_is_replaced_when_a_follower_needs_it() {
     let last = cluster.propose("last").await;
     let ledger = cluster.ledger(away, last.position.index).await;
     assert_eq!(ledger.len(), last.response);
+    let has_kept = |at| cluster.log_dir(at).join("damaged-1").exists();
+    quorate_test_kit::until("the kept file", || (0..3).any(has_kept)).await;
 }

@@ -136,12 +136,17 @@ async fn a_member_of_an_older_version_receives_the_state_in_messages() {
 #[tokio::test]
 async fn damaged_files_are_replaced_when_a_follower_needs_them() {
     let (mut cluster, _, away) = with_one_behind().await;
+    // After this restart, only damage causes a snapshot.
+    cluster.adjust = Box::new(|it| {
+        options(it);
+        it.snapshot_every = 0;
+    });
     for at in (0..3).filter(|at| *at != away) {
+        cluster.stop_node(at).await;
+        cluster.start_node(at);
         for folder in files(&cluster, at) {
-            // A newer snapshot may replace the files at any time.
-            if let Ok(file) = File::options().write(true).open(folder.join("state")) {
-                file.write_all_at(b"damaged", 1_000).unwrap();
-            }
+            let file = File::options().write(true).open(folder.join("state"));
+            file.unwrap().write_all_at(b"damaged", 1_000).unwrap();
         }
     }
     cluster.start_node(away);
@@ -154,6 +159,11 @@ async fn damaged_files_are_replaced_when_a_follower_needs_them() {
     })
     .await;
     catches_up(&cluster, away).await;
+    until("the kept files", || {
+        let mut all = (0..3).flat_map(|at| files(&cluster, at));
+        all.any(|it| it.to_str().unwrap().contains("damaged-"))
+    })
+    .await;
 }
 
 #[tokio::test]

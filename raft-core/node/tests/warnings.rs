@@ -1,15 +1,16 @@
-//! A node warns at its start if the log has a torn end or a damaged snapshot.
+//! A node warns of a torn end of its log, and of a snapshot that is damaged or hangs.
 
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::Config;
-use quorate_raft_node::Node;
-use quorate_test_kit::soon;
+use quorate_raft_node::{Frozen, Index, Node, NodeOptions, RestoreError, StateMachine};
+use quorate_test_kit::{soon, until};
 use tracing::Dispatch;
 use tracing::subscriber::NoSubscriber;
 
@@ -27,6 +28,22 @@ impl Write for Output {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Collects the log lines of this thread, until the result is dropped.
+fn listen() -> impl Sized {
+    // While only one subscriber exists, the first thread that reaches a warning decides whether it
+    // is enabled. That can be the thread of another test, which has no subscriber.
+    let second = Dispatch::new(NoSubscriber::new());
+    let subscriber = tracing_subscriber::fmt()
+        .with_writer(|| Output)
+        .with_ansi(false)
+        .finish();
+    (second, tracing::subscriber::set_default(subscriber))
+}
+
+fn output() -> String {
+    String::from_utf8(OUTPUT.lock().unwrap().clone()).unwrap()
 }
 
 fn open(directory: &Path) -> Node<Ledger> {
@@ -66,16 +83,10 @@ async fn a_torn_end_and_a_damaged_snapshot_cause_warnings() {
     fs::write(directory.path().join(&snapshot), "half").unwrap();
     let snapshot = directory.path().join("damaged-1").join(snapshot);
 
-    // While only one subscriber exists, the first thread that reaches a warning decides whether it
-    // is enabled. That can be the thread of another test, which has no subscriber.
-    let _second = Dispatch::new(NoSubscriber::new());
-    let subscriber = tracing_subscriber::fmt()
-        .with_writer(|| Output)
-        .with_ansi(false)
-        .finish();
-    let node = tracing::subscriber::with_default(subscriber, || open(directory.path()));
+    let _listening = listen();
+    let node = open(directory.path());
     soon("a shutdown", node.shutdown()).await.unwrap();
-    let output = String::from_utf8(OUTPUT.lock().unwrap().clone()).unwrap();
+    let output = output();
     let warnings = [(&log, "an unfinished write"), (&snapshot, "is damaged")];
     for (file, what) in warnings {
         let file = file.to_str().unwrap();
@@ -83,4 +94,45 @@ async fn a_torn_end_and_a_damaged_snapshot_cause_warnings() {
             |line: &str| line.contains("WARN") && line.contains(file) && line.contains(what);
         assert!(output.lines().any(warned), "{file}: {output}");
     }
+}
+
+/// Its snapshots wait for the lock.
+struct Braked(Arc<tokio::sync::Mutex<()>>);
+
+impl StateMachine for Braked {
+    type Response = ();
+
+    fn apply(&mut self, _: Index, _: &Bytes) {}
+
+    fn snapshot(&self) -> Bytes {
+        Bytes::new()
+    }
+
+    fn restore(&mut self, _: &Bytes) -> Result<(), RestoreError> {
+        Ok(())
+    }
+
+    fn freeze(&self) -> Frozen {
+        let brake = Arc::clone(&self.0);
+        Frozen::new(move |out| {
+            drop(brake.blocking_lock());
+            out.write_all(b"state")
+        })
+    }
+}
+
+#[tokio::test]
+async fn a_snapshot_that_hangs_causes_a_warning() {
+    let (_listening, directory, id) = (listen(), tempfile::tempdir().unwrap(), NodeId(1));
+    let mut options = NodeOptions::new(Config::new(id, [id]));
+    options.raft.stall_timeout = Duration::from_millis(10);
+    options.snapshot_every = 1;
+    let state = Braked(Arc::default());
+    let held = Arc::clone(&state.0).lock_owned().await;
+    let node = Node::open(directory.path(), options, alone(id), state).unwrap();
+    soon("a leader", node.leader()).await.unwrap();
+    soon("an answer", node.propose("a".into())).await.unwrap();
+    until("the warning", || output().contains("still being written")).await;
+    drop(held);
+    soon("a shutdown", node.shutdown()).await.unwrap();
 }

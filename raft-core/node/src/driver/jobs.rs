@@ -1,7 +1,7 @@
 //! The jobs of the disk and of the state machine that are not done yet. Only sending a job and
 //! learning of its end change the counts.
 
-use quorate_raft_core::{DiskRecord, Index, Position};
+use quorate_raft_core::{DiskRecord, Index, Position, Raft};
 
 use super::Driver;
 use crate::Replicated;
@@ -28,11 +28,24 @@ pub(super) struct DiskJobs {
     others: Open,
     /// A record of the disk is being saved.
     is_remembering: bool,
+    /// The saved record says that the log has lost entries.
+    is_healing: bool,
     /// The newest record, while an older one is being saved.
     next_record: Option<(Box<DiskRecord>, u64)>,
 }
 
+fn is_healing(raft: &Raft) -> bool {
+    raft.disk_record().is_some_and(|it| it.lost().is_some())
+}
+
 impl DiskJobs {
+    pub(super) fn new(raft: &Raft) -> Self {
+        Self {
+            is_healing: is_healing(raft),
+            ..Self::default()
+        }
+    }
+
     pub(super) fn note(&mut self, report: &DiskReport) {
         match report {
             DiskReport::Written { writes, .. } => self.writes.close(*writes),
@@ -95,6 +108,10 @@ impl<S: Replicated> Driver<'_, S> {
         self.member.disk.is_remembering = next.is_some();
         if let Some((record, number)) = next {
             self.ask_disk(DiskJob::Remember { record, number });
+        } else if self.member.disk.is_healing && !is_healing(self.raft) {
+            self.member.disk.is_healing = false;
+            let id = self.member.id.0;
+            tracing::info!(id, "the node has healed: it takes part in elections again");
         }
     }
 }

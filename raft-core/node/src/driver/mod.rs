@@ -167,7 +167,7 @@ impl<S: Replicated> Member<S> {
         let mut member = Box::new(Self {
             id: raft.config().id,
             inbox: OwnInbox(parts.inbox),
-            disk: DiskJobs::default(),
+            disk: DiskJobs::new(raft),
             apply: ApplyJobs::new(parts.apply, parts.applied, parts.ahead),
             standing: parts.standing,
             proposals: Proposals::default(),

@@ -31,6 +31,13 @@ impl<R> Default for Proposals<R> {
 }
 
 impl<R> Proposals<R> {
+    /// Tells the callers with an entry that this member will not learn its result.
+    pub(super) fn abandon_placed(&mut self) {
+        for (_, reply) in self.placed.take_all() {
+            let _ = reply.send(Err(ProposeFailed::Unknown));
+        }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.placed.len() + self.forwarded.len()
     }

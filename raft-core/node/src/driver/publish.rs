@@ -118,14 +118,7 @@ impl<S: Replicated> Driver<'_, S> {
         let (member, raft) = (&self.member, &self.raft);
         let of_core = raft.counters();
         member.inbox.0.published.update(|status| {
-            let lost = status.raft.lost;
             raft.update_status(&mut status.raft);
-            if lost.is_some() && status.raft.lost.is_none() {
-                tracing::info!(
-                    id = member.id.0,
-                    "the node has healed: its log is whole again"
-                );
-            }
             status.stall = member.stalls.found;
             status.snapshot = member.snapshots.durable;
             status.open_proposals = member.proposals.len();

@@ -9,16 +9,19 @@ use std::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Commitment, Explanation, Index, Role};
 
-use super::{Driver, Member};
+use super::{Driver, Member, Step};
 use crate::apply::ApplyJob;
 use crate::disk::DiskJob;
-use crate::{ProposeFailed, ReadFailed, Replicated, Stall};
+use crate::{ReadFailed, Replicated, Stall};
 
 /// How often a log is [tended](quorate_raft_log::Log::tend).
 pub(crate) const TEND_EVERY: Duration = Duration::from_secs(1);
 
 /// A state machine gets this many stall timeouts.
 const APPLY_PATIENCE: u32 = 5;
+
+/// A snapshot is reported each time that it has taken this many more stall timeouts.
+const SNAPSHOT_PATIENCE: u32 = 40;
 
 #[derive(Default)]
 pub(super) struct Stalls {
@@ -28,6 +31,7 @@ pub(super) struct Stalls {
     pub(super) found: Option<Stall>,
     pub(super) is_tending: bool,
     ask_at: Instant,
+    snapshot_warned_at: Instant,
 }
 
 impl Stalls {
@@ -68,12 +72,29 @@ impl<S: Replicated> Driver<'_, S> {
         {
             self.judge_workers();
         }
+        if let Step::Writing { since } = self.member.snapshots.step {
+            self.watch_snapshot(since);
+        }
         // The groups of a host share their files, so any of them does this for all.
         if self.now >= self.common.tend_at
             && !mem::replace(&mut self.member.stalls.is_tending, true)
         {
             self.common.tend_at = self.now + TEND_EVERY;
             self.ask_disk(DiskJob::Tend);
+        }
+    }
+
+    #[cold]
+    fn watch_snapshot(&mut self, since: Instant) {
+        let warned_at = &mut self.member.stalls.snapshot_warned_at;
+        let quiet = self.now.since(since.max(*warned_at)) / SNAPSHOT_PATIENCE;
+        if quiet >= Duration::from_nanos(self.common.stall_nanos) {
+            *warned_at = self.now;
+            tracing::warn!(
+                id = self.member.id.0,
+                seconds = self.now.since(since).as_secs(),
+                "a snapshot is still being written, and the log grows until it is done"
+            );
         }
     }
 
@@ -99,7 +120,7 @@ impl<S: Replicated> Driver<'_, S> {
                     id,
                     "{stall}. A leader hands over if another member does better"
                 ),
-                None => tracing::info!(id, "the stall is over"),
+                None => tracing::info!(id, "the disk and the state machine work again"),
             }
             self.publish();
         }
@@ -119,9 +140,7 @@ impl<S: Replicated> Driver<'_, S> {
             self.explain().commit,
             Commitment::DiskStalls | Commitment::StateMachineStalls
         ) {
-            for (_, reply) in self.member.proposals.placed.take_all() {
-                let _ = reply.send(Err(ProposeFailed::Unknown));
-            }
+            self.member.proposals.abandon_placed();
             let leader = self.raft.leader();
             self.member
                 .apply

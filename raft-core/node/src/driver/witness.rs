@@ -15,7 +15,7 @@ use super::{Driver, Member, Step};
 use crate::apply::ApplyJob;
 use crate::batch::command;
 use crate::snapshots::SaveWhat;
-use crate::{ProposeFailed, ReadFailed, Replicated};
+use crate::{ReadFailed, Replicated};
 
 /// Whether this member has a state.
 #[derive(Debug)]
@@ -103,9 +103,7 @@ impl<S: Replicated> Driver<'_, S> {
         for read in mem::take(&mut member.reads.ahead).into_values() {
             read.work.fail(ReadFailed::NotLeader { leader });
         }
-        for (_, reply) in member.proposals.placed.take_all() {
-            let _ = reply.send(Err(ProposeFailed::Unknown));
-        }
+        member.proposals.abandon_placed();
         if is_snapshot_due && let Some(position) = self.raft.position_at(applied) {
             member.snapshots.step = Step::Freezing;
             self.save_state(position, SaveWhat::State(Bytes::new().into()));

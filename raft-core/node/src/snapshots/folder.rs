@@ -341,6 +341,13 @@ impl Folder {
         })
     }
 
+    /// Gives a snapshot that the log no longer names a name that nothing reads or removes.
+    pub(super) fn keep_damaged(&self, position: Position) -> io::Result<()> {
+        let kept = self.path.join(format!("damaged-{}", name(position)));
+        self.files().rename(&self.of(position), &kept)?;
+        self.files().sync_directory(&self.path)
+    }
+
     pub(super) fn remove_copies(&self) -> io::Result<()> {
         self.remove_if(|_, of| matches!(of, Content::Copy(_)))
     }

@@ -9,6 +9,7 @@
 //! | `unfinished-<index>-<term>/` | a snapshot that is being written |
 //! | `copy-<index>-<term>/` | a copy of the state for other members; a start or a later snapshot removes it |
 //! | `incoming-<index>-<checksum>/` | a snapshot that is arriving from another member |
+//! | `damaged-<index>-<term>/` | a damaged snapshot that a running node has replaced; nothing reads or removes it |
 //!
 //! A snapshot counts once the log has its record, and its files are durable before that.
 //! [`Folder::clean`] removes the files of older ones.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Index, Snapshot};
+use quorate_raft_core::{Index, Position, Snapshot};
 use quorate_transport::bulk::{BulkWrite, Manifest, TransferId};
 use quorate_transport::{Receipt, Write};
 
@@ -101,6 +101,8 @@ pub(crate) struct TransferFiles {
     incoming: BTreeMap<NodeId, Incoming>,
     /// The last write, until it is synced.
     written: Option<Receipt>,
+    /// This member's snapshot, if its files are damaged. They are kept.
+    damaged: Option<Position>,
 }
 
 impl Work for TransferFiles {
@@ -137,6 +139,7 @@ impl TransferFiles {
             outgoing: BTreeMap::new(),
             incoming: BTreeMap::new(),
             written: None,
+            damaged: None,
         }
     }
 
@@ -147,7 +150,13 @@ impl TransferFiles {
                 snapshot,
                 files_of,
             } => {
-                let opened = self.noted(Outgoing::open(&self.folder, files_of, &snapshot));
+                let opened = Outgoing::open(&self.folder, files_of, &snapshot);
+                if let (Err(error), FilesOf::Snapshot) = (&opened, files_of)
+                    && error.kind() == io::ErrorKind::InvalidData
+                {
+                    self.damaged = Some(snapshot.position);
+                }
+                let opened = self.noted(opened);
                 let manifest = opened.as_ref().map(|outgoing| outgoing.manifest);
                 self.outgoing.extend(opened.map(|outgoing| (to, outgoing)));
                 self.done.report(TransferReport::Opened { to, manifest });
@@ -195,6 +204,9 @@ impl TransferFiles {
                 self.done.report(TransferReport::CopiesRemoved);
             }
             TransferJob::Clean { newest } => {
+                if let Some(damaged) = self.damaged.take_if(|it| it.index < newest) {
+                    self.noted(self.folder.keep_damaged(damaged));
+                }
                 self.noted(self.folder.clean(newest));
             }
             TransferJob::Write(write) => {

@@ -29,7 +29,7 @@ pub(crate) struct Cluster<S: Replicated = Ledger> {
     pub(crate) nodes: Vec<Option<Node<S>>>,
     switches: Vec<Switch>,
     pub(crate) tricks: Arc<Tricks>,
-    adjust: Box<dyn Fn(&mut NodeOptions)>,
+    pub(crate) adjust: Box<dyn Fn(&mut NodeOptions)>,
     /// Makes the state machine of a node, for each start.
     state: Box<dyn Fn(usize) -> S>,
     pub(crate) log_options: LogOptions,
